@@ -38,6 +38,8 @@ class MrcoreError(Exception):
     _is_fenced = False  # another driver has taken over the output
     _may_widen: bool | None = None  # its job may run again with the types of all rows; None: no job has run
     _job_id = ""  # of that job, in the history
+    _mismatch = ""  # of a type error, its text without the lowered call; see type_error()
+    _columns: tuple[str, ...] = ()  # that this call reads
 
     def __str__(self) -> str:
         return escape_controls(super().__str__())  # it may quote data, and a traceback goes to a terminal
@@ -273,6 +275,17 @@ def _package_of(frame: FrameType) -> str:
 def local_fault(error: E) -> E:
     """Marks an error as one that another machine may not meet, so that a cluster tries the task there."""
     error._is_local = True
+    return error
+
+
+def type_error(subject: str, reason: str, columns: Iterable[str] = ()) -> UsageError:
+    """Returns the error for a lowered call, if there is one, that does not take the types of some columns.
+
+    The public method that fails puts the user's own call in its place; see :mod:`mrcore.dataflow.expr.type_errors`.
+    """
+    error = UsageError(f"{subject}: {reason}" if subject else reason)
+    error._mismatch = reason
+    error._columns = tuple(columns)
     return error
 
 

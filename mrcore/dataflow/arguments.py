@@ -23,11 +23,38 @@ if TYPE_CHECKING:
 Path = str | bytes | os.PathLike[str]
 
 
+class Recorded:
+    """An expression, or a part of one, that knows the call which made it, so that a type error can show that call."""
+
+    __slots__ = ("_written",)
+    _written: tuple[Any, tuple[Any, ...], dict[str, Any]]  # the function, its arguments and its keywords
+
+
+def records_calls(function: FunctionT) -> FunctionT:
+    """Decorates a function, so that a :class:`Recorded` result knows the call. An outer call replaces inner ones."""
+
+    @functools.wraps(function)
+    def recording(*arguments: Any, **keywords: Any) -> Any:
+        return _recorded(function(*arguments, **keywords), recording, arguments, keywords)
+
+    return cast("FunctionT", recording)
+
+
+def _recorded(result: Any, function: Any, arguments: tuple[Any, ...], keywords: dict[str, Any]) -> Any:
+    if isinstance(result, Recorded):
+        first: Any = arguments or tuple(keywords.values())
+        while type(first) in (list, tuple) and first:
+            first = first[0]
+        if result is not first and not hasattr(type(first), "plan"):  # coalesce(x) is x, and pipe() returns anything
+            result._written = function, arguments, keywords
+    return result
+
+
 def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:
     """Returns a decorator. With it, arguments that do not fit a function are a ``UsageError`` that says what does.
 
     It also does what :func:`mrcore.errors.short_tracebacks` does, and records the call for
-    :mod:`mrcore.dataflow.lineage`.
+    :mod:`mrcore.dataflow.lineage` and :mod:`mrcore.dataflow.expr.type_errors`.
 
     Args:
         remedies: what to write instead of keywords that the function lacks.
@@ -48,8 +75,10 @@ def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:
         @functools.wraps(function)
         def checked(*arguments: Any, **keywords: Any) -> Any:
             try:
-                return call_recorded(explained, arguments, keywords)
+                return _recorded(call_recorded(explained, arguments, keywords), checked, arguments, keywords)
             except (MrcoreError, KeyboardInterrupt) as error:
+                if getattr(error, "_mismatch", "") and arguments and hasattr(type(arguments[0]), "_restate"):
+                    arguments[0]._restate(error, (checked, arguments, keywords), sys._getframe())
                 shorten_traceback(error)
                 raise
 
@@ -59,10 +88,12 @@ def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:
 
 
 def explains_methods(cls: ClassT) -> ClassT:
-    """Applies :func:`explains_calls` to the public methods of a class."""
+    """Applies :func:`explains_calls` to the public methods of a class, and records the operators of expressions."""
     for name, method in list(vars(cls).items()):
         if not name.startswith("_") and callable(method):
             setattr(cls, name, explains_calls()(method))
+        elif name.startswith("__") and getattr(method, "__annotations__", {}).get("return") == "Expr":
+            setattr(cls, name, records_calls(method))
     return cls
 
 

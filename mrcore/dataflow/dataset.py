@@ -199,6 +199,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                     from mrcore.dataflow.diagnostics.guesses import UnknownNameError
 
                     raise UnknownNameError(f"a column is no attribute of a dataset: write mr.col({name!r})")
+                if name in ("schema", "columns", "dtypes", "width", "shape") and schema_of(self._plan) is None:
+                    from mrcore.dataflow.diagnostics.guesses import UnknownNameError
+                    from mrcore.plan.unions import difference
+
+                    if reason := difference(self._plan):
+                        raise UnknownNameError(f"the rows have no common schema: {reason}")
                 raise missing_name(self, "a dataset", name, self._kind_of_elements())
             raise missing_name(self, "a dataset", name)
 
@@ -999,6 +1005,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             if any(flags.values()) or unique or separator is not None:
                 raise UsageError("sort() of rows takes only descending= and nulls_last=: the others are for text")
             return sorted_rows(self._rows(), keys, descending, nulls_last)
+        if isinstance(maker_of(self._plan), nodes.Union):
+            from mrcore.plan.unions import check_one_schema
+
+            check_one_schema("sort", self._plan)
         if wrong := [one for one in keys if not isinstance(one, str)]:
             raise UsageError(f"a key of sort() must be a str such as '2,2n', got {wrong[0]!r}")
         if not isinstance(separator, str | bytes | None):
@@ -1594,8 +1604,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             FR       2025  7.25
         """
         from mrcore.dataflow.methods.row_methods import unique_rows
+        from mrcore.plan.unions import check_one_schema
 
         if subset is None and keep != "none" and not maintain_order and columns_of(self._plan) is None:
+            check_one_schema("unique", self._plan)
             return self.distinct()
         return unique_rows(self._rows(), subset, keep, maintain_order=maintain_order)
 
@@ -3730,6 +3742,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         added = list(field_paths(before.plan, names))
         return self.drop(added) if added else self
+
+    def _restate(self, error: UsageError, call: Any, frame: Any) -> None:
+        from mrcore.dataflow.expr.type_errors import restate
+
+        restate(error, call, frame, Dataset(self._plan))
 
     def _select(self, unnamed: Sequence[Any], named: Mapping[str, Any], *, keeps: bool) -> Dataset[Any]:
         from mrcore.dataflow.expr.placeholders import placeholders_in

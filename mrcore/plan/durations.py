@@ -12,8 +12,7 @@ a second conversion would make it wrong.
 from __future__ import annotations
 
 from mrcore.base.notes import note
-from mrcore.engine.expr.expressions import TIMES, Call, Lit, show
-from mrcore.errors import UsageError
+from mrcore.engine.expr.expressions import TIMES, Call, Lit, mistyped, show
 from mrcore.plan.logical_types import ALIKE_OPERATIONS, SCALING_OPERATIONS, annotated, apply, evaluate, literal_in
 from mrcore.plan.schemas import DAYS, NO_COLUMNS, SECONDS, TIMEDELTA, LogicalType
 from mrcore.windowing.times import DAY, Period, show_period
@@ -108,7 +107,7 @@ def _in_seconds(value: Value) -> Value:
     if _unit_of(value) == TIMEDELTA:
         return apply("dt.seconds", value)
     if _unit_of(value) == DAYS and value.type == "json":
-        raise UsageError(f"{show(value.expression)} has lists of days, which meet seconds: explode() both first")
+        raise mistyped(value.expression, "has lists of days, which meet seconds: explode() both first")
     return apply("dt.days_as_seconds", value) if _unit_of(value) == DAYS else value
 
 
@@ -177,9 +176,10 @@ def _of_timedeltas(operation: str, conditions: Sequence[Value], operands: Sequen
         is_valid = all(isinstance(other.expression, Lit) and not literal_in(other) for other in others)
     if not is_valid:
         call = Call(operation, tuple([value.expression for value in (*conditions, *operands)]))
-        raise UsageError(
-            f"{show(call)}: a timedelta goes with other durations and with times, or is scaled by a number: write a "
-            "datetime.timedelta for the other operand, or make a number of it with dt.total_seconds()"
+        raise mistyped(
+            call,
+            "a timedelta goes with other durations and with times, or is scaled by a number: write a "
+            "datetime.timedelta for the other operand, or make a number of it with dt.total_seconds()",
         )
     counts = [
         _microseconds(operand) if is_timedelta else 0 if literal_in(operand) == "" else operand

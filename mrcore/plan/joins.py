@@ -90,10 +90,13 @@ def check_keys(left: dict[str, str], right: dict[str, str], node: Join) -> tuple
             if "bool" in kinds and "string" in kinds:  # true and false of CSV
                 other = a if kinds[0] == "string" else b
                 kind = "bool"
+            are_numbers = all(str(own).startswith((*NUMBERS, "bool", "decimal")) for own in kinds)
+            common = "float" if are_numbers else "str"  # as texts, 1 and 1.00 would differ
             raise UsageError(
                 f"join keys differ in type: {a!r} is {kinds[0]}, and {b!r} is {kinds[1]}: declare one type for both "
                 f"where the files are read, as in --type {other}={kind} or types={{{other!r}: {kind!r}}}; for Parquet "
-                "and Arrow, in the schema= of each"
+                f"and Arrow, in the schema= of each; or apply cast({{{a!r}: {common}}}) to the left rows, and "
+                f"cast({{{b!r}: {common}}}) to the right ones"
             )
         found.append(kinds[0] != kinds[1])
     return tuple(found)

@@ -7,7 +7,7 @@ import functools
 from mrcore.engine.expr.expressions import Call, Col, Lit, columns_in, compact, fold, show
 from mrcore.engine.operators import row_spec
 from mrcore.engine.operators.row_spec import TypesOf, columns_used
-from mrcore.errors import UsageError, did_you_mean
+from mrcore.errors import UsageError, did_you_mean, type_error
 from mrcore.formats.row_form import Column, JsonLines
 from mrcore.plan.nodes import Explode, GroupBy, InSessions, InWindows, Select, Table, Where, cached_in_nodes, rebuild
 from mrcore.plan.properties import schema_of
@@ -201,12 +201,12 @@ def _type_of_field(objects: Value, key: str) -> str:
     shape = shape_of(objects.lineage) if objects.type == "json" else "json"
     call = f"{show(objects.expression)}.struct.field({key!r})"
     if isinstance(shape, list):
-        raise UsageError(f"{call}: the values are lists: take an element with list.get(), or all with explode()")
+        raise type_error(call, "the values are lists: take an element with list.get(), or all with explode()")
     if not isinstance(shape, dict) or (key not in shape and len(shape) >= FIELDS_MAX):
         return "json"
     if key not in shape:
         known = f"the fields are {', '.join(shape)}; declare one that the first rows of JSON lack with types="
-        raise UsageError(f"{call}: no such field{did_you_mean(key, shape, known)}")
+        raise type_error(call, f"no such field{did_you_mean(key, shape, known)}")
     return type_of_shape(shape[key])
 
 

@@ -38,6 +38,9 @@ def with_row_index(rows: Node, name: str = "index", offset: int = 0) -> Node:
             "number the stream's output"
         )
     if (known := schema_of(rows)) is None:
+        from mrcore.plan.unions import check_one_schema
+
+        check_one_schema("with_row_index", rows)
         raise UsageError(
             "with_row_index() needs rows whose columns are known: call it before map(), or declare them with named()"
         )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from mrcore.engine.expr.expression_types import common, converted
 from mrcore.engine.expr.expressions import Col
+from mrcore.errors import UsageError
 from mrcore.plan.coercion import fit_units
 from mrcore.plan.nodes import Select, Union
 from mrcore.plan.properties import columns_of, has_all_columns, maker_of
@@ -50,6 +51,12 @@ def _alike(branches: Sequence[Node], found: Sequence[tuple[Column, ...] | None])
     return tuple(made)
 
 
+def check_one_schema(method: str, rows: Node) -> None:
+    """Refuses a union of rows with different columns, which a method would otherwise take for text or for objects."""
+    if columns_of(rows) is None and (reason := difference(rows)):
+        raise UsageError(f"{method}() needs rows with one schema: {reason}")
+
+
 def difference(node: Node) -> str:
     """Returns why the rows of a union have no known columns, as the end of a message; empty if that is not why."""
     maker = maker_of(node)
@@ -62,6 +69,11 @@ def difference(node: Node) -> str:
             kinds = [types.get(name, "missing") for types in (known[0], other)]
             if "missing" in kinds and any(one.name == name and one.in_path for some in found for one in some or ()):
                 return f"column {name!r} is a partition column in one dataset: read it with hive_partitioning=False"
-            if kinds[0] != kinds[1]:
-                return f"column {name!r} is {kinds[0]} in one dataset of the union, and {kinds[1]} in another"
+            if common(kinds) is None:
+                remedy = f"apply cast({{{name!r}: str}}) to each"
+                if "missing" in kinds:
+                    remedy = "mr.concat() with how='diagonal' fills it with nulls"
+                elif "json" in kinds:
+                    remedy = f"apply drop({name!r}) to each, or take a scalar with .list or .struct"
+                return f"column {name!r} is {kinds[0]} in one dataset of the union, and {kinds[1]} in another: {remedy}"
     return "the datasets of the union have different column orders"

@@ -109,9 +109,9 @@ def test_rows_keep_what_they_have(rows):
 @pytest.mark.parametrize(
     ("step", "said"),
     [
-        (lambda rows: rows.where(a + 1), r"where\(\(a \+ 1\)\): the condition is int, not bool"),
+        (lambda rows: rows.where(a + 1), r"where\(\(mr.col\('a'\) \+ 1\)\): the condition is int, not bool"),
         (lambda rows: rows.where(mr.col("z") > 1), "no column 'z': the columns are a, b, s"),
-        (lambda rows: rows.select(x=s + 1), r"\(s \+ 1\): not defined for string"),
+        (lambda rows: rows.select(x=s + 1), r"\(mr.col\('s'\) \+ 1\): not defined for string"),
         (lambda rows: rows.select("a", a=b), "duplicate column name"),
         (lambda rows: rows.select(), "needs at least one column"),
         (lambda rows: rows.where(a > 1 and b > 1), "no truth value before the job runs"),

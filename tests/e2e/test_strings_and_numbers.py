@@ -238,7 +238,7 @@ def test_types_of_polars_are_known_by_their_names():
 @pytest.mark.parametrize(
     ("make", "said"),
     [
-        (lambda: col("n") + "x", r"to join texts, convert the int with cast\(str\)"),
+        (lambda: col("n") + "x", r"to join texts, convert other values with cast\(str\)"),
         (lambda: col("n").str.head(1), r"not defined for int: convert it with cast\(str\)"),
         (lambda: col("s").sqrt(), r"not defined for string: convert it with cast\(float\)"),
         (lambda: col("s").cast(bool), "compare it with a text"),

@@ -35,7 +35,9 @@ class Duration(datetime.timedelta):
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):
             raise AttributeError(f"a duration has no attribute {name!r}")
-        return getattr(lit(self).alias("duration"), name)
+        constant = lit(self).alias("duration")
+        constant._written = lit, (self,), {}
+        return getattr(constant, name)
 
     def cast(self, kind: Any, *, strict: bool = False, narrow: bool = False) -> Expr:
         """As in Polars, a type of durations changes nothing, and a type of numbers gives the microseconds."""

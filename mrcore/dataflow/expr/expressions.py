@@ -13,10 +13,12 @@ import msgspec
 
 import mrcore
 from mrcore.dataflow.arguments import (
+    Recorded,
     explains_calls,
     explains_methods,
     flag_for_each,
     missing_name,
+    records_calls,
     refuse_uncalled,
     warn,
     whole_number,
@@ -1698,6 +1700,7 @@ def all_columns() -> Expr:
     return Expr(Columns("*", ("*",), is_named=False), EACH)
 
 
+@records_calls
 def exclude(*columns: str | Iterable[str]) -> Expr:
     """Stands for each column but these.
 
@@ -1726,6 +1729,7 @@ def row_count() -> Expr:
     return Expr(aggregated("len", Lit(1)), "len")
 
 
+@records_calls
 def n_unique(*columns: str) -> Expr:
     """The number of distinct values of each of these columns: ``col(*columns).n_unique()``.
 
@@ -1881,6 +1885,7 @@ def _entry_of(value: Any) -> Any:
     return (made.value, made.kind) if made.kind else made.value
 
 
+@records_calls
 def coalesce(*values: Any) -> Expr:
     """Returns the first non-null argument. A set such as ``col("a", "b")`` counts as each of its columns in turn.
 
@@ -1916,7 +1921,7 @@ def across(function: str, operands: Sequence[Expr], combine: Callable[..., Expr]
 
 
 @explains_methods
-class When:
+class When(Recorded):
     """The beginning of a conditional expression, which :func:`when` returns. Continue with :meth:`then`.
 
     Example:
@@ -1995,6 +2000,7 @@ class Then(Expr):
         return made
 
 
+@records_calls
 def when(condition: Any = True, *more: Any, **constraints: Any) -> When:
     """Starts a conditional expression, like ``CASE WHEN`` in SQL. Continue with :meth:`When.then`.
 

@@ -6,7 +6,7 @@ import functools
 import operator
 from typing import Any
 
-from mrcore.dataflow.arguments import explains_calls
+from mrcore.dataflow.arguments import explains_calls, records_calls
 from mrcore.dataflow.expr.expressions import Expr, across, col, expression_of
 from mrcore.dataflow.expr.operands import call
 from mrcore.dataflow.expr.placeholders import selectors_in
@@ -35,7 +35,7 @@ def _horizontal(function: FunctionT) -> FunctionT:
         return combine(*found)  # type: ignore[no-any-return]
 
     checked = explains_calls()(function)
-    return call_with_columns  # type: ignore[return-value]
+    return records_calls(call_with_columns)  # type: ignore[return-value]
 
 
 @_horizontal

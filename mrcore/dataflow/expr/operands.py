@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from typing import Any
 
+from mrcore.dataflow.arguments import Recorded
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.dataflow.expr.expressions import Expr
     from mrcore.engine.expr.expressions import Expression
 
 
-class Operand:
+class Operand(Recorded):
     """The base of :class:`mrcore.Expr`."""
 
     __slots__ = ("_calls", "_name")

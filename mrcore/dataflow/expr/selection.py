@@ -98,7 +98,11 @@ def named_columns(
             refuse_uncalled(one)
             name, how = next(iter(one.items())) if isinstance(one, Mapping) and one else ("v", "")
             how = how if isinstance(how, str) and hasattr(Expr, how) else "mean"
-            remedy = f"write agg(mr.col({name!r}).{how}())" if method == "agg" else f"write {method}({name}=...)"
+            remedy = f"write agg(mr.col({name!r}).{how}())"
+            if method != "agg":
+                remedy = f"name a column, such as {next(iter(schema), name)!r}"
+            if method in ("select", "with_columns", "group_by"):
+                remedy += f", or give a value or a function a name, as in {method}(new=1)"
             raise UsageError(f"{method}() needs column names or expressions, got {one!r}: {remedy}")
         given.append(col(one) if isinstance(one, str) else expression_of(one))
     made = [pair for one in given for pair in _expanded(method, rows, one, keys)]

@@ -43,6 +43,9 @@ class Series(Expr):
         found._rows = self._rows
         return found._with_texts(self, *parts)
 
+    def _restate(self, error: UsageError, call: Any, frame: Any) -> None:
+        self._rows._restate(error, call, frame)
+
     def _of_rows(self, rows: Dataset[Any]) -> Series:
         """Returns the same column of another version of its dataset."""
         series = Series(self._calls, self._name)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from mrcore.engine.column_names import HIDDEN
-from mrcore.errors import UsageError, did_you_mean
+from mrcore.errors import UsageError, did_you_mean, type_error
 from mrcore.plan.properties import fields_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
 
@@ -82,7 +82,7 @@ def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = 
         inner = next((f"use a field, such as {one!r}, or " for one in types if one.startswith(f"{name}.")), "")
         if is_key and not inner:
             return
-        raise UsageError(f"column {name!r} is not scalar: {inner}declare a type, such as string, if it is JSON")
+        raise _not_scalar(name, f"{inner}declare a type, such as string, if it is JSON")
 
 
 def check_keys_of(plan: Node, names: Sequence[str]) -> None:
@@ -106,10 +106,12 @@ def refuse_arrow_value(plan: Node, name: str) -> None:
     column = schema.get(name) if isinstance(name, str) else None
     if column is not None and column.type == "json" and column.arrow not in _KEYS and not is_timedelta(plan, name):
         inner = next((f"use a field, such as {one!r}, or " for one in schema if one.startswith(f"{name}.")), "")
-        raise UsageError(
-            f"column {name!r} is not scalar: {inner}convert it with a function, as in "
-            f"with_columns(key=key) after: def key(row) -> str: return str(row[{name!r}])"
-        )
+        example = f"with_columns(key=key) after: def key(row) -> str: return str(row[{name!r}])"
+        raise _not_scalar(name, f"{inner}convert it with a function, as in {example}")
+
+
+def _not_scalar(name: str, remedy: str) -> UsageError:
+    return type_error("", f"column {name!r} is not scalar: {remedy}", [name])
 
 
 def order_of(

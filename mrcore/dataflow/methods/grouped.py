@@ -20,7 +20,7 @@ from mrcore.engine.aggregates import Count, Min
 from mrcore.engine.aggregates.registry import AGGREGATES, identify
 from mrcore.engine.expr.expressions import Col
 from mrcore.engine.operators.row_spec import RowAggregate
-from mrcore.errors import UsageError
+from mrcore.errors import UsageError, type_error
 from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.plan.clocks import has_event_time
@@ -138,6 +138,11 @@ class Grouped(Generic[DatasetT]):
                 raise UsageError(f"duplicate column name: {name!r} is a key column: rename the aggregate with alias()")
         return self._grouped(self._plan, results) if is_plain else self._of_expressions(results)
 
+    def _restate(self, error: UsageError, call: Any, frame: Any) -> None:
+        from mrcore.dataflow.expr.type_errors import restate
+
+        restate(error, call, frame, self._make(self._unkeyed[0]), self._by)
+
     def _of_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
         from mrcore.dataflow.methods.aggregation import aggregate, before_keys, with_lists
 
@@ -155,7 +160,8 @@ class Grouped(Generic[DatasetT]):
         try:
             groups = planned(keyed, expressions)
         except UsageError as error:  # which must name the user's column, not the copy that before_keys() has made
-            raise error if keyed is None else UsageError(str(error).replace(" of the row", "")) from None
+            error.args = error.args if keyed is None else (str(error).replace(" of the row", ""),)
+            raise
         if keyed is not None and not self._plan.is_bounded:
             # Only the end of a stream names its state, which may need the old plan; see unbounded/begun_streams.py.
             keywords = [name for name, is_keyword in self._replaced.items() if is_keyword]
@@ -471,16 +477,15 @@ def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowA
             if not is_carried:
                 refuse_arrow_value(plan, column)
             if made.function in ("var", "corr") and is_timedelta(plan, column):
-                raise UsageError(f"{made.name}={given!r} does not take timedeltas: apply dt.total_seconds() first")
+                raise type_error(repr(given), "does not take timedeltas: apply dt.total_seconds() first", [column])
             check_column(column, types, is_counted=is_carried, is_key=is_key)
             if types is not None and types[column] == UNSEEN and not is_key:
                 raise UsageError(f"no value of {column!r} in the first MiB: declare its type {_as_floats(column)}")
             if types is not None and made.definition.takes == "numbers" and types[column] not in _NUMERIC:
-                why = why_text_in(plan, column)
-                remedy = why or f"read it as numbers {_as_floats(column)}; in Parquet, convert it with cast(float)"
+                remedy = why_text_in(plan, column) or "convert it with cast(float)"
                 if types[column] in ("date", "timestamp"):
                     remedy = "dt.epoch() makes numbers of times"
-                raise UsageError(f"{made.name}={given!r} needs a numeric column: {remedy}")
+                raise type_error(repr(given), f"needs a numeric column, got {types[column]}: {remedy}", [column])
     return plan, aggregates
 
 

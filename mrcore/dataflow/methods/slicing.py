@@ -10,6 +10,7 @@ from mrcore.errors import UsageError
 from mrcore.plan import nodes
 from mrcore.plan.properties import schema_of
 from mrcore.plan.row_index import OFFSET_MAX
+from mrcore.plan.unions import check_one_schema
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -56,6 +57,7 @@ def _checked(method: str, rows: Rows) -> nodes.Node:
     if not rows.plan.is_bounded:
         raise UsageError(f"{method}() cannot number a stream, whose files have no order among them: remove follow=True")
     if schema_of(rows.plan) is None:
+        check_one_schema(method, rows.plan)
         remedy = "call it before map(), or declare them with named()"
         raise UsageError(f"{method}() needs rows whose columns are known: {remedy}")
     return with_known_columns(method, rows).plan

@@ -11,6 +11,7 @@ from mrcore.dataflow.methods.row_methods import column, null_of
 from mrcore.dataflow.methods.summary import is_summable
 from mrcore.errors import UsageError
 from mrcore.plan.properties import columns_of, has_groups
+from mrcore.plan.unions import check_one_schema
 from mrcore.plan.untyped_scores import scored_columns
 
 TYPE_CHECKING = False
@@ -31,6 +32,8 @@ def statistic_of(dataset: Rows, method: str, arguments: Mapping[str, Any]) -> An
             name = {"std": "stdev", "var": "variance"}.get(method, method)
             remedy = "write map_values(sum)" if method == "sum" else f"write map_values(statistics.{name})"
             raise UsageError(f"{method}() needs numbers, got the groups of group_by_key(): for each key, {remedy}")
+        if not callable(arguments.get("key")):
+            check_one_schema(method, dataset.plan)
         return STATISTICS[method](dataset, **arguments)
     for name, value in arguments.items():
         if value is not (... if name == "default" else None):

@@ -25,7 +25,7 @@ from mrcore.dataflow.methods.operand_columns import OperandColumns, as_timestamp
 from mrcore.dataflow.methods.row_methods import as_read, column
 from mrcore.engine.analytic.steps import Over, SingleJoin, SortKey, WindowFunction
 from mrcore.engine.expr.expressions import TIMES, Col
-from mrcore.errors import UsageError
+from mrcore.errors import UsageError, type_error
 from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.plan import nodes
 from mrcore.plan.properties import columns_of, schema_of
@@ -199,7 +199,7 @@ class _Windows:
             argument = operands.of(numbers + 0)  # which refuses what is no number, and reads a text column of numbers
         kind = operands.field(argument).column.type
         if kind in TIMES:
-            raise UsageError(f"{function.name} needs numbers, got {kind}: subtract a time first, or use dt.epoch()")
+            raise type_error(function.name, f"needs numbers, got {kind}: subtract a time first, or use dt.epoch()")
         function = replace(function, argument=argument, is_wide=kind in WIDE_TYPES)
         if not function.is_wide or function.function != "rolling_mean":
             return self._add(keys, function)
@@ -216,7 +216,7 @@ class _Windows:
         wanted = "int" if isinstance(period, int) else "timestamp"
         if field.column.type != wanted:
             remedy = "dates and timestamps take a duration such as '2h', and ints a size such as '3i'"
-            raise UsageError(f"{window.name} cannot measure its window in values of type {field.column.type}: {remedy}")
+            raise type_error(window.name, f"cannot measure its window in values of type {field.column.type}: {remedy}")
         if isinstance(period, int):
             return replace(function, size=period)
         size = parse_period(period, "window_size")

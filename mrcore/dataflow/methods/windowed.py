@@ -139,6 +139,9 @@ class Windowed:
         """
         return self.group_by().len(name)
 
+    def _restate(self, error: UsageError, call: Any, frame: Any) -> None:
+        self._make(self._plan)._restate(error, call, frame)
+
 
 @explains_methods
 class WindowGroups(Grouped[Any]):

@@ -12,7 +12,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.dataflow.expr.expressions import Expr
 
-_SPELLED = {"StringMethods": ".str", "TimeMethods": ".dt", "ListMethods": ".list", "StructMethods": ".struct"}
+SPELLED = {"StringMethods": ".str", "TimeMethods": ".dt", "ListMethods": ".list", "StructMethods": ".struct"}
 
 
 class _Method(functools.partial[Any]):
@@ -65,7 +65,7 @@ class Namespace:
             return found if name.startswith("_") else functools.update_wrapper(_Method(found), found)
 
         def __getattr__(self, name):
-            raise missing_name(self, _SPELLED[type(self).__name__], name)
+            raise missing_name(self, SPELLED[type(self).__name__], name)
 
     def _call(self, operation: str, *arguments: Any) -> Expr:
         return call(operation, self._values, *arguments)

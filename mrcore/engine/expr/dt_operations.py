@@ -15,7 +15,7 @@ from mrcore.base.findings import Kind, report
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr import expressions
 from mrcore.engine.expr.expression_types import to_float, typed_call
-from mrcore.engine.expr.expressions import INT_MAX, SHOWN_MAX, TIMES, Call, Expression, Lit, Operation, show
+from mrcore.engine.expr.expressions import INT_MAX, SHOWN_MAX, TIMES, Call, Expression, Lit, Operation, mistyped
 from mrcore.errors import UsageError
 from mrcore.formats.schemas.polars_formats import reading_format, writing_pattern
 from mrcore.kernels.expr.dt_functions import CHOICES, PARTS, TimeFunction
@@ -160,7 +160,7 @@ def _operation(name: str, takes: str, options: int, recipe_of: Callable[..., _Re
             kind = "float"
         given = "timestamp" if is_null or is_read else _converted(takes, kind)
         if not given:
-            raise UsageError(f"{show(call)}: not defined for {kind}: {wanted}")
+            raise mistyped(call, f"not defined for {kind}: {wanted}")
         gives = recipe_of(given, *_values_of(call)).gives
         if is_null or is_read:
             return Lit(None) if is_null else value if kind == gives else Call(f"to_{gives}", (value,)), gives
@@ -228,7 +228,7 @@ def _typed_in_zone(call: Call, given: Sequence[tuple[Expression, str]]) -> tuple
     """The zone belongs to the logical type, so only the timestamps are left."""
     times, kind = given[0]
     if kind not in ("null", "string", *TIMES):
-        raise UsageError(f"{show(call)}: not defined for {kind}: {_WANTED['time']}")
+        raise mistyped(call, f"not defined for {kind}: {_WANTED['time']}")
     return given[0] if kind == "timestamp" else typed_call(Call("to_timestamp", (times,)), given[:1])
 
 

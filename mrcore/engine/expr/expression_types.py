@@ -25,12 +25,12 @@ from mrcore.engine.expr.expressions import (
     entries_of,
     fold,
     literal_of,
+    mistyped,
     set_of,
-    show,
 )
 from mrcore.engine.expr.float_bounds import compared_exactly
 from mrcore.engine.expr.wide_types import common_wide, is_wide, typed_wide, widened
-from mrcore.errors import UsageError, did_you_mean
+from mrcore.errors import UsageError, did_you_mean, type_error
 from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.kernels.values.cell_types import is_cell, logical_type
 from mrcore.kernels.values.value import DECIMALS, read_value
@@ -144,8 +144,8 @@ def _type_without_conversion(operation: str, kinds: tuple[str, ...]) -> str:
 def _typed_concat(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
     for _, kind in made:
         if kind not in ("string", "null"):
-            remedy = f"to add numbers, convert it with cast(float); to join texts, convert the {kind} with cast(str)"
-            raise UsageError(f"{show(expression)}: not defined for string: {remedy}")
+            remedy = "to add numbers, convert it with cast(float); to join texts, convert other values with cast(str)"
+            raise mistyped(expression, f"not defined for string: {remedy}")
     return _folded(CONCAT, (made[0][0], made[1][0])), "string"
 
 
@@ -174,11 +174,13 @@ def typed_by_table(expression: Call, made: Sequence[tuple[Expression, str]]) -> 
         _read_texts(arguments, given)
     for wanted, found in zip(operation.takes, given, strict=True):
         if found != "null" and not _fits(found, wanted):
-            raise UsageError(f"{show(expression)}: not defined for {found}{_remedy(found, wanted)}")
-    alike = common([found for wanted, found in zip(operation.takes, given, strict=True) if wanted in _ALIKE])
+            raise mistyped(expression, f"not defined for {found}{_remedy(found, wanted)}")
+    meeting = [found for wanted, found in zip(operation.takes, given, strict=True) if wanted in _ALIKE]
+    alike = common(meeting)
     if alike is None:
-        remedy = "convert one, with cast(), date() or timestamp()"
-        raise UsageError(f"{show(expression)}: got {' and '.join(given)}: both sides must have the same type: {remedy}")
+        types = " and ".join([kind for kind in dict.fromkeys(meeting) if kind != "null"])
+        remedy = f"convert one with {_common_conversion(name, meeting)}"
+        raise mistyped(expression, f"got {types}: both sides must have the same type: {remedy}")
     if name in _CASTS and given[0] == operation.gives:
         return arguments[0], given[0]
     if name in TIME_PARTS and given[0] == "string":
@@ -297,7 +299,7 @@ def _read_text(text: str, beside: str) -> Lit:
     except (ValueError, ArithmeticError):
         found = None
     if found is None:
-        raise UsageError(f"cannot convert {text!r} to a {beside}: write a value such as {_EXAMPLES[kind[:4]]}")
+        raise type_error("", f"cannot convert {text!r} to a {beside}: write a value such as {_EXAMPLES[kind[:4]]}")
     return found
 
 
@@ -308,7 +310,7 @@ def _product(expression: Call, given: list[str]) -> str:
     places = sum(scale_of(kind) for kind in given)
     if places >= len(DECIMALS):
         what = f"{places} decimal places, and the limit is {len(DECIMALS) - 1}"
-        raise UsageError(f"{show(expression)}: {what}: use floats: apply cast(float) to one side")
+        raise mistyped(expression, f"{what}: use floats: apply cast(float) to one side")
     return DECIMALS[places]
 
 
@@ -365,9 +367,22 @@ def _fits(found: str, wanted: str) -> bool:
     return found == wanted or (wanted in ("number", "float") and found in ("int", "float", *DECIMALS))
 
 
+def _common_conversion(operation: str, types: list[str]) -> str:
+    """Returns the methods that give values of different types one type."""
+    if (others := [kind for kind in types if kind not in TIMES]) != types:
+        return {"string": "str.to_datetime()", "binary": "cast(str).timestamp()"}.get(others[0], "dt.epoch()")
+    if "string" not in types:
+        return "cast(int)"
+    return "cast(str) or cast(float)" if operation == "choose" else "cast(float) or cast(str)"  # as texts, 10 < 9
+
+
 def _remedy(found: str, wanted: str) -> str:
-    if found in TIMES and wanted == "plain":
+    if wanted == "bool":
+        return ": a condition must be a bool: use a comparison, or is_not_null()"
+    if found in TIMES and wanted in ("plain", "number", "float", "int"):
         return ": dt.epoch() gives a number"
+    if found in ("int", "float") and wanted in ("time", "int"):
+        return ": mr.from_epoch() makes times of numbers" if wanted == "time" else ": convert it with cast(int)"
     if found == "binary" and wanted in ("string", "time", "plain"):
         return ": convert it with cast(str)"
     if found in ("string", "bool") and wanted in ("number", "float", "int"):

@@ -26,10 +26,11 @@ import msgspec
 from xxhash import xxh3_64_hexdigest
 
 from mrcore.base.tuples import NamedTuple
+from mrcore.engine.column_names import HIDDEN
 from mrcore.engine.expr import json_values
 from mrcore.engine.expr.conversions import CONVERSIONS, failures_of, parser_of, report_failures
 from mrcore.engine.expr.wide_values import ARITHMETIC, WIDEN, widen
-from mrcore.errors import UsageError
+from mrcore.errors import UsageError, type_error
 from mrcore.kernels.text.unicode import change_case
 from mrcore.kernels.values.number import parse_float, parse_int
 from mrcore.kernels.values.value import counted, read_value, value_of
@@ -591,13 +592,29 @@ def _pieces(expression: Expression) -> Iterator[str]:
             left[-1] = "(" if sign else f"{one.operation}("
 
 
-def out_of_range(expression: Expression, reason: str = "") -> str:
+def mistyped(call: Expression, reason: str) -> UsageError:
+    """Returns the error for a call that does not take the types of its arguments."""
+    return type_error(show(call), reason, columns_in(compact(call)))
+
+
+def out_of_range(expression: Expression, reason: str = "", *, is_decimal: bool = False) -> str:
     """Returns what an error says of an expression whose result no column can hold, or that fails for a reason."""
     if reason:
         return f"{show(expression)}: {reason}"
     if isinstance(expression, Call) and expression.operation == "days_after":
         return f"a date overflowed the years 1 to 9999: {show(expression)}"
-    return f"an int overflowed int64: {show(expression)}: use floats: apply cast(float) to an operand"
+    remedy = "use floats: apply cast(float) to an operand"
+    problem = "a decimal overflowed 18 digits" if is_decimal else "an int overflowed int64"
+    match expression:
+        case Call("cells.of_limbs"):  # its arguments are partial sums
+            name = next(iter(columns_in(expression))).rpartition(HIDDEN)[2]
+            return f"a sum overflowed 38 digits: {name}: {remedy}"
+        case Call(operation, (value, wanted)) if operation == WIDEN:
+            problem = "an int overflowed int64" if wanted == Lit("int") else "a number overflowed 38 digits"
+            expression = value
+        case Call(operation) if operation.startswith("wide_"):
+            problem = "a number overflowed 38 digits"
+    return f"{problem}: {show(expression)}: {remedy}"
 
 
 def not_a_number(expression: Call, text: str) -> str:
@@ -724,12 +741,16 @@ def function_of_call(expression: Call, functions: Sequence[Callable[[Any], Any]]
         except OverflowError as error:
             if known.may_fail and error.args:
                 raise RefusedValue(out_of_range(expression, error.args[0])) from None
+            is_decimal = Decimal in map(type, values) and expression.operation not in ("floor", "to_int")
+            if is_decimal or expression.operation.startswith(("wide_", WIDEN)):
+                raise RefusedValue(out_of_range(expression, is_decimal=is_decimal)) from None
             raise OverflowError(out_of_range(expression)) from None
         except (TypeError, AttributeError):  # in rows whose types nobody knows
             if "." not in expression.operation:
                 raise
             kinds = " and ".join([type(value).__name__ for value in values])
-            raise TypeError(f"{show(expression)}: not defined for {kinds}: convert the value with cast()") from None
+            place = f"{expression.operation}() of {', '.join(columns_in(compact(expression)))}"
+            raise TypeError(f"{place}: not defined for {kinds}: convert the value with cast()") from None
 
     return compute
 

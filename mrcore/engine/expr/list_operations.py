@@ -15,9 +15,8 @@ from decimal import Context, Decimal
 from typing import Any
 
 from mrcore.engine.expr.expression_types import common, converted
-from mrcore.engine.expr.expressions import INT_MAX, LET, Call, Lit, Operation, show
+from mrcore.engine.expr.expressions import INT_MAX, LET, Call, Lit, Operation, mistyped
 from mrcore.engine.expr.list_values import ANY, checked, element, elements, shown
-from mrcore.errors import UsageError
 from mrcore.kernels.expr.list_functions import NO_ELEMENT, list_error
 from mrcore.kernels.values.value import DECIMALS, counted
 
@@ -39,7 +38,6 @@ GIVE_ELEMENT = ("list.get", "list.min", "list.max")
 """Those that give one of them."""
 
 _NUMBERS = ("int", "float", "bool", *DECIMALS)
-_SPELLED = {"list.split": "str.split", "list.struct_field": "struct.field"}
 _STATE_IT = "state it, as with cast(list[str]) or cast(list[float])"
 
 _EXACT = Context(prec=60)  # that of the thread is the user's, and may have too few digits
@@ -67,9 +65,11 @@ def _typed(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Ex
     for at, (wanted, found) in enumerate(zip(known.takes, given, strict=False)):
         if wanted not in (found, "any"):
             is_text = wanted == "json" and found == "string" and expression.operation not in GIVE_FIELD
-            remedy = ": split text with str.split() first" if is_text else ""
+            remedy = ": split text with str.split(',') first" if is_text else ""
+            if wanted == "string":
+                remedy = ": convert it with cast(str)"
             what = f"not defined for {found}" if not at else f"got {found} for an argument of type {wanted}"
-            raise UsageError(f"{_shown(expression)}: {what}{remedy}")
+            raise mistyped(expression, f"{what}{remedy}")
     assert isinstance(arguments[-1], Lit)
     known_elements = "" if expression.operation in GIVE_FIELD else type_of_elements(arguments[0])
     kind = str(arguments[-1].value or known_elements or "json")
@@ -77,10 +77,10 @@ def _typed(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Ex
         fitting = ("string",) if name == "join" else _NUMBERS
         if kind not in (*fitting, "json"):
             remedy = f"convert them with cast(list[{'str' if name == 'join' else 'float'}])"
-            raise UsageError(f"{_shown(expression)}: not defined for elements of type {kind}: {remedy}")
+            raise mistyped(expression, f"not defined for elements of type {kind}: {remedy}")
         kind = kind if kind != "json" else "string" if name == "join" else "float"
     elif kind == "json" and name in ("min", "max", "sort", "unique", "n_unique"):
-        raise UsageError(f"{_shown(expression)}: its elements are not known to have one scalar type: {_STATE_IT}")
+        raise mistyped(expression, f"its elements are not known to have one scalar type: {_STATE_IT}")
     elif name == "contains":
         kind, arguments[1] = _searched(expression, kind, *made[1])
     arguments[-1], first = Lit(kind), arguments[0]
@@ -97,7 +97,7 @@ def _searched(expression: Call, kind: str, item: Expression, found: str) -> tupl
     """Returns the type as which elements are compared with an item, and the item as such a value."""
     alike = common([kind, found]) if kind != "json" else found if found in ("null", "string", *_NUMBERS[:3]) else None
     if alike is None or (kind != "json" and alike not in (kind, "float")) or (alike == "float" and kind in DECIMALS):
-        raise UsageError(f"{_shown(expression)}: cannot look for {found} among elements of type {kind}: {_STATE_IT}")
+        raise mistyped(expression, f"cannot look for {found} among elements of type {kind}: {_STATE_IT}")
     if kind == "json":  # 1 equals 1.0
         return kind, converted(item, found, "float") if found == "int" and not _is_long(item) else item
     return alike, converted(item, found, alike)
@@ -106,10 +106,6 @@ def _searched(expression: Call, kind: str, item: Expression, found: str) -> tupl
 def _is_long(item: Expression) -> bool:
     """Whether a float may not have an int."""
     return not isinstance(item, Lit) or not isinstance(item.value, int) or abs(item.value) >= 1 << 53
-
-
-def _shown(call: Call) -> str:
-    return f"{show(call.arguments[0])}.{_SPELLED.get(call.operation, call.operation)}()"
 
 
 def _split(text: str, by: str, inclusive: bool, _: str = "") -> list[str]:

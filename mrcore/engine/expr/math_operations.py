@@ -16,9 +16,8 @@ from typing import Any
 from xxhash import xxh3_64_intdigest
 
 from mrcore.engine.expr.expression_types import converted, typed_by_table, typed_call
-from mrcore.engine.expr.expressions import INT_MAX, Call, Expression, Lit, Operation, show
+from mrcore.engine.expr.expressions import INT_MAX, Call, Expression, Lit, Operation, mistyped
 from mrcore.engine.expr.wide_types import widened
-from mrcore.errors import UsageError
 from mrcore.formats.row_form import WIDE_DECIMALS, WIDE_TYPES
 from mrcore.kernels.expr.math_functions import negative_exponent, not_converted, not_in_range
 from mrcore.kernels.values.value import DECIMALS, counted
@@ -164,7 +163,7 @@ def _typed_hash(call: Call, given: Sequence[Typed]) -> Typed:
     if kind in WIDE_TYPES:
         return Call(call.operation, (widened(value, kind), seed)), "int"
     if kind == "json":
-        raise UsageError(f"{show(call)}: not defined for json: state the type of the column where it is read")
+        raise mistyped(call, "not defined for json: state the type of the column where it is read")
     return Call(call.operation, (value, seed)), "int"
 
 
@@ -175,7 +174,7 @@ def _typed_required(call: Call, given: Sequence[Typed]) -> Typed:
 
 def _typed_to_bool(call: Call, given: Sequence[Typed]) -> Typed:
     if given[0][1] == "string":
-        raise UsageError(f"{show(call)}: not defined for string: compare it with a text, as in == 'true'")
+        raise mistyped(call, "not defined for string: compare it with a text, as in == 'true'")
     return given[0] if given[0][1] == "bool" else _of("not", _of("equal", given[0], (Lit(0), "int")))
 
 

@@ -7,9 +7,9 @@ Arithmetic has operations of its own, without the check of the range of int64.
 
 from __future__ import annotations
 
-from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, Call, Expression, Lit, literals_of, set_of, show
+from mrcore.engine.expr.expressions import IS_IN, OPERATIONS, Call, Expression, Lit, literals_of, mistyped, set_of
 from mrcore.engine.expr.wide_values import WIDEN, widen
-from mrcore.errors import UsageError
+from mrcore.errors import type_error
 from mrcore.formats.row_form import WIDE_DECIMALS, WIDE_TYPES
 from mrcore.kernels.values.value import DECIMALS
 
@@ -39,7 +39,7 @@ def typed_wide(call: Call, given: Sequence[Typed], typed_call: Callable[[Call, S
     if name == WIDEN or name in _CASTS:
         wanted = _CASTS.get(name) or str(getattr(call.arguments[1], "value", ""))
         if kind == "uuid" and wanted not in ("uuid", "string"):
-            raise UsageError(f"{show(call)}: not defined for uuid: convert it with cast(str)")
+            raise mistyped(call, "not defined for uuid: convert it with cast(str)")
         return Call(WIDEN, (first, Lit(wanted))), wanted
     if name == "is_null":
         return Call(name, (widened(first, kind),)), "bool"
@@ -50,13 +50,13 @@ def typed_wide(call: Call, given: Sequence[Typed], typed_call: Callable[[Call, S
     are_texts = [found == "string" and isinstance(one, Lit) and "same" in takes for one, found in alike]
     common = common_wide([found for (_, found), is_text in zip(alike, are_texts, strict=True) if not is_text])
     if common is None or (common == "uuid" and "same" not in takes):
-        types = " and ".join([found for _, found in given])
-        raise UsageError(f"{show(call)}: not defined for {types}: convert to one type with cast(str) or cast(float)")
+        types = " and ".join(dict.fromkeys([found for _, found in alike or given]))
+        raise mistyped(call, f"not defined for {types}: convert to one type with cast(str) or cast(float)")
     if common == "float" or "float" in takes:
         floats = [(widened(one, "float"), "float") if found in WIDE_TYPES else (one, found) for one, found in given]
         return typed_call(Call(name, call.arguments), floats)
     if "." in name:
-        raise UsageError(f"{show(call)}: not defined for {common}: convert it with cast(float) or cast(str)")
+        raise mistyped(call, f"not defined for {common}: convert it with cast(float) or cast(str)")
     if name in ("equal", "less", "choose"):
         arguments = [_as(*one, common, is_compared=name != "choose") for one in alike]
         if name == "choose":
@@ -65,7 +65,7 @@ def typed_wide(call: Call, given: Sequence[Typed], typed_call: Callable[[Call, S
     places = [places_of(found) for _, found in alike]
     gives = 0 if name == "floor" else sum(places) if name == "multiply" else max(places)
     if gives >= len(WIDE_DECIMALS):
-        raise UsageError(f"{show(call)}: {gives} decimal places, and the limit is {len(WIDE_DECIMALS) - 1}")
+        raise mistyped(call, f"{gives} decimal places, and the limit is {len(WIDE_DECIMALS) - 1}")
     made = Call(f"wide_{name}", tuple([one for one, _ in given]))
     if call.operation == name and (name == "floor" or common == "uint64"):  # their results are ints
         wanted = "uint64" if common == "uint64" and name in ("add", "multiply", "absolute", "round") else "int"
@@ -86,7 +86,7 @@ def _literal(text: object, kind: str) -> Expression:
     try:
         widen(text, kind)
     except (ValueError, ArithmeticError):
-        raise UsageError(f"cannot convert {text!r} to a {kind}: write a value of that type") from None
+        raise type_error("", f"cannot convert {text!r} to a {kind}: write a value of that type") from None
     return widened(Lit(str(text)), kind)
 
 
@@ -97,7 +97,7 @@ def _is_in(call: Call, value: Expression, kind: str) -> Expression:
         try:
             made = None if one.value is None else widen(one.object, kind)
         except (ValueError, TypeError):
-            raise UsageError(f"cannot convert {one.object!r} to a {kind}: write a value of that type") from None
+            raise type_error("", f"cannot convert {one.object!r} to a {kind}: write a value of that type") from None
         except ArithmeticError:  # no value of the type equals it
             continue
         texts.append(None if made is None else widen(made, "string"))

@@ -18,7 +18,7 @@ from xxhash import xxh3_64_intdigest
 from mrcore.engine.column_names import BOUNDS, HIDDEN, PIECE_KEY, PIECES, TIMES
 from mrcore.engine.expr.expressions import Call, Col, Expression, columns_in, is_native, show
 from mrcore.engine.operators import Operator
-from mrcore.errors import UsageError
+from mrcore.errors import type_error
 from mrcore.formats.discovery.paths import HELD, INTERMEDIATE
 from mrcore.formats.row_form import PLAIN_TYPES, Column
 from mrcore.kernels.values.cell_types import list_layout, logical_type, nested_type
@@ -575,7 +575,7 @@ def check_condition(condition: Expression, types: Mapping[str, str]) -> None:
     from mrcore.engine.expr.expression_types import type_of
 
     if (found := type_of(condition, types)) not in ("bool", "null"):
-        raise UsageError(f"where({show(condition)}): the condition is {found}, not bool: use a comparison")
+        raise type_error(f"where({show(condition)})", f"the condition is {found}, not bool: use a comparison")
 
 
 def prune(steps: tuple[RowStep, ...], wanted: Collection[str]) -> tuple[tuple[RowStep, ...], dict[str, None]]:

@@ -72,6 +72,7 @@ class RowProgram:
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool = False) -> None:
         made = CompiledSteps(columns, steps, numbered=numbered)
         self._faults = [step.expression for step in made.steps]
+        self._gives_decimal = [made.types[step.out].startswith("decimal") for step in made.steps]
         self.may_fail = made.may_fail()
         program = [(made.operation_of(step), *step[1:-1]) for step in made.steps]
         watched = made.watched
@@ -138,8 +139,10 @@ class RowProgram:
             made = self.computer.run(columns)
         except OverflowError as error:
             call: Any = self._faults[error.args[0]]
-            describe = not_a_number if call.operation in PARSES else out_of_range
-            raise OverflowError(describe(call, *error.args[1:])) from None
+            if call.operation in PARSES:
+                raise OverflowError(not_a_number(call, *error.args[1:])) from None
+            is_decimal = self._gives_decimal[error.args[0]]
+            raise OverflowError(out_of_range(call, *error.args[1:], is_decimal=is_decimal)) from None
         if self.computer.failures:  # date(x) and timestamp(x) fail on the same values, which count once
             found = {kind_of_failures(self._faults[one[0]]): one for one in reversed(self.computer.failures)}
             for kind, (_, count, first) in found.items():

@@ -261,6 +261,8 @@ def write_groups(
             part.add(columns)
             rows += columns.rows
     except OverflowError as error:
+        if isinstance(error.args[0], str):  # of an expression on the results
+            raise MrcoreError(str(error)) from error
         raise _overflow_error(grouping, error.args[0]) from error
     except MemoryError as error:
         if not error.args or not isinstance(error.args[0], int):
@@ -278,6 +280,8 @@ def _rows_of(merge: Iterable[memoryview], reader: GroupReader, progress: Callabl
 
 def _overflow_error(grouping: Grouping, result: int) -> MrcoreError:
     column = grouping.aggregates[result - len(grouping.by)]
+    if column.column.startswith(("value ", "inner ")):  # a temporary column, which no reader knows
+        return MrcoreError(f"a sum overflowed int64: {column.name}: convert its values with cast(float)")
     return MrcoreError(
         f"a sum overflowed int64: {column.name}: read its column as floats, with --type {column.column}=float, "
         "or convert it with cast(float)"

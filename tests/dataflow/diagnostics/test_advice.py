@@ -61,10 +61,10 @@ def flat_maps(made, count):
 
 CASES = {  # what the error says: what meets it, what follows the advice, and its column v
     "use &, | and ~": (lambda: values(n > 0 and n < 2), lambda: values((n > 0) & (n < 2)), [True, False]),
-    "convert one, with cast()": (lambda: values(n == s), lambda: values(n.cast(str) == s), [False, False]),
-    "date() or timestamp()": (
+    "cast(float) or cast(str)": (lambda: values(n == s), lambda: values(n.cast(str) == s), [False, False]),
+    "cast(str).timestamp()": (
         lambda: values(day > datetime.date(2026, 1, 31), day="binary"),
-        lambda: values(day.cast(str).date() > datetime.date(2026, 1, 31), day="binary"),
+        lambda: values(day.cast(str).timestamp() > datetime.date(2026, 1, 31), day="binary"),
         [False, True],
     ),
     "convert it with cast(float)": (lambda: values(s + 1), lambda: values(s.cast(float) + 1), [8.0, None]),

@@ -1,0 +1,278 @@
+"""Restates a type error in the terms of the user's program.
+
+Types are checked after lowering, where ``fill_null`` has become ``choose``, and operands have temporary columns. Plans
+cannot carry the original calls, because their digests and texts identify the state of streams. So only expressions
+record them, and after an error their parts are planned one by one, to find the innermost call that fails. The
+conversions that the error suggests are tried in the same way, and those that pass are shown as code.
+"""
+
+from __future__ import annotations
+
+import bisect
+import contextlib
+import itertools
+import re
+import warnings
+from typing import Any
+
+from mrcore.base.notes import rewritten_notes
+from mrcore.base.tuples import NamedTuple
+from mrcore.dataflow.arguments import Recorded
+from mrcore.dataflow.expr.duration import Duration
+from mrcore.dataflow.expr.expressions import Expr, Then, When, col, expression_of
+from mrcore.dataflow.expr.placeholders import selectors_in
+from mrcore.dataflow.expr.selection import named_columns
+from mrcore.dataflow.expr.time_functions import duration, from_epoch
+from mrcore.dataflow.namespaces import SPELLED, Namespace
+from mrcore.engine.aggregates import column_aggregates
+from mrcore.engine.aggregates.registry import AGGREGATES, identify
+from mrcore.engine.expr.expressions import CALLS_MAX, SHOWN_MAX, Col
+from mrcore.errors import MrcoreError
+from mrcore.plan.properties import schema_of
+from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
+from mrcore.plan.unions import difference
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator, Mapping, Sequence
+
+    from mrcore.dataflow.dataset import Dataset
+
+_OMITTED = "..."
+_DEPTH_MAX = 12  # of the calls that are printed, and of the rounds of the search; a loop may have made thousands
+_ITEMS_MAX = 8  # of a list or a dict
+_PUBLIC_NAMES = {"all_columns": "all", "row_count": "len", "topk": "top_k"}
+_SIGNS = {
+    "add": "+", "sub": "-", "mul": "*", "truediv": "/", "floordiv": "//", "mod": "%", "pow": "**", "and": "&",
+    "or": "|", "eq": "==", "ne": "!=", "lt": "<", "le": "<=", "gt": ">", "ge": ">=",
+}  # fmt: skip
+_OPERATORS = {
+    **{f"__{name}__": f"({{0}} {sign} {{1}})" for name, sign in _SIGNS.items()},
+    **{f"__r{name}__": f"({{1}} {sign} {{0}})" for name, sign in _SIGNS.items()},
+    "__neg__": "(-{0})",
+    "__invert__": "(~{0})",
+    "__getitem__": "{0}[{1}]",
+}
+_TAKE_TEXTS = ("col", "exclude", "lit", "coalesce", "when")  # in other functions of the module, a str is a column
+_CONVERSIONS: dict[str, Callable[[Expr], Expr]] = {  # by how remedies spell them
+    "cast(str).timestamp()": lambda values: values.cast(str).timestamp(),
+    "cast(float)": lambda values: values.cast(float),
+    "cast(int)": lambda values: values.cast(int),
+    "cast(str)": lambda values: values.cast(str),
+    "cast(list[str])": lambda values: values.cast(list[str]),
+    "cast(list[float])": lambda values: values.cast(list[float]),
+    "dt.epoch()": lambda values: values.dt.epoch(),
+    "dt.total_seconds()": lambda values: values.dt.total_seconds(),
+    "mr.from_epoch()": from_epoch,
+    "str.to_datetime()": lambda values: values.str.to_datetime(),
+    "str.split(',')": lambda values: values.str.split(","),
+}
+
+
+def restate(error: MrcoreError, call: Any, frame: Any, rows: Dataset[Any], keys: Sequence[str] = ()) -> None:
+    """Changes the message of a :func:`mrcore.errors.type_error`, if the user has made the call that runs in a frame.
+
+    The expressions of the call read ``rows``, which have no lineage, and may be grouped by ``keys``.
+    """
+    if not _is_called_by_user(frame):
+        return
+    with rewritten_notes(lambda _: ""), warnings.catch_warnings(action="ignore"):
+        error.args = (_Search(rows._rows(), keys).message(error, WrittenCall(*call)),)
+    error._mismatch = ""  # so that a call further out, such as pipe(), leaves it
+
+
+def _is_called_by_user(frame: Any) -> bool:
+    caller = frame.f_back
+    while caller is not None and (module := caller.f_globals.get("__name__", "")).startswith("mrcore."):
+        if module.endswith(".deferred"):  # which repeats the user's calls
+            return True
+        if caller.f_code is frame.f_code or not module.startswith("mrcore.dataflow."):
+            return False
+        caller = caller.f_back
+    return True
+
+
+class _Search(NamedTuple):
+    """Plans expressions on the rows of a dataset or of its groups. It runs no job."""
+
+    rows: Dataset[Any]
+    keys: Sequence[str]
+
+    def message(self, error: MrcoreError, call: WrittenCall) -> str:
+        """Returns the call that is at fault, the reason, and the corrected call if there is one."""
+        failing = self._innermost_failing(call)
+        if (inner_call := _call_of(failing)) is not None:
+            call = inner_call
+            error = self._error_of(failing) or error
+        code = _code_of(call)
+        if inner_call is None and (code.startswith("write_") or "://" in code):  # its arguments may hold passwords
+            code = f"{call.function.__name__}()"
+        reason = error._mismatch
+        schema = schema_of(self.rows.plan) or NO_COLUMNS
+        if not schema:  # the optimizer has met the error, in a branch of a union or behind a function
+            return f"{code}: {reason}" if (reason := difference(self.rows.plan)) else str(error)
+        for name in error._columns:
+            problem = reason.partition(": ")[0]
+            if name not in schema and f"column {name!r}" in problem:  # a temporary one, which the remedy names too
+                reason = f"{problem.replace(f'column {name!r}', 'the value')}: take a scalar with .list or .struct"
+            elif problem.endswith("for json") and schema.logical_type(name).unit == TIMEDELTA:
+                reason = "not defined for durations: dt.total_seconds() gives a number"
+        # A call on several columns does not say which of them is meant.
+        unnamed = [repr(name) for name in error._columns if name in schema and repr(name) not in code + reason]
+        place = f" of column {', '.join(unnamed[:3])}" if unnamed else ""
+        if inner_call is not None and _OMITTED not in code and not selectors_in(expression_of(failing).unresolved):
+            reason = self._with_tested_remedy(call, reason)
+        return f"{code}{place}: {reason}"
+
+    def _innermost_failing(self, call: WrittenCall) -> Any:
+        """Returns the part of the arguments that has a type error although its own operands have none, or None."""
+        failing = None
+        operands = _operands_of(call)
+        for _ in range(_DEPTH_MAX):
+            if (part := next(filter(self._is_mistyped, operands), None)) is None:
+                break
+            # A chain of methods may be thousands of calls long, and all that follow the faulty one fail too.
+            chain = [part]
+            while len(chain) < CALLS_MAX and (operands := _operands_of(_call_of(chain[-1]))):
+                chain.append(operands[0])
+            failing = chain[bisect.bisect_left(chain, True, key=lambda link: not self._is_mistyped(link)) - 1]
+            operands = _operands_of(_call_of(failing))
+        return failing
+
+    def _with_tested_remedy(self, call: WrittenCall, reason: str) -> str:
+        """Tries the conversions that a reason names on each operand, and on all. If none can help, it drops them."""
+        problem, _, remedy = reason.rpartition(": ")
+        positions = range(len(_operands_of(call)))
+        errors = []
+        for spelling in re.findall("|".join(map(re.escape, _CONVERSIONS)), remedy):
+            for chosen in [*[[position] for position in positions], positions]:
+                with contextlib.suppress(MrcoreError):
+                    corrected = _converted(call, _CONVERSIONS[spelling], (at in chosen for at in positions))
+                    if (error := self._error_of(corrected)) is None:
+                        return f"{reason}; for example, {_code_of(corrected, _DEPTH_MAX + 1)}"
+                    errors.append(error)
+        is_useless = errors and all(error._mismatch for error in errors)
+        return f"{problem}: use values of other types" if is_useless else reason
+
+    def _is_mistyped(self, value: Any) -> bool:
+        return (error := self._error_of(value)) is not None and bool(error._mismatch)
+
+    def _error_of(self, value: Any) -> MrcoreError | None:
+        try:
+            columns = named_columns("select", self.rows.plan, [value], keys=self.keys)
+            self.rows.select([Expr(expression, name) for name, expression in columns.items()])
+        except MrcoreError as error:
+            return error
+        return None
+
+
+class WrittenCall(NamedTuple):
+    """A call of the user's program. The first argument of a method is its object."""
+
+    function: Any
+    arguments: Sequence[Any]
+    keywords: Mapping[str, Any]
+
+    @property
+    def continues_when(self) -> bool:
+        """Whether it is a link of ``when().then().otherwise()``, which counts as one call."""
+        return self.function in (When.then, Then.when, Then.otherwise)
+
+
+def _call_of(value: Any) -> WrittenCall | None:
+    """Returns the call that made an expression or an aggregate; None for other values, and after unpickling."""
+    if isinstance(value, Recorded) and hasattr(value, "_written"):
+        return WrittenCall(*value._written)
+    if isinstance(value, Expr):  # a column of a dataset, or an aggregate whose method was called
+        leaf = value._calls
+        return WrittenCall(col, [leaf.name], {}) if type(leaf) is Col else _call_of(getattr(leaf, "option", None))
+    if isinstance(value, Duration):
+        return WrittenCall(duration, [], {"seconds": value.total_seconds()})
+    if (identity := identify(value)) is None:
+        return None
+    if identity[0] == "median":
+        return WrittenCall(column_aggregates.median, [value.column], {})
+    definition = AGGREGATES[identity[0]]
+    arguments = [value.column, definition.argument and getattr(value, definition.argument.keyword)]
+    return WrittenCall(type(value), [argument for argument in arguments if argument is not None], definition.options)
+
+
+def _operands_of(call: WrittenCall | None) -> list[Any]:
+    """Returns the expressions and aggregates among the arguments of a call."""
+    operands: list[Any] = []
+    while call is not None:
+        _mapped_arguments(call, operands.append)
+        call = _call_of(call.arguments[0]) if call.continues_when else None
+    return operands
+
+
+def _converted(call: WrittenCall, convert: Callable[[Expr], Expr], is_chosen: Iterator[bool]) -> Any:
+    """Repeats a call with a conversion of some operands, given a flag for each."""
+    arguments, keywords = _mapped_arguments(call, lambda old: convert(expression_of(old)) if next(is_chosen) else old)
+    if call.continues_when and (earlier := _call_of(arguments[0])):
+        arguments[0] = _converted(earlier, convert, is_chosen)
+    return call.function(*arguments, **keywords)
+
+
+def _mapped_arguments(call: WrittenCall, change: Callable[[Any], Any]) -> tuple[list[Any], dict[str, Any]]:
+    def mapped(value: Any, *, is_name: bool = False) -> Any:
+        if isinstance(value, Namespace):
+            return type(value)(change(value._values))
+        if type(value) in (list, tuple):
+            return [mapped(item, is_name=is_name) for item in value]
+        if is_name and type(value) is str:
+            column = col(value)
+            changed = change(column)
+            return value if changed is column else changed
+        return change(value) if isinstance(value, Expr) or identify(value) else value
+
+    takes_names = "." not in call.function.__qualname__ and call.function.__name__ not in _TAKE_TEXTS
+    start = 1 if call.continues_when else 0
+    arguments = [*call.arguments[:start], *mapped(call.arguments[start:], is_name=takes_names)]
+    return arguments, {name: mapped(value) for name, value in call.keywords.items()}
+
+
+def _code_of(value: Any, depth: int = _DEPTH_MAX) -> str:
+    """Returns a value or a call as Python code, with :data:`_OMITTED` for what is unknown or too long."""
+    if depth < 0:
+        return _OMITTED
+    if (call := value if isinstance(value, WrittenCall) else _call_of(value)) is not None:
+        return _code_of_call(call, depth - 1)
+    if isinstance(value, Namespace):
+        return _code_of(value._values, depth) + SPELLED[type(value).__name__]
+    if type(value) in (list, tuple):
+        return f"[{_joined([_code_of(item, depth) for item in value[: _ITEMS_MAX + 1]])}]"
+    if type(value) is dict:
+        pairs = itertools.islice(value.items(), _ITEMS_MAX + 1)
+        return "{" + _joined([f"{key!r}: {_code_of(item, depth)}" for key, item in pairs]) + "}"
+    if type(value) is type:
+        return value.__name__ if value.__module__ == "builtins" else f"{value.__module__}.{value.__name__}"
+    if isinstance(value, str) and not getattr(value, "family", ""):  # mr.Int8 is one, and cast() takes "int8" for it
+        return repr(getattr(value, "width", "") or value)
+    # Other objects are left out, because repr() of a dataset runs a job.
+    is_plain = type(value).__module__ in (
+        "builtins",
+        "datetime",
+        "decimal",
+        "types",
+    )
+    return repr(value) if is_plain and not repr(value).startswith("<") else _OMITTED
+
+
+def _code_of_call(call: WrittenCall, depth: int) -> str:
+    name = call.function.__name__.lower()
+    parts = [_code_of(argument, depth) for argument in call.arguments]
+    parts += [f"{keyword}={_code_of(value, depth)}" for keyword, value in call.keywords.items()]
+    parts = [part if len(part) <= SHOWN_MAX else _OMITTED for part in parts]
+    if name == "lit" and parts[0].startswith("mr.duration("):  # which has the methods of its literal
+        return parts[0]
+    if name in _OPERATORS:
+        return _OPERATORS[name].format(*parts)
+    if "." not in call.function.__qualname__:  # it is no method
+        return f"mr.{_PUBLIC_NAMES.get(name, name)}({_joined(parts)})"
+    method = f"{name.replace('__', '')}({_joined(parts[1:])})"
+    return method if hasattr(type(call.arguments[0]), "_plan") else f"{parts[0]}.{method}"
+
+
+def _joined(parts: list[str]) -> str:
+    return ", ".join(parts if len(parts) <= _ITEMS_MAX else [*parts[:_ITEMS_MAX], _OMITTED])
