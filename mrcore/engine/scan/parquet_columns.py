@@ -10,7 +10,7 @@ from mrcore.kernels.values.cell_types import is_wide_cell, logical_type, scale_o
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Container, Sequence
 
     from mrcore.formats.parquet.parquet_footer import Chunk, Footer
     from mrcore.formats.parquet.parquet_schema import Leaf
@@ -23,16 +23,20 @@ _BIT_PACKED = 1 << 4
 _ENCODINGS = 0b11_1111_1101  # all of the format up to BYTE_STREAM_SPLIT; BIT_PACKED is often listed without a use
 
 
-def leaves_of(footer: Footer, columns: Sequence[Column]) -> list[Leaf | None] | str:
+def leaves_of(footer: Footer, columns: Sequence[Column], nested: Container[int] = ()) -> list[Leaf | None] | str:
     """Returns the leaf of each column, with None for an optional one that the file lacks; or why pyarrow must read it.
 
     That includes files that do not match the columns: the reader with pyarrow reports those.
+    The indices in ``nested`` get None, because :mod:`mrcore.engine.scan.nested_columns` reads these columns.
     """
     known = footer.schema.columns
     found = list["Leaf | None"]()
     if footer.is_encrypted or footer.schema.has_duplicates:
         return "encrypted columns" if footer.is_encrypted else "duplicate column names"
-    for column in columns:
+    for index, column in enumerate(columns):
+        if index in nested:
+            found.append(None)
+            continue
         name = ".".join(column.path) or column.name
         names = column.path[:1] or (name, name.partition(".")[0])
         leaf = None if len(column.path) > 1 else known.get(name)
@@ -74,7 +78,7 @@ def why_unreadable(leaf: Leaf, chunk: Chunk) -> str:
     """Returns why pyarrow must read a column chunk; empty if the native scan can."""
     if codec_of(chunk.codec) is None:
         return f"{CODECS[chunk.codec] if 0 <= chunk.codec < len(CODECS) else 'unknown'} compression"
-    has_old_levels = leaf.is_optional and chunk.encodings & (_RLE | _BIT_PACKED) == _BIT_PACKED
+    has_old_levels = (leaf.is_optional or not leaf.is_flat) and chunk.encodings & (_RLE | _BIT_PACKED) == _BIT_PACKED
     if chunk.encodings & ~_ENCODINGS or has_old_levels:
         return f"column {leaf.path[0]!r} has an uncommon encoding"
     return f"column {leaf.path[0]!r} is in another file" if chunk.is_external else ""

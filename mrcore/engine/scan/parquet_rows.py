@@ -4,8 +4,7 @@ Parquet is decoded natively wherever :mod:`mrcore.engine.scan.parquet_columns` a
 formats go to :mod:`mrcore.engine.scan.table_rows`, which loads pyarrow.
 
 The native scan exists because loading pyarrow takes as long as a short query, and because pyarrow expands every value
-before a filter sees it. Nested columns stay with pyarrow: it reads the repetition levels of every writer, and takes
-less time than the steps that follow.
+before a filter sees it. Nested columns are decoded by :mod:`mrcore.engine.scan.nested_columns`.
 
 - The scan reads byte ranges, as object stores offer them. With a mapping, every codec library would have to survive the
   SIGBUS of a truncated file.
@@ -26,6 +25,7 @@ from typing import Any
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.scan.bad_values import bad_value
+from mrcore.engine.scan.nested_columns import NestedColumn, nested_columns
 from mrcore.engine.scan.parquet_columns import AS_BATCHES, leaves_of, why_unreadable
 from mrcore.engine.scan.parquet_splits import Piece, Pruner, leaves_under, owned_groups, pieces_in, pieces_of
 from mrcore.errors import BadRecordError, shown
@@ -191,8 +191,12 @@ class ParquetReader:
                 may_divide = not isinstance(leaves, str) and object_of(fd) is None  # both tasks would fetch its chunks
                 pieces, pruned = pieces_of(footer, span, self._wanted, self._pruner, may_divide=may_divide)
                 self.pruned += pruned
+                # Pages of lists do not say which rows they have, so their row groups stay undivided.
+                nested = {} if self._source.as_batches else nested_columns(footer, self._wanted)
+                if nested and span.row_range is None:
+                    leaves = leaves_of(footer, self._wanted, nested)
                 with self._expecting(fd, footer, pieces):
-                    yield from self._read_parquet(fd, source, footer, leaves, pieces)
+                    yield from self._read_parquet(fd, source, footer, leaves, pieces, nested)
             else:
                 file = self._open_table(fd, span.path)
                 _check_names(file, span)
@@ -251,7 +255,7 @@ class ParquetReader:
         first_row = group.first_row
 
         def read(start: int, stop: int) -> Iterator[Columns]:
-            return self._read_piece(source, footer, Piece(group, start - first_row, stop - first_row), chunks)
+            return self._read_piece(source, footer, Piece(group, start - first_row, stop - first_row), chunks, {})
 
         batch_rows = footer.record_batch_rows(group, [column.name for column in self._wanted])
         return Segment(first_row, first_row + group.rows, batch_rows, read)
@@ -274,7 +278,7 @@ class ParquetReader:
                 footer = read_footer(source, path, self._source.form)
                 if not isinstance(leaves := self._leaves_of(footer), str):
                     for piece in _sampled(footer, places):
-                        batches = self._read_parquet(fd, source, footer, leaves, (piece,))
+                        batches = self._read_parquet(fd, source, footer, leaves, (piece,), {})
                         yield from itertools.islice(batches, SAMPLE_BATCHES)
                     return
             file = open_columnar(self._source.form, fd, path)
@@ -294,7 +298,13 @@ class ParquetReader:
         return AS_BATCHES if self._source.whole and self._source.as_batches else leaves_of(footer, self._wanted)
 
     def _read_parquet(
-        self, fd: int, source: ByteRanges, footer: Footer, leaves: list[Leaf | None] | str, pieces: Sequence[Piece]
+        self,
+        fd: int,
+        source: ByteRanges,
+        footer: Footer,
+        leaves: list[Leaf | None] | str,
+        pieces: Sequence[Piece],
+        nested: dict[int, NestedColumn],
     ) -> Iterator[Columns]:
         file = None
         if isinstance(leaves, str):
@@ -304,20 +314,29 @@ class ParquetReader:
                 yield from self._read_table(file, piece, footer.path)
             return
         self._begin_file(footer, leaves)
+        leaves = [*leaves, *[leaf for column in nested.values() for leaf in column.leaves]]
         for piece in pieces:
             chunks = [leaf and footer.chunk(piece.group, leaf) for leaf in leaves]
             if reason := _why_unreadable(leaves, chunks):
                 file = file or self._open_table(fd, footer.path, reason)
                 yield from self._read_table(file, piece, footer.path)
-            else:
-                yield from self._read_piece(source, footer, piece, chunks)
+                continue
+            opened = {column: column.open(self._pool, source, footer, piece.group) for column in set(nested.values())}
+            cursors = {index: opened[column] for index, column in nested.items()}
+            try:
+                yield from self._read_piece(source, footer, piece, chunks, cursors)
+            except BadValueError:  # pyarrow reads the rest, or says what is wrong with it
+                rest = piece._replace(start=self._scan.first_row - piece.group.first_row)
+                yield from self._read_table(self._open_table(fd, footer.path), rest, footer.path)
 
-    def _read_piece(self, source: ByteRanges, footer: Footer, piece: Piece, chunks: Chunks) -> Iterator[Columns]:
-        for cursor, leaf, chunk in zip(self._cursors, self._leaves, chunks, strict=True):
+    def _read_piece(
+        self, source: ByteRanges, footer: Footer, piece: Piece, chunks: Chunks, nested: dict[int, ColumnCursor]
+    ) -> Iterator[Columns]:
+        for cursor, leaf, chunk in zip(self._cursors, self._leaves, chunks, strict=False):  # nested leaves follow
             if cursor is not None and chunk is not None and (codec := codec_of(chunk.codec)) is not None:
                 read_into = _index_reader(footer, piece.group) if leaf is footer.index_leaf else source.read_into
                 cursor.open(read_into, shown(footer.path), chunk.start, chunk.size, codec, chunk.values)
-        return self._read_native(piece, footer, _batch_rows(piece.group, chunks))
+        return self._read_native(piece, footer, _batch_rows(piece.group, chunks), nested)
 
     def _make_cursors(self, footer: Footer, leaves: list[Leaf | None]) -> None:
         """Makes a cursor for each leaf, unless the last file had the same ones."""
@@ -337,7 +356,9 @@ class ParquetReader:
                 report_missing(name, footer.path)
         report_omissions(footer.pandas_metadata, footer.path)
 
-    def _read_native(self, piece: Piece, footer: Footer, batch_rows: int) -> Iterator[Columns]:
+    def _read_native(
+        self, piece: Piece, footer: Footer, batch_rows: int, nested: dict[int, ColumnCursor]
+    ) -> Iterator[Columns]:
         path = footer.path
         sample = self._source.sample
         draw = None
@@ -369,14 +390,21 @@ class ParquetReader:
         if self._source.as_batches:  # the function sees where batches end
             batch_rows = BATCH
             period = footer.record_batch_rows(group, [column.name for column in self._wanted])
+        all_cursors = [nested.get(index, cursor) for index, cursor in enumerate(self._cursors)]
+        rejected = 0  # before the batch that is being read
         try:
-            scan.begin(self._cursors, group.first_row, piece.start, piece.stop, draw, batch_rows, conditions, period)
+            scan.begin(all_cursors, group.first_row, piece.start, piece.stop, draw, batch_rows, conditions, period)
             while rows := scan.read():
                 self.rows += rows
+                rejected = scan.rejected
                 yield columns
             self.rows = self.rows + scan.rejected
             self.filtered = self.filtered + scan.rejected
         except BadValueError as error:
+            if nested:
+                self.rows += rejected
+                self.filtered += rejected
+                raise
             index, row = error.args
             error_for_user = self._bad_value(footer, piece.group.first_row + row, index)
             raise error_for_user from error_for_user.__cause__

@@ -54,6 +54,7 @@ class Leaf(NamedTuple):
     unit: str
     type: FieldType | None
     annotation: tuple[Any, ...] = ("",)
+    repetitions: tuple[int, ...] = ()  # of each field on its path
 
 
 class Schema(NamedTuple):
@@ -127,7 +128,7 @@ def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
     leaves = list[Leaf]()
     columns = list[tuple[str, Leaf | None]]()
     at = 0
-    groups: list[list[Any]] = []  # the name of each open group, and the number of children that are still to come
+    groups: list[list[Any]] = []  # of each open group: its name, the children still to come, and its repetition
     originals: Sequence[_Original | None] | None = None
     for number in range(count):
         fields, at = read_struct(elements, at, _ELEMENT)
@@ -144,13 +145,13 @@ def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
         path = (*[group[0] for group in groups[1:]], name.decode())
         leaf = None
         if children or physical is None:
-            groups.append([path[-1], children or 0])
+            groups.append([path[-1], children or 0, repetition or REQUIRED])
         elif not BOOLEAN <= physical <= FIXED_LEN_BYTE_ARRAY or repetition not in (REQUIRED, OPTIONAL, REPEATED):
             raise ValueError(f"column {path[-1]!r} has an invalid type")
         else:
             is_flat = len(path) == 1 and repetition != REPEATED
             annotation = _annotation(logical, converted, precision, scale)
-            found = _type_of(physical, width or 0, annotation) if is_flat else None
+            found = leaf_type(physical, width or 0, annotation) if is_flat else None
             if found is not None and originals is not None:
                 found = _restored(found, annotation, originals[len(columns)])
             unit = annotation[2] if annotation[0] == "timestamp" else ""
@@ -168,6 +169,7 @@ def parse_schema(elements: bytes, count: int, stored: bytes | None) -> Schema:
                 unit,
                 found,
                 annotation,
+                (*[group[2] for group in groups[1:]], repetition),
             )
             leaves.append(leaf)
         if len(path) == 1:
@@ -207,7 +209,8 @@ def _annotation(
     return name, *fields
 
 
-def _type_of(physical: int, width: int, annotation: tuple[Any, ...]) -> FieldType | None:
+def leaf_type(physical: int, width: int, annotation: tuple[Any, ...]) -> FieldType | None:
+    """Returns the type of a leaf without what the stored Arrow schema adds; None if it is not recognized."""
     match annotation:
         case ("",) if physical == FIXED_LEN_BYTE_ARRAY:
             return FieldType("binary", _fixed_name(width)) if 0 < width < 1 << 28 else None

@@ -1,8 +1,6 @@
 from mrcore.kernels.formats.parquet_pages import ColumnCursor
 from mrcore.kernels.values.cells import CellCodec
 
-class AssemblyError(ValueError): ...
-
 class NestedCursor(ColumnCursor):
     def __init__(
         self,

@@ -7,6 +7,8 @@ from mrcore.kernels.formats.parquet_pages cimport ColumnCursor, PageBuffer, new_
 from mrcore.kernels.values.cells cimport MR_LAYOUT_DATE, MR_LAYOUT_TIMESTAMP, CellCodec, mr_layout, mr_room_left
 from mrcore.kernels.values.columns cimport Columns
 
+from mrcore.kernels.formats.parquet_pages import BadValueError
+
 
 cdef extern from "formats/mr_parquet_nested.h" nogil:
     const size_t MR_NESTED_SLACK
@@ -30,16 +32,12 @@ cdef enum:
     BUFFER_BYTES_MAX = 1 << 29  # so that offsets and cells stay below 2 GiB
 
 
-class AssemblyError(ValueError):
-    """Levels are invalid, a time is out of range, or a value is too large."""
-
-
 cdef PageBuffer grown(ColumnCursor cursor, PageBuffer old, size_t used, size_t more):
     """Returns a buffer that has the used bytes of another, and room for more."""
     if old is not None and used + more <= old.size:
         return old
     if used + more > BUFFER_BYTES_MAX:
-        raise AssemblyError
+        raise BadValueError
     cdef PageBuffer buffer = new_buffer(cursor, 2 * used + more)
     if used:
         memcpy(buffer.at, old.at, used)
@@ -75,16 +73,17 @@ cdef class _Leaf:
             state.values = self.values.at
             state.entries = <void *>self.entries.at
             if mr_nested_add(state, self.layout, self.cursor.page, self.window.column, checks_times):
-                raise AssemblyError
+                raise BadValueError
             if state.size + state.count * ENTRY_BYTES > WINDOW_BYTES and self.complete_rows():
                 break
         if not self.complete_rows():
-            raise AssemblyError
+            raise BadValueError
         return 0
 
 
 cdef class NestedCursor(ColumnCursor):
-    """Reads one row group for a scan. No condition can read it. Its methods also raise :class:`AssemblyError`.
+    """Reads a row group from its start, for a scan but not for its conditions. It also raises ``BadValueError``
+    without arguments, for invalid levels, a time out of range or a huge value.
 
     Args:
         levels: for each node of the codec's layout, its definition level and its repetition level.
@@ -97,6 +96,7 @@ cdef class NestedCursor(ColumnCursor):
     cdef list leaves, full_rooms
     cdef bint checks_times
     cdef size_t passed_rows, room_used
+    cdef const mr_column *filled  # the column that has the cells of the window, if several share this cursor
 
     def __init__(self, CellCodec codec not None, levels, cursors, bint checks_times):
         cdef _Leaf leaf = _Leaf()
@@ -132,27 +132,27 @@ cdef class NestedCursor(ColumnCursor):
 
     cpdef int advance(self, size_t rows) except -1:
         self.passed_rows = rows
-        return 0
-
-    cpdef int skip(self, size_t rows) except -1:
-        while rows:
-            self.advance(min(rows, <size_t>self.available(0)))
-            rows -= self.passed_rows
+        self.filled = NULL
         return 0
 
     cdef int append(self, mr_column *into, size_t at, const uint16_t *selection, size_t count) except -1:
         cdef const mr_nested_node *nodes = <mr_nested_node *><uint8_t *>self.nodes
         cdef size_t done = 0
         cdef mr_status status
+        if self.filled:
+            memcpy(into.strings + at, self.filled.strings + at, count * sizeof(into.strings[0]))
+            memcpy(into.null + at, self.filled.null + at, count)
+            into.nulls = self.filled.nulls
+            return 0
+        self.filled = into
         if not at:
             into.nulls = 0
-            into.dictionary = NULL
             self.full_rooms = []
             self.room_used = 0
         cdef mr_room_left room = mr_room_left(self.room.at + self.room_used, self.room.at + self.room.size)
         while status := mr_nested_fetch(self.cells.nodes, nodes, selection, count, into, at, &done, &room):
             if status != MR_NEED_ROOM:
-                raise AssemblyError
+                raise BadValueError
             self.full_rooms.append(self.room)  # earlier cells of the batch are in it
             self.room = grown(self, None, 0, 2 * self.room.size)
             room = mr_room_left(self.room.at, self.room.at + self.room.size)

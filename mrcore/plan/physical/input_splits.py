@@ -109,7 +109,7 @@ def native_work_bytes(splits: Splits, size: int, margin: int = WORK_MARGIN, spee
     Args:
         margin, speedup: the stage takes ``margin / speedup`` times as long as its scan's estimate says.
     """
-    if splits.scan is None or splits.needs_pyarrow or any(source.copy for source in splits.inputs):
+    if splits.scan is None or splits.scan.by_pyarrow or any(source.copy for source in splits.inputs):
         return size
     size = min(size, splits.scan.value_bytes)
     return size if splits.work_bytes is None else min(size, margin * splits.work_bytes // speedup)
@@ -189,7 +189,7 @@ def with_scan(splits: Splits, stage: Stage, source: Source) -> Splits:
     from mrcore.plan.physical.parquet_scans import plan_scan
 
     scan = plan_scan(source, splits.inputs, is_pruned=stage.kind.steps_run_in_scan)
-    splits = splits._replace(scan=scan, needs_pyarrow=scan.by_pyarrow > 0)
+    splits = splits._replace(scan=scan, needs_pyarrow=scan.by_pyarrow > 0 or scan.has_nested)
     return splits._replace(work_bytes=_work_bytes(splits, stage, source))
 
 

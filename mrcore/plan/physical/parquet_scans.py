@@ -6,6 +6,7 @@ Tasks decide again for each row group, so a wrong forecast costs only time or me
 from __future__ import annotations
 
 from mrcore.base.tuples import NamedTuple
+from mrcore.engine.scan.nested_columns import nested_columns
 from mrcore.engine.scan.parquet_columns import AS_BATCHES, leaves_of, why_unreadable
 from mrcore.errors import InputError, suppress_unless_outage
 from mrcore.formats.discovery.inputs import sampled, spread
@@ -49,6 +50,7 @@ class ParquetScan(NamedTuple):
     footer_bytes: int = 0
     rows: int = 0
     value_bytes: int = 0
+    has_nested: bool = False  # such columns load pyarrow for their types, samples and errors
 
 
 class _Bytes(NamedTuple):
@@ -56,6 +58,7 @@ class _Bytes(NamedTuple):
 
     held: int
     of_row: float
+    has_nested: bool
 
 
 def plan_scan(source: Source, inputs: Sequence[Input], *, is_pruned: bool) -> ParquetScan:
@@ -82,6 +85,7 @@ def plan_scan(source: Source, inputs: Sequence[Input], *, is_pruned: bool) -> Pa
     footer_bytes = 0
     rows = 0
     value_bytes = 0
+    has_nested = False
     with expect_footers(some := _largest_and_others(sampled(inputs))):
         for file in some:
             # A task reports the error.
@@ -95,6 +99,7 @@ def plan_scan(source: Source, inputs: Sequence[Input], *, is_pruned: bool) -> Pa
                     reasons.append(bytes_or_reason)
                 else:
                     most = max(most, bytes_or_reason.held)
+                    has_nested |= bytes_or_reason.has_nested
                     value_bytes += footer.size + int(file_rows * bytes_or_reason.of_row)
     if len(some) < len(inputs):
         all_bytes = sum(file.bytes for file in inputs)
@@ -102,7 +107,7 @@ def plan_scan(source: Source, inputs: Sequence[Input], *, is_pruned: bool) -> Pa
         rows = rows * all_bytes // seen_bytes
         value_bytes = value_bytes * all_bytes // seen_bytes
     most += COLUMN_BYTES * (len(columns) + 1)
-    return ParquetScan(len(reasons), reasons[0] if reasons else "", most, footer_bytes, rows, value_bytes)
+    return ParquetScan(len(reasons), reasons[0] if reasons else "", most, footer_bytes, rows, value_bytes, has_nested)
 
 
 def _largest_and_others(inputs: Sequence[Input]) -> Sequence[Input]:
@@ -115,11 +120,13 @@ def _largest_and_others(inputs: Sequence[Input]) -> Sequence[Input]:
 
 def _bytes_of(footer: Footer, columns: Sequence[Column]) -> _Bytes | str:
     """Returns the bytes for some columns of a file, or why pyarrow must read it."""
-    leaves = leaves_of(footer, columns)
+    nested = nested_columns(footer, columns)
+    leaves = leaves_of(footer, columns, nested)
     if isinstance(leaves, str):
         return leaves
     if not footer.row_groups:
-        return _Bytes(0, 0)
+        return _Bytes(0, 0, bool(nested))
+    leaves += dict.fromkeys([leaf for column in nested.values() for leaf in column.leaves])
     group = max(footer.row_groups, key=lambda row_group: (row_group.size, row_group.rows))
     total = 0
     of_row = 0.0
@@ -129,5 +136,5 @@ def _bytes_of(footer: Footer, columns: Sequence[Column]) -> _Bytes | str:
             return reason
         entries = min(chunk.values, chunk.uncompressed_size // 4) if chunk.has_dictionary else 0
         total += chunk.size + chunk.uncompressed_size * (1 + (leaf.physical == BYTE_ARRAY)) + DICTIONARY_BYTES * entries
-        of_row += max(VALUE_BYTES, chunk.decoded_size / max(1, group.rows))
-    return _Bytes(total, of_row)
+        of_row += max(VALUE_BYTES * chunk.values, chunk.decoded_size) / max(1, group.rows)
+    return _Bytes(total, of_row, bool(nested))

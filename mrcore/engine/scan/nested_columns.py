@@ -1,0 +1,113 @@
+"""Finds the nested columns of a Parquet file that the native scan reads as cells, and opens their cursors.
+
+A column qualifies if the file stores exactly the layout that the plan expects, with lists and maps in the standard
+three levels. Legacy lists, decimals, and values that need a cast or a correction are left to pyarrow.
+"""
+
+from __future__ import annotations
+
+from mrcore.base.tuples import NamedTuple
+from mrcore.errors import shown
+from mrcore.formats.arrow.arrow_types import STORED, output_type
+from mrcore.formats.parquet.parquet_codecs import codec_of
+from mrcore.formats.parquet.parquet_schema import DOUBLE, FLOAT, INT32, INT64, REPEATED, REQUIRED, Leaf, leaf_type
+from mrcore.kernels.values.cell_types import Layout, is_nested, layout_in
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from mrcore.formats.parquet.parquet_footer import Footer, RowGroup
+    from mrcore.formats.row_form import Column
+    from mrcore.kernels.formats.parquet_pages import ColumnCursor, PagePool
+    from mrcore.storage.inputs.byte_ranges import ByteRanges
+
+    Path = tuple[tuple[str | None, bool], ...]  # for each field its name, if that matters, and whether it is repeated
+
+_TYPE_NAMES = {"float32": "float", "float64": "double", "bool8": "bool", "date32": "date32[day]"}
+
+
+class NestedColumn(NamedTuple):
+    """A column whose leaves have a layout."""
+
+    layout: Layout
+    leaves: tuple[Leaf, ...]
+    levels: tuple[tuple[int, int], ...]  # of definition and repetition, for each node of the layout
+    checks_values: bool  # a step reads them, so text must be UTF-8, and times must be in range
+
+    def open(self, pool: PagePool, source: ByteRanges, footer: Footer, group: RowGroup) -> ColumnCursor:
+        """Returns a cursor at the start of a row group."""
+        from mrcore.kernels.formats.parquet_nested import NestedCursor
+        from mrcore.kernels.formats.parquet_pages import ColumnCursor
+        from mrcore.kernels.values.cells import CellCodec
+
+        kinds = {"bool": "bool", "binary": "binary", "string": "string" if self.checks_values else "binary"}
+        cursors = []
+        for leaf, layout in zip(self.leaves, [node for node in self.layout.nodes() if not node.children], strict=True):
+            kind = kinds.get(layout.kind, "int")
+            physical = {FLOAT: INT32, DOUBLE: INT64}.get(leaf.physical, leaf.physical)  # which keeps every bit
+            cursor = ColumnCursor(pool, 0, leaf.path[0], physical, kind, 0, _levels_of(leaf.repetitions)[0])
+            chunk = footer.chunk(group, leaf)
+            codec = codec_of(chunk.codec)
+            assert codec is not None
+            cursor.open(source.read_into, shown(footer.path), chunk.start, chunk.size, codec, chunk.values)
+            cursors.append((cursor, kind))
+        return NestedCursor(CellCodec(self.layout), list(self.levels), cursors, self.checks_values)
+
+
+def nested_columns(footer: Footer, columns: Sequence[Column]) -> dict[int, NestedColumn]:
+    """Returns the columns that qualify, by index. One that is both read and carried gives two equal results."""
+    read_paths = {column.path or (column.name,) for column in columns if is_nested(column.type)}
+    nested = {}
+    for index, column in enumerate(columns):
+        layout = layout_in(column.type) if is_nested(column.type) else None
+        if column.arrow.startswith(STORED):
+            from mrcore.formats.arrow.arrow_cells import layout_of
+
+            layout = layout_of(output_type(column))
+        if layout is not None and layout.children:
+            path = column.path or (column.name,)
+            leaves = tuple([leaf for leaf in footer.schema.leaves if leaf.path[:1] == path])
+            if levels := _matched_levels(footer, layout, list(leaves)):
+                nested[index] = NestedColumn(layout, leaves, levels, path in read_paths)
+    return nested
+
+
+def _matched_levels(footer: Footer, layout: Layout, leaves: list[Leaf]) -> tuple[tuple[int, int], ...]:
+    """Returns the levels of each node of a layout; none if the leaves have another layout."""
+    levels = []
+    for node, path in _paths_in(layout, ((None, False),)):
+        if not leaves:
+            return ()
+        levels.append(_levels_of(leaves[0].repetitions[: len(path)]))
+        if not node.children and not _is_stored_as(footer, leaves.pop(0), node, path):
+            return ()
+    return () if leaves else tuple(levels)
+
+
+def _levels_of(repetitions: tuple[int, ...]) -> tuple[int, int]:
+    return len(repetitions) - repetitions.count(REQUIRED), repetitions.count(REPEATED)
+
+
+def _paths_in(layout: Layout, path: Path) -> Iterator[tuple[Layout, Path]]:
+    """Yields each node of a layout, with its path in a standard file. The pair of a map is the repeated group."""
+    yield layout, path
+    if layout.kind == "list":
+        path = (*path, (None, True))
+    for index, child in enumerate(layout.children):
+        name = layout.names[index] if layout.names else None
+        yield from _paths_in(child, path if child.kind == "pair" else (*path, (name, False)))
+
+
+def _is_stored_as(footer: Footer, leaf: Leaf, layout: Layout, path: Path) -> bool:
+    if [repetition == REPEATED for repetition in leaf.repetitions] != [is_repeated for _, is_repeated in path]:
+        return False
+    stored = leaf_type(leaf.physical, leaf.width, leaf.annotation)
+    if stored is None or any(name not in (None, actual) for (name, _), actual in zip(path, leaf.path, strict=True)):
+        return False
+    if layout.kind in ("date", "timestamp") and (footer.marks is not None or footer.form.clip_dates):
+        return False
+    if layout.kind == "timestamp":
+        return leaf.unit == layout.unit
+    name = f"{layout.kind}{8 * layout.width or ''}"
+    return stored.arrow == _TYPE_NAMES.get(name, name)
