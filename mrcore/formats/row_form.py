@@ -17,6 +17,7 @@ if TYPE_CHECKING:
 
 BOM = b"\xef\xbb\xbf"
 NUMBERS = ("int", "float")
+FOR_FRAME = "stored:frame:"  # replaces "stored:" in Column.arrow for a result whose file the user never sees
 PLAIN_TYPES = tuple(kind for kind in TYPES if kind != "json")
 """The types whose values every format has."""
 WIDE_DECIMALS = tuple([f"decimal(38,{scale})" for scale in range(39)])

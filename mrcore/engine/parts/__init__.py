@@ -176,13 +176,14 @@ class RowPart(Part):
     def add(self, columns: Columns) -> None:
         """Appends a batch of rows."""
         if self._parser is not None:
-            self._flush_text()
+            self.flush_text()
         self._append(columns)
 
     def _finish(self) -> None:
-        self._flush_text()
+        self.flush_text()
 
-    def _flush_text(self) -> None:
+    def flush_text(self) -> None:
+        """Appends the rows that :meth:`write` has held back."""
         if self._parser is not None:
             for columns in self._parser.finish():
                 self._append(columns)

@@ -29,6 +29,7 @@ class MemoryPart(RowPart):
         self._types = [cell_type(column) for column in self.target.table.columns]
         self._writer = _BatchCollector(self.target.table.columns)
         self._file = self._writer
+        self.pass_arrays = self._writer.pass_arrays
 
     def _append(self, columns: Columns) -> None:
         self._writer.add(columns)

@@ -31,6 +31,7 @@ class TablePart(RowPart):
         file = self._opened.enter_context(PartWriter(self.path, sync=self._sync, disk=self._disk))
         self._file = file
         self._writer = self._format.create(file.write, table.columns)
+        self.pass_arrays = self._writer.pass_arrays
         self._opened.push(self._abandon_on_error)
         self._converted = FixedBatches()  # so that the bytes do not show where the appended files end
 

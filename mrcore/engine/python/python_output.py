@@ -81,7 +81,7 @@ class PythonOutput:
         self._records_in_folders = self.records
 
     def finish(self) -> None:
-        """Gives the part what is left. No element may follow."""
+        """Gives the part what is left."""
         self._flush()
         self.part.records = self.sink.blocks
 

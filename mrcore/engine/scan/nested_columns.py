@@ -107,7 +107,5 @@ def _is_stored_as(footer: Footer, leaf: Leaf, layout: Layout, path: Path) -> boo
         return False
     if layout.kind in ("date", "timestamp") and (footer.marks is not None or footer.form.clip_dates):
         return False
-    if layout.kind == "timestamp":
-        return leaf.unit == layout.unit
     name = f"{layout.kind}{8 * layout.width or ''}"
-    return stored.arrow == _TYPE_NAMES.get(name, name)
+    return leaf.unit == layout.unit if layout.kind == "timestamp" else stored.arrow == _TYPE_NAMES.get(name, name)

@@ -113,6 +113,8 @@ class ParquetReader:
         self._leaves: list[Leaf | None] = []  # for which the cursors are
         self._marks: LegacyMarks | None = None  # of the file for which they are
         self._cursors: list[ColumnCursor | None] = []
+        self._nested: dict[int, NestedColumn] = {}  # of the file that batches() reads
+        self.pass_arrays: Callable[[dict[str, Any]], dict[str, Any]] | None = None  # see engine.rows.passed_arrays
         self._is_native = False  # whether the last batch was read natively
         self.skipped = 0
         self.rows = 0
@@ -137,7 +139,7 @@ class ParquetReader:
     def _table(self) -> TableReader:
         from mrcore.engine.scan.table_rows import TableReader
 
-        return TableReader(self._source)
+        return TableReader(self._source, self.pass_arrays)
 
     def push_down(self, pushdown: Pushdown, unused: Collection[str], top: TopFilter | None = None) -> None:
         """Has the native scan apply conditions. Its batches are then ``FilteredColumns``; those of pyarrow are not.
@@ -192,11 +194,10 @@ class ParquetReader:
                 pieces, pruned = pieces_of(footer, span, self._wanted, self._pruner, may_divide=may_divide)
                 self.pruned += pruned
                 # Pages of lists do not say which rows they have, so their row groups stay undivided.
-                nested = {} if self._source.as_batches else nested_columns(footer, self._wanted)
-                if nested and span.row_range is None:
-                    leaves = leaves_of(footer, self._wanted, nested)
+                self._nested = {} if self._source.as_batches or span.row_range else nested_columns(footer, self._wanted)
+                leaves = leaves_of(footer, self._wanted, self._nested) if self._nested else leaves
                 with self._expecting(fd, footer, pieces):
-                    yield from self._read_parquet(fd, source, footer, leaves, pieces, nested)
+                    yield from self._read_parquet(fd, source, footer, leaves, pieces)
             else:
                 file = self._open_table(fd, span.path)
                 _check_names(file, span)
@@ -255,7 +256,7 @@ class ParquetReader:
         first_row = group.first_row
 
         def read(start: int, stop: int) -> Iterator[Columns]:
-            return self._read_piece(source, footer, Piece(group, start - first_row, stop - first_row), chunks, {})
+            return self._read_piece(source, footer, Piece(group, start - first_row, stop - first_row), chunks)
 
         batch_rows = footer.record_batch_rows(group, [column.name for column in self._wanted])
         return Segment(first_row, first_row + group.rows, batch_rows, read)
@@ -278,7 +279,7 @@ class ParquetReader:
                 footer = read_footer(source, path, self._source.form)
                 if not isinstance(leaves := self._leaves_of(footer), str):
                     for piece in _sampled(footer, places):
-                        batches = self._read_parquet(fd, source, footer, leaves, (piece,), {})
+                        batches = self._read_parquet(fd, source, footer, leaves, (piece,))
                         yield from itertools.islice(batches, SAMPLE_BATCHES)
                     return
             file = open_columnar(self._source.form, fd, path)
@@ -298,13 +299,7 @@ class ParquetReader:
         return AS_BATCHES if self._source.whole and self._source.as_batches else leaves_of(footer, self._wanted)
 
     def _read_parquet(
-        self,
-        fd: int,
-        source: ByteRanges,
-        footer: Footer,
-        leaves: list[Leaf | None] | str,
-        pieces: Sequence[Piece],
-        nested: dict[int, NestedColumn],
+        self, fd: int, source: ByteRanges, footer: Footer, leaves: list[Leaf | None] | str, pieces: Sequence[Piece]
     ) -> Iterator[Columns]:
         file = None
         if isinstance(leaves, str):
@@ -314,29 +309,25 @@ class ParquetReader:
                 yield from self._read_table(file, piece, footer.path)
             return
         self._begin_file(footer, leaves)
-        leaves = [*leaves, *[leaf for column in nested.values() for leaf in column.leaves]]
+        leaves = [*leaves, *[leaf for column in self._nested.values() for leaf in column.leaves]]
         for piece in pieces:
             chunks = [leaf and footer.chunk(piece.group, leaf) for leaf in leaves]
             if reason := _why_unreadable(leaves, chunks):
                 file = file or self._open_table(fd, footer.path, reason)
                 yield from self._read_table(file, piece, footer.path)
                 continue
-            opened = {column: column.open(self._pool, source, footer, piece.group) for column in set(nested.values())}
-            cursors = {index: opened[column] for index, column in nested.items()}
             try:
-                yield from self._read_piece(source, footer, piece, chunks, cursors)
+                yield from self._read_piece(source, footer, piece, chunks)
             except BadValueError:  # pyarrow reads the rest, or says what is wrong with it
                 rest = piece._replace(start=self._scan.first_row - piece.group.first_row)
                 yield from self._read_table(self._open_table(fd, footer.path), rest, footer.path)
 
-    def _read_piece(
-        self, source: ByteRanges, footer: Footer, piece: Piece, chunks: Chunks, nested: dict[int, ColumnCursor]
-    ) -> Iterator[Columns]:
+    def _read_piece(self, source: ByteRanges, footer: Footer, piece: Piece, chunks: Chunks) -> Iterator[Columns]:
         for cursor, leaf, chunk in zip(self._cursors, self._leaves, chunks, strict=False):  # nested leaves follow
             if cursor is not None and chunk is not None and (codec := codec_of(chunk.codec)) is not None:
                 read_into = _index_reader(footer, piece.group) if leaf is footer.index_leaf else source.read_into
                 cursor.open(read_into, shown(footer.path), chunk.start, chunk.size, codec, chunk.values)
-        return self._read_native(piece, footer, _batch_rows(piece.group, chunks), nested)
+        return self._read_native(source, piece, footer, _batch_rows(piece.group, chunks))
 
     def _make_cursors(self, footer: Footer, leaves: list[Leaf | None]) -> None:
         """Makes a cursor for each leaf, unless the last file had the same ones."""
@@ -356,9 +347,7 @@ class ParquetReader:
                 report_missing(name, footer.path)
         report_omissions(footer.pandas_metadata, footer.path)
 
-    def _read_native(
-        self, piece: Piece, footer: Footer, batch_rows: int, nested: dict[int, ColumnCursor]
-    ) -> Iterator[Columns]:
+    def _read_native(self, source: ByteRanges, piece: Piece, footer: Footer, batch_rows: int) -> Iterator[Columns]:
         path = footer.path
         sample = self._source.sample
         draw = None
@@ -390,7 +379,9 @@ class ParquetReader:
         if self._source.as_batches:  # the function sees where batches end
             batch_rows = BATCH
             period = footer.record_batch_rows(group, [column.name for column in self._wanted])
-        all_cursors = [nested.get(index, cursor) for index, cursor in enumerate(self._cursors)]
+        nested = self._nested
+        opened = {column: column.open(self._pool, source, footer, group) for column in set(nested.values())}
+        all_cursors = [opened[nested[at]] if at in nested else cursor for at, cursor in enumerate(self._cursors)]
         rejected = 0  # before the batch that is being read
         try:
             scan.begin(all_cursors, group.first_row, piece.start, piece.stop, draw, batch_rows, conditions, period)

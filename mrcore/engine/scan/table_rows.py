@@ -10,6 +10,7 @@ import msgspec
 from mrcore.engine.scan.bad_times import bad_time
 from mrcore.engine.scan.bad_values import bad_value
 from mrcore.engine.spec import RowSource
+from mrcore.errors import InputError, shown
 from mrcore.formats.arrow.arrow_arrays import native_type
 from mrcore.formats.arrow.arrow_library import import_pyarrow, size_of
 from mrcore.formats.arrow.arrow_types import STORED, has_own_type, output_type, type_of_array
@@ -52,7 +53,8 @@ class _TableColumns(Columns):
 class TableReader:
     """Turns record batches into columns, with members of :class:`mrcore.engine.scan.parquet_rows.ParquetReader`."""
 
-    def __init__(self, source: RowSource) -> None:
+    def __init__(self, source: RowSource, pass_arrays: Callable[[Any], dict[str, Any]] | None = None) -> None:
+        self._pass_arrays = pass_arrays or (lambda arrays: {})
         self._is_whole = source.whole
         self._sample = source.sample
         self._wanted = tuple(map(logical_column, source.columns)) if source.whole else source.columns
@@ -114,6 +116,8 @@ class TableReader:
             at += batch.num_rows
             if 0 <= stop <= at:
                 return
+        if at < stop:  # pyarrow does not notice levels that join two rows
+            raise InputError(f"row group {group.number} has too few rows: {shown(path)}: rewrite the damaged file")
 
     def take(self, file: TableFile, batch: Batch, first_row: int, path: bytes) -> Iterator[Columns]:
         """Yields :attr:`columns` for the rows of a record batch, of which the first has this number in its file."""
@@ -143,8 +147,13 @@ class TableReader:
             self.rows += len(self._numbers)
             yield self.columns
         else:
-            self._reader.begin(len(self._numbers), *file.buffers_of(self._arrays, self._wanted))
+            named = dict(zip(self._names, self._arrays, strict=True))
+            indices = self._pass_arrays(named if len(self._numbers) >= BATCH else {})  # each makes a record batch
+            arrays = list(map(indices.get, self._names, self._arrays))
+            wanted = [Column(column.name, "binary") if column.name in indices else column for column in self._wanted]
+            self._reader.begin(len(self._numbers), *file.buffers_of(arrays, wanted))
             yield from self._columns(path)
+            self._pass_arrays({})  # the native scan may read the next rows
 
     def _columns(self, path: bytes) -> Iterator[Columns]:
         try:

@@ -19,7 +19,7 @@ from typing import Any
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.formats.arrow.arrow_library import import_pyarrow
-from mrcore.formats.row_form import WIDE_DECIMALS
+from mrcore.formats.row_form import FOR_FRAME, WIDE_DECIMALS
 from mrcore.formats.schemas.text_numbers_metadata import metadata_of
 from mrcore.kernels.values.value import DECIMALS
 
@@ -154,7 +154,7 @@ def has_own_type(column: Column) -> bool:
 def output_type(column: Column) -> Any:
     """Returns the type of a column in Parquet and Arrow output."""
     if has_own_type(column):
-        return _parsed(column.arrow.removeprefix(STORED))
+        return _parsed(column.arrow.removeprefix(FOR_FRAME).removeprefix(STORED))
     return arrow_type("json" if column.arrow == PLAIN and is_text_if_plain(column.type) else column.type)
 
 

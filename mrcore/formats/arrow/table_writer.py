@@ -150,6 +150,7 @@ class TableWriter:
         )
         self._runs: list[tuple[int, tuple[str, ...]]] = []  # of its rows with equal types: the first, and these types
         self._file = self._open(self._arrow.PythonFile(self._target, mode="w"))
+        self._passed: dict[str, Any] = {}
         self._batches: list[Batch] = []
         # of these batches: their rows, and about their bytes
         self._rows = 0
@@ -185,8 +186,20 @@ class TableWriter:
         self._append(batch)
 
     def _converted(self, batch: Batch, types: tuple[str, ...]) -> Batch:
-        arrays = list(map(output_array, batch.columns, types, self._columns, self._schema.types))
+        arrays = list(map(self._output_array, batch.columns, types, self._columns, self._schema.types))
         return self._arrow.RecordBatch.from_arrays(arrays, schema=self._schema)
+
+    def _output_array(self, built: Any, given: str, column: Column, wanted: Any) -> Any:
+        if (values := self._passed.get(column.name)) is None:
+            return output_array(built, given, column, wanted)
+        rows = self._arrow.Array.from_buffers(self._arrow.int32(), len(built), built.buffers()[::2], 0, built.offset)
+        return values if len(rows) == len(values) else values.take(rows)
+
+    def pass_arrays(self, arrays: dict[str, Any]) -> None:
+        """Says that these columns have ascending indices of these arrays in place of cells, until the next call."""
+        if arrays or self._passed:
+            self._append_built()
+        self._passed = arrays
 
     def add_batch(self, batch: Batch) -> None:
         """Appends rows that have the columns already, perhaps in the types with which Parquet gives them back."""

@@ -1,9 +1,9 @@
 """Reads a nested Parquet column as cells, which only the selected rows get (``csrc/formats/mr_parquet_nested.h``)."""
 from libc.string cimport memcpy
 
-from mrcore.kernels.base._c cimport MR_BATCH, MR_NEED_ROOM, mr_column, mr_status, uint8_t, uint16_t, uint32_t
-from mrcore.kernels.formats._c cimport mr_parquet_page
-from mrcore.kernels.formats.parquet_pages cimport ColumnCursor, PageBuffer, new_buffer
+from mrcore.kernels.base._c cimport MR_BATCH, MR_CORRUPT, MR_NEED_ROOM, mr_column, uint8_t, uint16_t, uint32_t
+from mrcore.kernels.formats._c cimport mr_parquet_page, mr_status
+from mrcore.kernels.formats.parquet_pages cimport ColumnCursor, PageBuffer, damaged, new_buffer
 from mrcore.kernels.values.cells cimport MR_LAYOUT_DATE, MR_LAYOUT_TIMESTAMP, CellCodec, mr_layout, mr_room_left
 from mrcore.kernels.values.columns cimport Columns
 
@@ -72,18 +72,18 @@ cdef class _Leaf:
             self.entries = grown(self.cursor, self.entries, state.count * ENTRY_BYTES, (count + 1) * ENTRY_BYTES)
             state.values = self.values.at
             state.entries = <void *>self.entries.at
-            if mr_nested_add(state, self.layout, self.cursor.page, self.window.column, checks_times):
-                raise BadValueError
+            if status := mr_nested_add(state, self.layout, self.cursor.page, self.window.column, checks_times):
+                raise damaged(self.cursor, "invalid repetition levels") if status == MR_CORRUPT else BadValueError
             if state.size + state.count * ENTRY_BYTES > WINDOW_BYTES and self.complete_rows():
                 break
         if not self.complete_rows():
-            raise BadValueError
+            raise damaged(self.cursor, "its pages have fewer rows than their row group")
         return 0
 
 
 cdef class NestedCursor(ColumnCursor):
     """Reads a row group from its start, for a scan but not for its conditions. It also raises ``BadValueError``
-    without arguments, for invalid levels, a time out of range or a huge value.
+    without arguments, for contradictory levels, a time out of range or a huge value.
 
     Args:
         levels: for each node of the codec's layout, its definition level and its repetition level.

@@ -51,3 +51,4 @@ cdef class ColumnCursor:
 
 
 cdef PageBuffer new_buffer(ColumnCursor cursor, size_t size)
+cdef object damaged(ColumnCursor cursor, str reason)

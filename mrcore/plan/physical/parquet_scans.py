@@ -136,5 +136,5 @@ def _bytes_of(footer: Footer, columns: Sequence[Column]) -> _Bytes | str:
             return reason
         entries = min(chunk.values, chunk.uncompressed_size // 4) if chunk.has_dictionary else 0
         total += chunk.size + chunk.uncompressed_size * (1 + (leaf.physical == BYTE_ARRAY)) + DICTIONARY_BYTES * entries
-        of_row += max(VALUE_BYTES * chunk.values, chunk.decoded_size) / max(1, group.rows)
+        of_row += max(VALUE_BYTES, chunk.decoded_size / max(1, group.rows))
     return _Bytes(total, of_row, bool(nested))

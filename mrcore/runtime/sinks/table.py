@@ -12,8 +12,8 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.formats.arrow.arrow_arrays import table_of
 from mrcore.formats.arrow.arrow_cells import inferred_type
 from mrcore.formats.arrow.arrow_library import import_pyarrow
-from mrcore.formats.arrow.arrow_types import PLAIN, has_own_type, name_of, output_schema, output_type
-from mrcore.formats.row_form import PLAIN_TYPES, WIDE_TYPES
+from mrcore.formats.arrow.arrow_types import PLAIN, STORED, has_own_type, name_of, output_schema, output_type
+from mrcore.formats.row_form import FOR_FRAME, PLAIN_TYPES, WIDE_TYPES
 from mrcore.plan.nodes import Select, Write
 from mrcore.plan.properties import schema_of
 from mrcore.plan.rewrite.output_types import with_output_types
@@ -57,7 +57,9 @@ def table_end(rows: Node, columns: Sequence[Column], *, plain_types: bool) -> Wr
         end = replace(end, input=named, columns=tuple(map(_as_inferred, columns, end.columns)))
     if any(one.type == "json" and not has_own_type(one) for one in end.columns):
         return None
-    return with_output_types(end)  # as the planner will, so that the sink expects the types that the tasks write
+    end = with_output_types(end)  # as the planner will, so that the sink expects the types that the tasks write
+    marked = [replace(column, arrow=column.arrow.replace(STORED, FOR_FRAME)) for column in end.columns]
+    return replace(end, columns=tuple(marked))
 
 
 def table_of_objects(rows: Sequence[Any], columns: Sequence[Column]) -> Any:

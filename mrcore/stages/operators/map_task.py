@@ -42,7 +42,7 @@ from mrcore.engine.task_plan import read_plan
 from mrcore.engine.value_pickles import dumps, loads
 from mrcore.errors import BadRecordError, shown
 from mrcore.formats.discovery.message_ranges import unit_of
-from mrcore.formats.row_form import Columnar, ColumnFiles, Csv, Parquet
+from mrcore.formats.row_form import FOR_FRAME, Columnar, ColumnFiles, Csv, Parquet
 from mrcore.kernels.python.chain import Chain
 from mrcore.kernels.python.codec import KeyCodec, ValueCodec
 from mrcore.kernels.python.output import elements_of
@@ -97,6 +97,7 @@ class MapTask:
         self.skipped = 0
         self.pruned = 0
         self.rows: RowTaker | None = None  # runs the operators natively, in place of the Python functions
+        self.output: PythonOutput | None = None  # if it is a table with nested columns, for a frame
         self.progress = RecordProgress(env, spec, has_batches=self.plan.has_batches)
 
     @functools.cached_property
@@ -233,6 +234,8 @@ def _run_part(task: MapTask, target: PartWrite, batches: Iterable[Columns] | Non
             from mrcore.engine.python.row_output import RowTaker, writer_to
 
             take = writer_to(writing, output)
+            if target.table and any(column.arrow.startswith(FOR_FRAME) for column in target.table.columns):
+                task.output = output
             ctx = task.ctx if writing.leaves_keys else None
             task.rows = RowTaker(writing, rows, take, env, _tables(task, writing), ctx)
         bytes_in = 0
@@ -495,6 +498,10 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
     is_filtered = isinstance(source.form, Parquet)
     if is_filtered and taker is not None:
         taker.push_down(reader)
+    if native and task.output and task.plan.writing and hasattr(reader, "pass_arrays"):
+        from mrcore.engine.rows.passed_arrays import pass_arrays
+
+        reader.pass_arrays = functools.partial(pass_arrays, task.plan.writing, task.output)
     try:
         for span in map(task.env.located, source.spans):
             is_left = span.document == NO_DOCUMENT

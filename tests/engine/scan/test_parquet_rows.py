@@ -229,7 +229,7 @@ def test_words_and_ngrams_of_values_that_exceed_the_buffer():
 def test_plain_columns_beside_nested_ones_are_scanned_natively(monkeypatch):
     pq.write_table(pa.table({"list": [[1, 2], []], "struct": [{"a": 1, "b": 2}] * 2, "n": [3, 4]}), "x.parquet")
     rows = mr.read_parquet("x.parquet")
-    assert "\nscan       pyarrow: column 'list' is of type json\n" in rows.explain()
+    assert "\nscan       native Parquet\n" in rows.explain()
     groups = rows.group_by("struct.a").agg(n=mr.count())
     assert "\nscan       pyarrow: column 'struct.a' is nested\n" in groups.explain()
     assert "\nscan       native Parquet\n" in rows.select("n").explain()

@@ -1,0 +1,59 @@
+"""Takes nested columns through filters and projections into a frame as Arrow arrays, without cells.
+
+The steps carry each row's index in place of its cell, and the writer takes these rows from the array. Files still get
+cells, because their bytes would show where the input's batches end, and what these have behind nulls.
+"""
+
+from __future__ import annotations
+
+import array
+import functools
+from typing import Any, cast
+
+from mrcore.engine.expr.expressions import Col
+from mrcore.engine.operators.program import RowWriting
+from mrcore.engine.operators.row_spec import Select, Where
+from mrcore.engine.parts.table_part import TablePart
+from mrcore.engine.python.python_output import PythonOutput
+from mrcore.formats.arrow.arrow_cells import layout_of
+from mrcore.formats.arrow.arrow_library import import_pyarrow
+from mrcore.formats.arrow.arrow_types import output_type, without_views
+from mrcore.formats.row_form import FOR_FRAME
+
+
+def pass_arrays(writing: RowWriting, output: PythonOutput, arrays: dict[str, Any]) -> dict[str, Any]:
+    """Hands the arrays of the next rows to the writer. Returns the indices that replace those it takes, by name."""
+    part = cast(TablePart, output.part)  # or a MemoryPart
+    assert part.target.table is not None
+    sources = {name: name for name in arrays}  # of the columns that the steps only rename
+    for step in writing.steps:
+        if isinstance(step, Select):
+            sources |= {new: sources.get(old.name, "") if isinstance(old, Col) else "" for new, old in step.columns}
+        elif not isinstance(step, Where):
+            return {}
+    passed = {}
+    for column in part.target.table.columns:
+        values = arrays.get(sources.get(column.name, "")) if column.arrow.startswith(FOR_FRAME) else None
+        if values is None or values.type != output_type(column) or not values.type.num_fields:
+            continue
+        can_take = values.type == without_views(values.type) and "extension<" not in str(values.type)
+        if can_take and layout_of(values.type) and _hides_no_nulls(values):
+            passed[column.name] = values
+    output.finish()  # rows that fell back to Python have indices of the last arrays
+    part.flush_text()
+    part.pass_arrays(passed)
+    return {sources[name]: _indices(len(values).bit_length())[: len(values)] for name, values in passed.items()}
+
+
+def _hides_no_nulls(values: Any) -> bool:
+    """Whether no null struct or list hides other nulls, because of which pandas would make floats of ints."""
+    fields = range(values.type.num_fields)
+    children = [values.values if hasattr(values, "values") else values.field(index) for index in fields]
+    return all(_hides_no_nulls(child) and not (values.null_count and child.null_count) for child in children)
+
+
+@functools.cache
+def _indices(bits: int) -> Any:
+    arrow = import_pyarrow()
+    numbers = arrow.py_buffer(array.array("i", range(1 << bits)))
+    return arrow.Array.from_buffers(arrow.binary(4), 1 << bits, [None, numbers]).cast(arrow.binary())
