@@ -3,6 +3,8 @@
 Numbers without nulls stay where they are. This module knows addresses alone, so it needs no Arrow.
 """
 
+from libc.string cimport memcpy
+
 from mrcore.kernels.base._c cimport int32_t, int64_t, mr_column, mr_string, uint8_t, uint32_t, uint64_t
 from mrcore.kernels.values cimport _c
 from mrcore.kernels.values.columns cimport Columns
@@ -55,9 +57,13 @@ cdef size_t take_strings(const arrow_array *array, size_t at, size_t rows, mr_co
     cdef const uint32_t *start = <const uint32_t *>array.data + at
     cdef const uint64_t *large = <const uint64_t *>array.data + at
     cdef const arrow_view *view = <const arrow_view *>array.data + at
-    cdef bint is_text = into.type == _c.MR_TYPE_STRING
+    cdef bint must_check = into.type == _c.MR_TYPE_STRING
     cdef mr_string *string
     cdef size_t row
+    if must_check and rows and array.layout == LARGE:  # one pass over all text is faster than a check of each string
+        must_check = not is_ascii(array.text + large[0], large[rows] - large[0])
+    elif must_check and rows and array.layout != VIEWS:
+        must_check = not is_ascii(array.text + start[0], start[rows] - start[0])
     for row in range(rows):
         string = &into.strings[row]
         if array.layout == VIEWS:
@@ -73,9 +79,20 @@ cdef size_t take_strings(const arrow_array *array, size_t at, size_t rows, mr_co
             string.size = start[row + 1] - start[row]
         if into.nulls and into.null[row]:
             string.size = 0
-        if is_text and _c.mr_utf8_valid(string.at, string.size) < string.size:
+        if must_check and _c.mr_utf8_valid(string.at, string.size) < string.size:
             return row
     return rows
+
+
+cdef bint is_ascii(const uint8_t *text, size_t size) noexcept nogil:
+    cdef uint64_t word, bits = 0
+    cdef size_t index
+    for index in range(size // 8):
+        memcpy(&word, text + 8 * index, 8)
+        bits |= word
+    for index in range(size - size % 8, size):
+        bits |= text[index]
+    return not bits & 0x8080808080808080ULL
 
 
 cdef size_t take_coded(const arrow_array *array, size_t at, size_t rows, mr_column *into) noexcept nogil:
