@@ -242,6 +242,7 @@ cdef class SortedHashJoin:
     Args:
         merging: a :class:`mrcore.engine.operators.program.RowMerging`.
         build: the input that comes first; 0 is the right one.
+        new_keys_max: with more unmatched keys, it gives up unless they repeat, because a shuffle is faster then.
     """
 
     cdef readonly Workspace workspace
@@ -251,10 +252,11 @@ cdef class SortedHashJoin:
     cdef Columns joined
     cdef bint keeps_left, keeps_right, keeps_matches, is_filter
     cdef size_t build_keys  # the build side has the key numbers below this
+    cdef size_t new_keys_max, probe_rows_seen
     cdef RowOrder order
     cdef list bounds  # the rank of the first key of each range, and the number of keys
 
-    def __init__(self, merging, int build, size_t bytes_max):
+    def __init__(self, merging, int build, size_t bytes_max, size_t new_keys_max):
         left, right, how, taken, keys = merging
         self.workspace = Workspace(bytes_max, _refuse_to_spill)
         self.left = PackedRows(self.workspace, left, [column for column, _ in keys])
@@ -264,6 +266,7 @@ cdef class SortedHashJoin:
         self.build = self.right if build == RIGHT else self.left
         self.probe = self.left if build == RIGHT else self.right
         self.table = Partitions(self.build.keys, 0)
+        self.new_keys_max = new_keys_max
         self.taken = tuple(taken)
         self.joined = Columns([*left, *[right[column] for column in taken]])
         self.keeps_left = how in ("left", "outer", "anti")
@@ -280,6 +283,9 @@ cdef class SortedHashJoin:
 
     def add_probe(self, Columns batch not None):
         """Adds rows of the probe side, and drops those that cannot affect the result."""
+        if self.table.table.count - self.build_keys > max(self.new_keys_max, self.probe_rows_seen // 4):
+            raise JoinTooLarge
+        self.probe_rows_seen += batch.rows
         if self.probe is self.left:
             self.add(self.probe, batch, self.keeps_matches, self.keeps_left)
         else:

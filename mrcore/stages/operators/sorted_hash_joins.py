@@ -119,9 +119,11 @@ class SortedJoinStrategy(JoinStrategy):
         spare = min(steps.grant.memory, (sizing.memory - sizing.memory_least) // max(1, sizing.workers))
         sources = probe.sources(sizing.slots)
         is_alone = len(sources) == 1 or (_is_columnar(probe) and _held_bytes(probe) <= spare // 4)
-        is_alone = is_alone and probe.rows * (sizing.slots - 1) <= IDLE_ROWS_MAX * probe.fraction
+        is_alone = (
+            is_alone and probe.rows * (sizing.slots - 1) <= IDLE_ROWS_MAX * probe.fraction * inputs[build].fraction
+        )
         tasks = 1 if is_alone else len(sources)
-        if probe.rows < max(PROBE_ROWS_MIN, SIZE_RATIO_MIN * tasks * inputs[build].rows):
+        if probe.rows < max(PROBE_ROWS_MIN, SIZE_RATIO_MIN * max(4, tasks) * inputs[build].rows):
             return None
         if _held_bytes(probe) / tasks > spare // 2 or (not is_alone and self._shows_parts):
             return None
@@ -145,7 +147,7 @@ class SortedJoinStrategy(JoinStrategy):
         inputs[1 - build] = probe  # the rows of each key are in their order, which is all that a shuffle needs
         tasks = max(1, min(sizing.slots, int(probe.rows) // TASK_ROWS_MIN))
         tasks *= math.ceil((_held_bytes(probe) + 1) / (tasks * spare // 4 + 1))
-        return self._run(plan, probe, _divide(runs, probe, tasks), writer)
+        return self._run(replace(plan, new_keys_max=sys.maxsize), probe, _divide(runs, probe, tasks), writer)
 
     def _run(
         self, plan: SortedJoin, probe: Pipeline, work: list[Work], writer: OperatorTasks | None

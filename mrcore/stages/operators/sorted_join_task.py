@@ -29,6 +29,7 @@ class SortedJoin(msgspec.Struct, frozen=True, array_like=True):
     writing: RowWriting  # from the joined rows to the output
     partitions: int  # of the shuffle whose order the rows get
     bytes_max: int
+    new_keys_max: int = 1 << 15  # whose hash table stays in the cache
     ranges: tuple[int, int] | None = None  # the first and the stop of its key ranges; None: it only sorts its source
 
 
@@ -47,7 +48,7 @@ def _join(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     assert isinstance(spec.operator, CustomTask)
     env.drop()
     plan = msgspec.msgpack.decode(spec.operator.arguments, type=SortedJoin)
-    join = SortedHashJoin(plan.merging, plan.build, plan.bytes_max)
+    join = SortedHashJoin(plan.merging, plan.build, plan.bytes_max, plan.new_keys_max)
     reader = ColumnReader(plan.build_rows, lambda count: env.progress(0))
     for span in plan.build_rows.spans:
         for batch in reader.batches(env.located(span)):

@@ -35,7 +35,9 @@ def reference(left, right, how):
 
 
 def loaded(how, build, build_rows, probe_rows, bytes_max=1 << 30):
-    join = SortedHashJoin((TYPES, TYPES, how, () if how in ("semi", "anti") else (1, 2), [(0, 0)]), build, bytes_max)
+    join = SortedHashJoin(
+        (TYPES, TYPES, how, () if how in ("semi", "anti") else (1, 2), [(0, 0)]), build, bytes_max, 1500
+    )
     for batch in batches(build_rows):
         join.add_build(batch)
     for batch in batches(probe_rows):
@@ -65,3 +67,9 @@ def test_rows_come_in_key_order_whole_and_by_ranges(how, build, counts):
 def test_rows_beyond_the_memory_are_refused():
     with pytest.raises(JoinTooLarge):
         loaded("left", 0, [], [(1, 0.0, "x" * 1000)] * 2000, bytes_max=1 << 20)
+
+
+def test_many_unmatched_keys_are_refused_unless_they_repeat():
+    loaded("left", 0, [], [(n // 5, 0.0, "") for n in range(10_000)])
+    with pytest.raises(JoinTooLarge):
+        loaded("left", 0, [], [(n, 0.0, "") for n in range(4000)])
