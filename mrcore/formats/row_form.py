@@ -42,6 +42,18 @@ def check_type(kind: str, *, is_json: bool = False) -> None:
         raise UsageError(f"unknown type {kind!r}: write {names}, decimal(2) for two places, or date(%d/%m/%Y)")
 
 
+class StoredType(msgspec.Struct, frozen=True, array_like=True):
+    """What the input says of a column's values, or of values inside them, beyond their type in output.
+
+    Attributes:
+        path: leads to these values. It has the names of fields, and None for the elements of a list or a map.
+        kind: ``float32``, ``float16``, ``ordered`` for categories, or the column type of values that exceed 64 bits.
+    """
+
+    path: tuple[str | None, ...]
+    kind: str
+
+
 class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     """A column of rows.
 
@@ -84,6 +96,7 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
     is_sampled: bool = False
     is_unified: bool = False
     output_type: str = ""
+    stored_types: tuple[StoredType, ...] = ()
 
 
 def logical_column(column: Column) -> Column:

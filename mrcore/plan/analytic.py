@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from mrcore.engine.analytic.steps import Over, WindowFunction
 from mrcore.formats.row_form import Column
 from mrcore.kernels.values.cell_types import logical_type
+from mrcore.plan.narrow_floats import float_width
 from mrcore.plan.schemas import PLAIN, Field, Schema, computed_field
 
 TYPE_CHECKING = False
@@ -40,7 +41,8 @@ def _result_field(function: WindowFunction, rows: Schema) -> Field:
         return argument._replace(column=Column(function.name, source.type, arrow=source.arrow))
     non_numbers = source.markers if source.type == "string" and not source.numbers else ()  # which error messages show
     column = Column(function.name, source.type, markers=non_numbers)
-    if source.type == "string":  # texts keep their format
+    keeps_width = not function.function.endswith("sum") and float_width(argument.lineage)
+    if source.type == "string" or keeps_width:  # texts keep their format
         return Field(column, argument.logical, argument.lineage.as_computed())
     return computed_field(column, argument.logical)
 

@@ -7,6 +7,7 @@ notes appear beside the call that causes them. Each subject has a module of its 
 :mod:`mrcore.plan.lists`             the types of elements, and the fields of exploded objects
 :mod:`mrcore.plan.durations`         operands with different units, and timedeltas
 :mod:`mrcore.plan.time_zones`        local times, and zones that an expression ignores
+:mod:`mrcore.plan.narrow_floats`     literals beside float32 and float16
 :mod:`mrcore.plan.truth_values`      text in which ``true`` has different spellings
 :mod:`mrcore.plan.text_times`        text that stands for times
 :mod:`mrcore.plan.text_numbers`      text that stands for numbers or truth values
@@ -15,14 +16,15 @@ notes appear beside the call that causes them. Each subject has a module of its 
 
 from __future__ import annotations
 
-from mrcore.engine.expr.expressions import IS_IN, Col, columns_in, compact
+from mrcore.engine.expr.expressions import IS_IN, SAME_WIDTH, Col, columns_in, compact
 from mrcore.errors import UsageError
 from mrcore.plan.lists import fit_lists
 from mrcore.plan.logical_types import apply, evaluate, value_of
+from mrcore.plan.narrow_floats import fit_comparison
 from mrcore.plan.nodes import Select
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
-from mrcore.plan.text_numbers import fit_columns, fit_numbers, tell_of_keys
+from mrcore.plan.text_numbers import check_order, fit_columns, fit_numbers, tell_of_keys
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -31,6 +33,8 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.logical_types import Value
     from mrcore.plan.nodes import Node
+
+_USE_ORDER = ("less", "math.least", "math.greatest", "math.clip", "list.min", "list.max", "list.sort")
 
 
 def fit_expression(rows: Node, expression: Expression) -> Expression:
@@ -41,6 +45,12 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
     """
 
     def fit_call(operation: str, *arguments: Value) -> Value:
+        if operation == SAME_WIDTH and (arguments[1].type != "float" or arguments[1].logical.unit):
+            return arguments[0]
+        if (comparison := fit_comparison(operation, arguments)) is not None:
+            return apply(operation, *arguments)._replace(expression=comparison)
+        for argument in arguments if operation in _USE_ORDER else ():
+            check_order(rows, argument)
         fitted = None
         has_duration = any(argument.logical.unit for argument in arguments)
         if operation in ("equal", "less") and any(argument.logical.is_zone_ignored for argument in arguments):

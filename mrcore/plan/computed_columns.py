@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from mrcore.engine.expr.expression_types import typed
-from mrcore.engine.expr.expressions import Col, Expression, Lit, compact
+from mrcore.engine.expr.expressions import AT_WIDTH, Call, Col, Expression, Lit, compact
 from mrcore.engine.functions.function_columns import Function, FunctionColumns
 from mrcore.engine.operators.row_spec import TypesOf
 from mrcore.plan.logical_types import annotated, evaluate
+from mrcore.plan.narrow_floats import as_written
 from mrcore.plan.nodes import Apply, Node, Select
 from mrcore.plan.properties import columns_of, fields_of, schema_of
 
@@ -34,4 +35,7 @@ def _typed(schema: Schema, expression: Expression) -> Expression:
     """Returns a typed expression that states its logical type, which typing would lose."""
     if isinstance(expression, Col):
         return typed(expression, TypesOf(schema))
-    return compact(annotated(typed(expression, TypesOf(schema)), evaluate(schema, expression).logical))
+    result = typed(expression, TypesOf(schema))
+    if (written := as_written(expression)) != expression:  # by which a stream knows this step
+        result = Call(AT_WIDTH, (typed(written, TypesOf(schema)), result))
+    return compact(annotated(result, evaluate(schema, expression).logical))

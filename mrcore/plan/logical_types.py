@@ -13,8 +13,9 @@ from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expression_types import CONCAT, type_of_leaf, typed_call
 from mrcore.engine.expr.expressions import ANNOTATE, TIMES, Call, Col, Lit, fold
 from mrcore.errors import UsageError
-from mrcore.formats.row_form import Column
+from mrcore.formats.row_form import PLAIN_TYPES, Column
 from mrcore.kernels.values.value import read_time
+from mrcore.plan.narrow_floats import narrow_lineage
 from mrcore.plan.schemas import (
     DAYS,
     ELEMENTS,
@@ -113,9 +114,13 @@ def part_of(
 
         arrow_name = name_of(arrow_type_of(Lineage(lineage.first), {}), kind)
         logical = logical_type_of_column(Column("", kind, arrow=arrow_name))
-    # Expressions compute the fields of objects, except that they pass timedeltas on as they are.
     is_computed = any(key is not ELEMENTS for key in path) and logical.unit != TIMEDELTA
-    return logical, lineage.as_computed() if is_computed else lineage
+    return logical, lineage.as_computed() if is_computed and not _keeps_arrow_type(kind, logical, lineage) else lineage
+
+
+def _keeps_arrow_type(kind: str, logical: LogicalType, lineage: Lineage) -> bool:
+    """Whether a part of stored values needs its own type in output. Others get a plain one, as computed values do."""
+    return (kind not in PLAIN_TYPES or logical.is_zone_ignored) and lineage.first.column.arrow.startswith("ipc:")
 
 
 def annotated(expression: Expression, logical: LogicalType) -> Expression:
@@ -162,6 +167,8 @@ def power_of(duration: LogicalType) -> LogicalType:
 
 def _of_literal(literal: Lit) -> Value:
     kind = type_of_leaf(literal, {})
+    if kind == "float" and literal.value is None:  # as of a diagonal concat; it fits floats of any width
+        return Value(literal, kind, PLAIN, Lineage(Origin(Column("", kind, is_empty=True)), is_computed=True))
     return Value(literal, kind, PLAIN, computed_lineage(kind))
 
 
@@ -174,7 +181,8 @@ def _of_lists(call: Call, kind: str, arguments: Sequence[Value]) -> Value | None
         return Value(call, kind, lists.logical, lists.lineage)
     if call.operation in GIVE_ELEMENT:
         logical, lineage = part_of(lists.logical, lists.lineage, kind, [ELEMENTS])
-        return Value(call, kind, logical, lineage if kind == "json" else lineage.as_computed())
+        keeps_type = kind == "json" or _keeps_arrow_type(kind, logical, lineage)
+        return Value(call, kind, logical, lineage if keeps_type else lineage.as_computed())
     if call.operation in GIVE_FIELD:
         key = str(literal_in(arguments[1]))
         logical, lineage = part_of(lists.logical, lists.lineage, kind, [key])
@@ -239,6 +247,10 @@ def _lineage_of(operation: str, kind: str, logical: LogicalType, arguments: Sequ
     if operation == "strip" or is_original_text:  # the texts keep their format
         return arguments[0].lineage.as_computed()
     if operation == CONCAT and _is_sort_key(arguments[0].expression):
+        return arguments[1].lineage.as_computed()
+    if kind == "float" and (narrow := narrow_lineage(operation, arguments)) is not None:
+        return narrow
+    if operation == "choose" and "ordered" in arguments[1].lineage.first.stored_kinds:  # as in fill_null()
         return arguments[1].lineage.as_computed()
     if operation == "choose" and kind == "string":
         return _lineage_of_choice(arguments[1:])

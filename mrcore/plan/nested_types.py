@@ -15,10 +15,11 @@ from typing import Any
 import msgspec
 
 from mrcore.engine.expr.expressions import INT_MAX
+from mrcore.engine.expr.wide_types import common_wide
 from mrcore.errors import MrcoreError, suppress_unless_outage
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import LIST_OF, changed, common_type, has_own_type, output_type, type_of_array
-from mrcore.formats.row_form import PLAIN_TYPES, JsonLines
+from mrcore.formats.row_form import PLAIN_TYPES, WIDE_DECIMALS, WIDE_TYPES, JsonLines
 from mrcore.plan import nodes
 from mrcore.plan.schemas import ELEMENTS
 
@@ -27,6 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
     from typing import TypeAlias
 
+    from mrcore.formats.arrow.arrow_leaves import ValuePath
     from mrcore.plan.nodes import Node
     from mrcore.plan.schemas import Lineage, Origin
 
@@ -78,12 +80,21 @@ def _arrow_type_of(origin: Origin, json_types: JsonTypes) -> Any:
     else:
         arrow_type = None if column.type == "json" and not has_own_type(column) else output_type(column)
     for key in path:
+        arrow_type = _as_list_of_entries(getattr(arrow_type, "storage_type", arrow_type))
         is_list = key is ELEMENTS and hasattr(arrow_type, "value_field")
         has_field = isinstance(arrow_type, arrow.StructType) and key in arrow_type.names
         arrow_type = arrow_type.field(0 if is_list else key).type if is_list or has_field else None
     for _ in range(origin.list_depth):
         arrow_type = None if arrow_type is None else arrow.list_(changed(arrow_type))
     return arrow_type
+
+
+def _as_list_of_entries(arrow_type: Any) -> Any:
+    """Returns the type of maps as that of lists of structs; any other as it is."""
+    arrow = import_pyarrow()
+    if not isinstance(arrow_type, arrow.MapType):
+        return arrow_type
+    return arrow.list_(arrow.struct([("key", arrow_type.key_type), ("value", arrow_type.item_type)]))
 
 
 # ---- shapes
@@ -120,7 +131,8 @@ def _shape_of_origin(origin: Origin) -> Shape | None:
     elif column.arrow.startswith(LIST_OF):  # which needs no pyarrow
         shape = [column.arrow.removeprefix(LIST_OF)]
     else:
-        shape = _of_arrow(output_type(column)) if has_own_type(column) else "json"
+        wide = {stored.path: stored.kind for stored in column.stored_types if stored.kind != "ordered"}
+        shape = _of_arrow(output_type(column), (), wide) if has_own_type(column) else "json"
     for key in path:
         if key is ELEMENTS:
             shape = shape_of_elements(shape)
@@ -145,15 +157,21 @@ def _common(shapes: Sequence[Shape]) -> Shape:
         keys = dict.fromkeys(itertools.chain(*objects))
         return {key: _common([fields[key] for fields in objects if key in fields]) for key in keys}
     kinds = {type_of_shape(shape) for shape in shapes}
+    if not kinds.isdisjoint(WIDE_TYPES):
+        return common_wide(kinds) or "json"
     return kinds.pop() if len(kinds) == 1 else "float" if kinds == {"int", "float"} else "json"
 
 
-def _of_arrow(arrow_type: Any) -> Shape:
+def _of_arrow(arrow_type: Any, path: ValuePath, wide_types: Mapping[ValuePath, str]) -> Shape:
     types = import_pyarrow().types
+    arrow_type = _as_list_of_entries(arrow_type)
     if types.is_list(arrow_type) or types.is_large_list(arrow_type) or types.is_fixed_size_list(arrow_type):
-        return [_of_arrow(arrow_type.value_type)]
+        return [_of_arrow(arrow_type.value_type, (*path, ELEMENTS), wide_types)]
     if types.is_struct(arrow_type):
-        return {field.name: _of_arrow(field.type) for field in arrow_type}
+        return {field.name: _of_arrow(field.type, (*path, field.name), wide_types) for field in arrow_type}
+    if path in wide_types and not types.is_floating(arrow_type):  # other files may have floats, or more places
+        is_decimal = types.is_decimal(arrow_type) and wide_types[path] != "json"
+        return WIDE_DECIMALS[arrow_type.scale] if is_decimal else wide_types[path]
     return kind if (kind := type_of_array(types, arrow_type)) in PLAIN_TYPES else "json"
 
 

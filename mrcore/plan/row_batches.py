@@ -18,6 +18,7 @@ from mrcore.formats.arrow.kept_columns import KeptColumn, kept_names, marked_bat
 from mrcore.formats.discovery.inputs import find_inputs
 from mrcore.formats.row_form import Columnar, file_format
 from mrcore.plan.json_keys import without_others
+from mrcore.plan.narrow_floats import float_width
 from mrcore.plan.nested_types import arrow_type_of
 from mrcore.plan.nodes import RowBatches, Table
 from mrcore.plan.schemas import PLAIN
@@ -51,7 +52,11 @@ def map_row_batches(rows: Node, function: Callable[..., Any], given: Schema, bat
     if stored is None and stated is None:  # the function has returned text for nested values
         nested = {name: field.column for name, field in fields.items() if field.column.type == "json"}
         made = tuple([_renamed(nested[one.name], one.name) if one.name in nested else one for one in made])
-    kept = [_kept(name, old) for name, old in fields.items() if old.column.type == "json" or old.logical != PLAIN]
+    kept = [
+        _kept(name, old)
+        for name, old in fields.items()
+        if old.column.type == "json" or old.logical != PLAIN or float_width(old.lineage)
+    ]
     if rows.is_bounded and not isinstance(rows, Table):  # directly after a scan, the UDF reports other keys
         rows = without_others(rows, given.columns)
     inner = given.renamed_inner_fields({given_name: name for name, given_name in names.items()})

@@ -25,6 +25,7 @@ from mrcore.plan.logical_types import (
     part_of,
     power_of,
 )
+from mrcore.plan.narrow_floats import float_width, with_width_of
 from mrcore.plan.schemas import (
     ELEMENTS,
     NO_COLUMNS,
@@ -127,7 +128,9 @@ def _of_batch_function(node: nodes.RowBatches, given: Schema) -> Schema:
         if kept.given.name in given:
             old = given.field(kept.given.name)
             new = fields[kept.name]
-            lineage = old.lineage if new.column.type == "json" else new.lineage
+            lineage = (
+                old.lineage if new.column.type == "json" else Lineage(Origin(with_width_of(old.lineage, new.column)))
+            )
             fields[kept.name] = Field(new.column, old.logical, lineage)
     return Schema(fields.values(), [_part(column, fields[column.path[0]], column.path[1:]) for column in node.inner])
 
@@ -183,7 +186,8 @@ def _selected_fields(given: Schema, named: Sequence[tuple[str, Expression]]) -> 
             fields.append(computed_field(column, given.logical_type(BOUNDS[1])))
         elif isinstance(expression, Call) and column.arrow and expression.operation != "list.padded_slice":
             # Native code makes lists, and the column says of what. Those of top_k() keep the stored type.
-            fields.append(Field(column, value.logical, Lineage(Origin(column))))
+            origin = Origin(with_width_of(value.lineage.part(ELEMENTS), column, (ELEMENTS,)))
+            fields.append(Field(column, value.logical, Lineage(origin)))
         elif column.type == "json" and isinstance(expression, Lit) and expression.value is None:
             fields.append(Field(column, value.logical, _NO_VALUES))
         else:
@@ -215,10 +219,13 @@ def _aggregated_field(given: Schema, aggregate: RowAggregate, column: Column) ->
     if returns == "value":
         return values._replace(column=column)
     if returns == "list":
-        elements = Lineage(Origin(Column("", values.column.type))) if values.lineage.is_computed else values.lineage
+        computed = with_width_of(values.lineage, Column("", values.column.type))
+        elements = Lineage(Origin(computed)) if values.lineage.is_computed else values.lineage
         return Field(column, PLAIN if is_timedelta else values.logical, elements.collected())
     if is_timedelta:  # their mean is a timedelta too, and no float
         return Field(replace(column, type="json"), values.logical, TIMEDELTA_LINEAGE)
+    if aggregate.function.startswith(("median", "quantile")) and float_width(values.lineage):  # often one of the values
+        return Field(column, values.logical, values.lineage.as_computed())
     is_squared = aggregate.function == "var" and bool(values.logical.unit)
     return computed_field(column, power_of(values.logical) if is_squared else values.logical)
 

@@ -77,6 +77,11 @@ class Origin(NamedTuple):
     path: tuple[str | None, ...] = ()
     list_depth: int = 0
 
+    @property
+    def stored_kinds(self) -> list[str]:
+        """The kinds of those ``stored_types`` of the column that describe the part which was taken."""
+        return [stored.kind for stored in self.column.stored_types if stored.path == self.path]
+
 
 class Lineage(msgspec.Struct, frozen=True, eq=False):
     """The origins of a column. There are several behind a union or an outer join. It is compared by identity.

@@ -12,7 +12,7 @@ from mrcore.formats.discovery.content import check_rows_are_text
 from mrcore.formats.discovery.growing import without_incomplete_lines
 from mrcore.formats.discovery.inputs import EXPANSION, find_inputs, sampled
 from mrcore.formats.discovery.paths import like, options_of
-from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, Parquet, file_format, open_columnar
+from mrcore.formats.row_form import Column, ColumnarForm, JsonLines, Parquet, StoredType, file_format, open_columnar
 from mrcore.plan.nodes import Table
 from mrcore.storage.inputs.mapped import STDIN, open_input
 from mrcore.storage.inputs.remote_files import host_and_place
@@ -237,6 +237,18 @@ def json_table(
     form = JsonLines(False, keeps_last, tuple(nulls), found.has_documents)
     columns = _beside_folders(folders, found.columns)
     return _with_formats(Table(paths, form, columns, raw, found.inner, size=_text_bytes(inputs)), formats)
+
+
+def with_stored_kind(table: Table, kind: str, paths: Sequence[tuple[str | None, ...]]) -> Table:
+    """Returns a table whose values have a ``StoredType`` at some paths, which begin with the name of a column."""
+
+    def marked(column: Column) -> Column:
+        own = column.path or (column.name,)
+        added = [StoredType(path[len(own) :], kind) for path in paths if path[: len(own)] == own]
+        return msgspec.structs.replace(column, stored_types=(*column.stored_types, *added))
+
+    columns = tuple(map(marked, table.columns))
+    return msgspec.structs.replace(table, columns=columns, inner=tuple(map(marked, table.inner)))
 
 
 def columnar_table(

@@ -36,9 +36,10 @@ from mrcore.formats.discovery.paths import options_of
 from mrcore.formats.row_form import NUMBERS, JsonLines
 from mrcore.kernels.formats.csv import is_missing
 from mrcore.kernels.values.value import DECIMALS
+from mrcore.plan.logical_types import value_of
 from mrcore.plan.nodes import Select, SelectRemaining, Table, cached_in_nodes, first_source
 from mrcore.plan.properties import columns_of, schema_of
-from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA, unused_name
+from mrcore.plan.schemas import ELEMENTS, NO_COLUMNS, TIMEDELTA, unused_name
 from mrcore.plan.sparse_columns import with_later_numbers
 
 TYPE_CHECKING = False
@@ -48,6 +49,7 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
     from mrcore.engine.operators.row_spec import RowAggregate
     from mrcore.formats.row_form import Column
+    from mrcore.plan.logical_types import Value
     from mrcore.plan.nodes import GroupBy, Node
     from mrcore.plan.schemas import Schema
 
@@ -153,6 +155,7 @@ def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
     Raises:
         UsageError: the user has asked for the order of numbers, and only a value after the sample has made them text.
     """
+    check_order(rows, value_of(schema_of(rows) or NO_COLUMNS, Col(name)))
     if column is not None and column.type != "string":
         return
     origins = [] if column is None else (schema_of(rows) or NO_COLUMNS).field(name).lineage.origins
@@ -181,6 +184,21 @@ def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
                 f"column {name!r} has {read.markers[0]!r} among its numbers, and is compared as text after a "
                 f"conversion to text: --null={_shell_word(read.markers[0])} (nulls={[read.markers[0]]}) reads numbers",
             )
+
+
+def check_order(rows: Node, values: Value) -> None:
+    """Prints a note if values whose order matters are ordered categories, or lists of them."""
+    lineage = values.lineage.part(ELEMENTS) if values.type == "json" else values.lineage
+    for origin in [origin for origin in lineage.origins if "ordered" in origin.stored_kinds][:1]:
+        name = values.expression.name if isinstance(values.expression, Col) else ""
+        if not name.isidentifier():  # a temporary column, whose name the user does not know
+            name = ".".join(filter(None, [origin.column.name, *origin.path]))
+        note_once(
+            rows,
+            f"column {name!r} has ordered categories, but is compared by value: for their order, give each a rank, as "
+            f"in mr.col({name!r}).cast(str).replace({{'small': '0', 'medium': '1', 'large': '2'}})"
+            ".cast(int, strict=True); to keep the order of values, cast() them first",
+        )
 
 
 def tell_of_keys(rows: Node, names: Sequence[str], *, meets_others: bool = False) -> None:

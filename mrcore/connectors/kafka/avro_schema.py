@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 from typing import Any
 
@@ -16,6 +17,7 @@ DEPTH_MAX = 64
 EMPTY_VALUES_MAX = 1000
 """Of a record that takes no bytes, so that the size of a message does not bound them."""
 INNER_COLUMNS_MAX = 2000
+NUMBER_DEPTH_MAX = 8
 VALUE = "value"
 """The column of messages that are not records."""
 NULL = "null"
@@ -112,6 +114,18 @@ class AvroSchema:
                 branches = [one for one in self.branches(field["type"]) if one["type"] != NULL]
                 if len(branches) == 1 and branches[0]["type"] == "record" and branches[0]["name"] not in around:
                     records.append((f"{prefix}{field['name']}.", branches[0], [*around, branches[0]["name"]]))
+
+    def number_types(self) -> Iterator[tuple[tuple[str | None, ...], str]]:
+        """Yields the paths to floats and doubles, with None for the items of an array, and which of them each has."""
+        pending: list[tuple[tuple[str | None, ...], Any]] = [(() if self.is_record else (VALUE,), self.root)]
+        for path, node in itertools.islice(pending, 2 * INNER_COLUMNS_MAX):  # which grows
+            for branch in self.branches(node):
+                if branch["type"] in ("float", "double"):
+                    yield path, branch["type"]
+                elif branch["type"] == "array":
+                    pending.append(((*path, None), branch["items"]))
+                elif len(path) < NUMBER_DEPTH_MAX:
+                    pending += [((*path, field["name"]), field["type"]) for field in branch.get("fields", ())]
 
     def _type_of(self, node: Any) -> str:
         kinds = list(dict.fromkeys(_column_type(one) for one in self.branches(node) if one["type"] != NULL))

@@ -7,7 +7,7 @@ from typing import Any
 
 from mrcore.dataflow.arguments import explains_methods
 from mrcore.dataflow.expr.operands import Operand, call
-from mrcore.engine.expr.expressions import INT_MAX, Col
+from mrcore.engine.expr.expressions import INT_MAX, SAME_WIDTH, Col
 from mrcore.errors import UsageError
 
 TYPE_CHECKING = False
@@ -292,6 +292,8 @@ class NumberMethods(Operand):
             made = made.dt.truncate("1ms")
         if strict:
             made = call("math.required", made, self)
+        if type_name(kind).lower() == "float32" and not narrow:
+            return call(SAME_WIDTH, made, self)
         return with_width(made, kind, strict=strict, narrow=narrow)
 
 

@@ -28,8 +28,10 @@ from mrcore.engine.expr.expressions import TIMES, Col
 from mrcore.errors import UsageError, type_error
 from mrcore.formats.row_form import WIDE_TYPES
 from mrcore.plan import nodes
+from mrcore.plan.logical_types import value_of
 from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.schemas import NO_COLUMNS, TIMEDELTA
+from mrcore.plan.text_numbers import check_order
 from mrcore.windowing.times import parse_period, show_period
 
 TYPE_CHECKING = False
@@ -168,6 +170,7 @@ class _Windows:
         if method.endswith(("min", "max")) and operands.field(argument).column.type == "string":
             from mrcore.plan.text_times import original_text, sortable_text
 
+            check_order(operands.rows.plan, value_of(schema_of(operands.rows.plan) or NO_COLUMNS, Col(argument)))
             if (texts := sortable_text(operands.rows.plan, argument, in_any_spelling=True)) is not None:
                 extremes = self._add(keys, replace(function, argument=operands.of(Expr(texts), is_planned=True)))
                 return Expr(original_text(extremes.unresolved))

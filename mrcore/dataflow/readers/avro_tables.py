@@ -14,6 +14,7 @@ from mrcore.connectors.kafka.avro_schema import AvroSchema, common_type
 from mrcore.connectors.outages import FIRST_CONTACT_S, Outages
 from mrcore.dataflow.readers.message_tables import MessageTable
 from mrcore.errors import UsageError, did_you_mean
+from mrcore.plan.tables import with_stored_kind
 from mrcore.storage.inputs.source_file import read_source
 
 TYPE_CHECKING = False
@@ -60,7 +61,9 @@ class AvroTable(MessageTable):
         # Only a column of type json has values inside it.
         plain = tuple([f"{name}." for name, kind in columns.items() if kind != "json"])
         kept = {name: kind for name, kind in columns.items() if not name.startswith(plain)}
-        return self._stated({**kept, **types}, {})
+        numbers = dict.fromkeys([number for schema in schemas for number in schema.number_types()])
+        floats = [path for path, _ in numbers if (path, "double") not in numbers]
+        return with_stored_kind(self._stated({**kept, **types}, {}), "float32", floats)
 
     def _type_of(self, name: str, kinds: Sequence[str]) -> str:
         if (kind := common_type(kinds)) is None:

@@ -12,6 +12,7 @@ from typing import Any
 
 from mrcore.base.notes import note
 from mrcore.errors import UsageError
+from mrcore.formats.arrow.arrow_leaves import value_types
 from mrcore.formats.arrow.arrow_library import import_pyarrow, size_of
 from mrcore.formats.arrow.arrow_types import without_views
 from mrcore.formats.discovery.held_files import held_file
@@ -19,7 +20,7 @@ from mrcore.formats.discovery.paths import FRAME_NAME
 from mrcore.formats.row_form import Arrow, file_format
 from mrcore.formats.schemas.table_columns import find_table_columns
 from mrcore.plan.nodes import Items
-from mrcore.plan.tables import columnar_table
+from mrcore.plan.tables import columnar_table, with_stored_kind
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -169,9 +170,13 @@ def stored(call: str, data: Any) -> Node:
             rows += batch.num_rows
     paths.is_frame = True
     paths.origin = f"{call}({rows:,} row{'s' if rows != 1 else ''})"
-    return columnar_table(
+    table = columnar_table(
         paths, Arrow(), lambda inputs, form, stated: find_table_columns(inputs, file_format(form).open, stated)
     )
+    if schema == reader.schema:
+        return table
+    ordered = [path for path, kind in value_types(arrow.struct(reader.schema)) if getattr(kind, "ordered", False)]
+    return with_stored_kind(table, "ordered", ordered)  # which the copy does not say
 
 
 def _batches_of(call: str, reader: Any, schema: Any) -> Iterator[Any]:

@@ -13,9 +13,10 @@ from msgspec.structs import replace
 from mrcore.base.notes import note
 from mrcore.engine.keyed.steps import AsofJoin
 from mrcore.errors import UsageError, shown
+from mrcore.formats.arrow.arrow_types import PLAIN
 from mrcore.formats.row_form import TextLines
 from mrcore.plan.nodes import Ends, Keyed, Scan, Table, Write, rebuild, walk
-from mrcore.plan.properties import columns_of
+from mrcore.plan.properties import columns_of, schema_of
 from mrcore.plan.rewrite.line_tables import read_line_tables
 from mrcore.streaming.planner.begun_columns import (
     changed_column,
@@ -28,6 +29,7 @@ from mrcore.streaming.planner.begun_expressions import (
     with_begun_comparisons,
     with_begun_expressions,
     with_begun_periods,
+    with_unrounded_literals,
 )
 from mrcore.streaming.planner.begun_folding import with_begun_folding
 from mrcore.streaming.planner.stream_code import plan_stream
@@ -100,10 +102,15 @@ def _without_zero_grace(node: Node) -> Node:
 
 
 def _with_begun_form(sink: Sink, files: Output) -> Sink:
-    """Returns a ``ForEachEpoch`` that gets its rows through CSV if it did when the stream began."""
+    """Returns an end that gets its rows through CSV, or parts of nested values as text, if it did at first."""
     end = sink.end
     if isinstance(end, Write) and end.columns and end.format == "elements" and files.form == "csv":
         return sink._replace(end=replace(end, format="csv"))
+    if isinstance(end, Write) and files.table is not None and (schema := schema_of(end.input)) is not None:
+        texts = {column.name for column in files.table.columns if column.type == "json" and not column.arrow}
+        parts = {field.name for field in schema.fields if field.name in texts and field.lineage.first.path}
+        columns = [replace(column, arrow=PLAIN) if column.name in parts else column for column in end.columns]
+        return sink._replace(end=replace(end, columns=tuple(columns)))
     return sink
 
 
@@ -193,9 +200,13 @@ def _with_begun_columns(sinks: Sequence[Sink], state: bytes, begun: Identity, *,
 
 
 def _with_begun_comparisons(sinks: Sequence[Sink], state: bytes, begun: Identity) -> Sequence[Sink]:
-    """Returns the ends of a stream that compares times as text, if the release which began it did."""
+    """Returns the ends of a stream that compares times as text and float32 with 64 bits, if its release did."""
     if (begun.began or begun.version) >= _COMPARES_TIMES_SINCE:
         return sinks
+    unrounded = [sink._replace(end=with_unrounded_literals(sink.end)) for sink in sinks]
+    if any(new.end.input != old.end.input for new, old in zip(unrounded, sinks, strict=True)):
+        note(f"{shown(state)}: the stream still compares float32 with unrounded literals: a new state would round them")
+        sinks = unrounded
     fitted = [sink._replace(end=with_begun_comparisons(sink.end, begun.steps)) for sink in sinks]
     if all(new.end.input == old.end.input for new, old in zip(fitted, sinks, strict=True)):
         return sinks

@@ -7,6 +7,7 @@ operation that only changes the representation leaves them as they are.
 
 from __future__ import annotations
 
+import contextlib
 import operator
 import pickle
 from decimal import Decimal
@@ -36,6 +37,7 @@ from mrcore.kernels.values.cell_types import (
     wide_cell_type,
 )
 from mrcore.kernels.values.cells import decoder_of
+from mrcore.kernels.values.value import read_time, read_value
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -89,7 +91,7 @@ def result_type(call: Call, given: Sequence[str], logical: str) -> str:
         return nested_type(layout.children[0])
     if layout.kind == "list" and call.operation in _MAKE_LISTS:
         elements = _option(call, -1)
-        return given[0] if elements == "json" else nested_type(list_layout(elements))
+        return given[0] if elements in ("json", *WIDE_TYPES) else nested_type(list_layout(elements))
     return ""
 
 
@@ -252,6 +254,18 @@ def _of_members(members: list[bytes], kind: str) -> Any:
     return decoder_of(kind)(len(members).to_bytes(4, "little") + b"".join(members))
 
 
+def _parsed(value: Any, time_format: str, kind: str) -> Any:
+    """Returns a value of JSON as a time or a decimal, as the reader converts it."""
+    if type(value) not in (str, int, float):
+        return value
+    text = (value if type(value) is str else format(Decimal(repr(value)), "f")).encode()
+    with contextlib.suppress(ValueError):
+        parsed = read_time(kind, text, time_format.encode()) if time_format else read_value(kind, text)
+        if parsed is not None:
+            return parsed
+    raise OverflowError(f"a value that is not of type {kind}: {value!r}: state another type, or name it with nulls=")
+
+
 def _unpickled(value: bytes | list[bytes], _: str) -> Any:
     return list(map(pickle.loads, value)) if isinstance(value, list) else pickle.loads(value)
 
@@ -270,6 +284,7 @@ OPERATIONS = {
     "mean": _operation(_mean, columns=2),
     "member": _operation(_member, columns=2, options=2),  # an element of a list, which is bytes even if it is null
     "of_members": _operation(_of_members),
+    "parsed": _operation(_parsed, options=2, native=False),  # see mrcore.plan.rewrite.typed_fields
     "pickled": _operation(lambda value, _: pickle.dumps(value), native=False),  # for objects that groups only carry
     "unpickled": _operation(_unpickled, native=False),
     "text": _operation(lambda value, style, _: _TEXTS[style](value), options=2),  # only native writers use it

@@ -69,6 +69,12 @@ text is hashed, compared and sent much faster than as many objects."""
 ANNOTATE = "dt.annotate"
 """The operation that gives its first argument, whose logical type the others state. Typing removes it."""
 
+AT_WIDTH = "math.at_width"
+"""Is shown as its first argument and computed as its second; see :mod:`mrcore.plan.narrow_floats`."""
+
+SAME_WIDTH = "math.same_width"
+"""Gives its first argument, a cast to Float32 of the second, which is compared as the second would be."""
+
 ON_CELLS = "cells.typed"
 """The operation that gives its first argument in the type that the second one names, which may be one of cells. The
 kernels compute all calls inside it, also those that are not ``native``; see :mod:`mrcore.plan.rewrite.cells`."""
@@ -533,11 +539,14 @@ OPERATIONS |= {  # see mrcore.engine.expr.wide_types
 _UNWRITTEN = (  # operations that nobody has written, and that are shown as their first argument
     *PARSES,
     ANNOTATE,
+    AT_WIDTH,
+    SAME_WIDTH,
     "math.required",
     "math.addend",
     "str.to_bool",
     ON_CELLS,
     "cells.objects",
+    "cells.parsed",
     "cells.to_bytes",
     "cells.from_bytes",
 )

@@ -17,6 +17,8 @@ from typing import Any
 from mrcore.engine.expr.expression_types import common, converted
 from mrcore.engine.expr.expressions import INT_MAX, LET, Call, Lit, Operation, mistyped
 from mrcore.engine.expr.list_values import ANY, checked, element, elements, shown
+from mrcore.engine.expr.wide_values import widen
+from mrcore.formats.row_form import WIDE_DECIMALS, WIDE_TYPES
 from mrcore.kernels.expr.list_functions import NO_ELEMENT, list_error
 from mrcore.kernels.values.value import DECIMALS, counted
 
@@ -37,7 +39,7 @@ GIVE_FIELD = ("list.field", "list.struct_field")
 GIVE_ELEMENT = ("list.get", "list.min", "list.max")
 """Those that give one of them."""
 
-_NUMBERS = ("int", "float", "bool", *DECIMALS)
+_NUMBERS = ("int", "float", "bool", "uint64", *DECIMALS, *WIDE_DECIMALS)
 _STATE_IT = "state it, as with cast(list[str]) or cast(list[float])"
 
 _EXACT = Context(prec=60)  # that of the thread is the user's, and may have too few digits
@@ -81,6 +83,8 @@ def _typed(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Ex
         kind = kind if kind != "json" else "string" if name == "join" else "float"
     elif kind == "json" and name in ("min", "max", "sort", "unique", "n_unique"):
         raise mistyped(expression, f"its elements are not known to have one scalar type: {_STATE_IT}")
+    elif name == "len" and kind in WIDE_TYPES:  # the kernels count these without reading them
+        kind = "json"
     elif name == "contains":
         kind, arguments[1] = _searched(expression, kind, *made[1])
     arguments[-1], first = Lit(kind), arguments[0]
@@ -95,6 +99,8 @@ def _typed(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Ex
 
 def _searched(expression: Call, kind: str, item: Expression, found: str) -> tuple[str, Expression]:
     """Returns the type as which elements are compared with an item, and the item as such a value."""
+    if kind in WIDE_TYPES and found == "string" and isinstance(item, Lit):  # how literals beyond 64 bits are written
+        return kind, converted(item, found, kind)
     alike = common([kind, found]) if kind != "json" else found if found in ("null", "string", *_NUMBERS[:3]) else None
     if alike is None or (kind != "json" and alike not in (kind, "float")) or (alike == "float" and kind in DECIMALS):
         raise mistyped(expression, f"cannot look for {found} among elements of type {kind}: {_STATE_IT}")
@@ -126,6 +132,8 @@ def _split_get(text: str, by: str, index: int, inclusive: bool, null_on_oob: boo
 
 
 def _field(value: Any, key: str, converts: bool, kind: str) -> Any:
+    if type(value) is tuple and len(value) == 2:  # an entry of a map
+        value = {"key": value[0], "value": value[1]}
     return element(value.get(key), kind, converts=converts, of="field") if isinstance(value, dict) else None
 
 
@@ -159,6 +167,8 @@ def _present(values: Any, kind: str) -> list[Any]:
 
 
 def _sum(values: Any, kind: str) -> Any:
+    if kind in WIDE_TYPES:
+        return widen(functools.reduce(_EXACT.add, _present(values, kind), Decimal(0)), kind)
     zero = Decimal(f"0e-{DECIMALS.index(kind)}") if kind in DECIMALS else 0.0 if kind == "float" else 0
     add: Callable[[Any, Any], Any] = _EXACT.add if kind in DECIMALS else operator.add
     total = functools.reduce(add, _present(values, kind), zero)  # sum() rounds floats otherwise

@@ -7,6 +7,7 @@ import datetime
 from decimal import Decimal
 from typing import Any
 
+from mrcore.base.findings import Kind, report
 from mrcore.engine.expr.expressions import INT_MAX
 from mrcore.engine.expr.json_values import text_of
 from mrcore.kernels.expr.list_functions import NO_LIST, OTHER_ELEMENT, OTHER_LENGTH, list_error
@@ -58,6 +59,8 @@ def element(value: Any, kind: str, *, converts: bool = False, of: str = "") -> A
         if converts and found is str and kind in ("int", "float"):
             return (parse_int if kind == "int" else parse_float)(value.encode())
     if kind == "timestamp" and isinstance(value, datetime.datetime):  # a column has it in UTC, without nanoseconds
+        if getattr(value, "nanosecond", 0):  # of pandas
+            report(Kind("times_cut", "nanoseconds of times in lists and structs are truncated"), 0, str(value))
         value = value if value.tzinfo is None else value.astimezone(datetime.UTC)
         return datetime.datetime.combine(value.date(), value.time())
     if (kind.startswith("decimal") and found is Decimal) or kind in ("uint64", "uuid"):

@@ -206,6 +206,10 @@ OPERATIONS = {
     "hash": Operation(("any", "int"), "int", _hash, takes_nulls=True, typed=_typed_hash),
     "required": Operation(("any", "any"), "any", _required, takes_nulls=True, may_fail=True, typed=_typed_required),
     "float32": Operation(_FLOAT, "float", lambda x: array.array("f", [x])[0]),
+    "at_width": Operation(
+        ("any", "any"), "any", lambda _, fitted: fitted, takes_nulls=True, typed=lambda _, given: given[1]
+    ),
+    "same_width": Operation(("any", "any"), "any", lambda cast, _: cast, typed=lambda _, given: given[0]),
     "check_range": Operation(("int",) * 3, "int", _check_range, may_fail=True),
     # These two differ only in the note on the values that they make null; see mrcore.engine.expr.conversions.
     "narrow": Operation(("int",) * 3, "int", _narrow),

@@ -59,6 +59,8 @@ def value_of_column(row: dict[str, Any], name: str) -> Any:
         return row[name]
     found: Any = row
     for key in name.split("."):
+        if type(found) is tuple and len(found) == 2:  # an entry of a map
+            found = {"key": found[0], "value": found[1]}
         found = found.get(key) if isinstance(found, dict) else None
     if isinstance(found, datetime.datetime):  # in a struct of Parquet; a column has it in UTC, without nanoseconds
         found = found if found.tzinfo is None else found.astimezone(datetime.UTC)

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping
 
     Path = tuple[str, ...]
+    ValuePath = tuple[str | None, ...]
     Changes = Mapping[Path, Callable[[Any], Any]]
 
 
@@ -26,6 +27,34 @@ def leaf_types(fields: Iterable[Any], above: Path = ()) -> Iterator[tuple[Path, 
             yield from leaf_types(map(storage.field, range(storage.num_fields)), (*above, field.name))
         else:
             yield (*above, field.name), field.type
+
+
+def value_types(kind: Any, above: ValuePath = ()) -> Iterator[tuple[ValuePath, Any]]:
+    """Does the same for one type, with paths that all writers share: None stands for the elements of a list or map."""
+    types = import_pyarrow().types
+    storage = getattr(kind, "storage_type", kind)
+    if types.is_map(storage):
+        yield from value_types(storage.key_type, (*above, None, "key"))
+        yield from value_types(storage.item_type, (*above, None, "value"))
+    elif hasattr(storage, "value_field"):
+        yield from value_types(storage.value_type, (*above, None))
+    elif types.is_struct(storage):
+        for field in storage:
+            yield from value_types(field.type, (*above, field.name))
+    else:
+        yield above, kind
+
+
+def values_at(array: Any, path: ValuePath) -> Any:
+    """Returns all values that such a path leads to. A field is null where its struct is."""
+    arrow = import_pyarrow()
+    for key in path:
+        array = getattr(array, "storage", array)
+        if arrow.types.is_map(array.type):  # which flatten() does not take
+            entries = arrow.struct([array.type.key_field.with_name("key"), array.type.item_field.with_name("value")])
+            array = array.cast(arrow.list_(entries))
+        array = array.flatten() if key is None else array.flatten()[array.type.get_field_index(key)]
+    return array
 
 
 def changed_batch(batch: Any, changes: Changes) -> Any:

@@ -62,6 +62,7 @@ class FieldType(NamedTuple):
     scale: int = 0
     is_uint64: bool = False
     is_null: bool = False
+    is_ordered: bool = False
 
 
 def field_types(fields: Any, above: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], FieldType]]:
@@ -77,7 +78,9 @@ def field_type(found: Any) -> FieldType:
     """Describes a type of pyarrow."""
     types = import_pyarrow().types
     precision, scale = (found.precision, found.scale) if types.is_decimal(found) else (0, 0)
-    return FieldType(type_of_array(types, found), found, precision, scale, types.is_uint64(found), types.is_null(found))
+    is_ordered = types.is_dictionary(found) and found.ordered
+    kind = type_of_array(types, found)
+    return FieldType(kind, found, precision, scale, types.is_uint64(found), types.is_null(found), is_ordered)
 
 
 def type_of_array(types: Any, kind: Any) -> str:

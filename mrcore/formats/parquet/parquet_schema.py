@@ -264,6 +264,7 @@ class _Original(NamedTuple):
     size: int  # bits of a decimal, or the index of the unit of a duration
     zone: bytes
     indices: tuple[int, int] | None  # their bits and signedness, if it is a dictionary
+    is_ordered: bool  # that dictionary
 
 
 def zone_in(name: str) -> str:
@@ -301,7 +302,10 @@ def _original(buffer: bytes, field: int) -> _Original | None:
         if not (indices := flatbuffers.child(buffer, dictionary, 1)):
             return None
         index = flatbuffers.scalar(buffer, indices, 0, "i"), flatbuffers.scalar(buffer, indices, 1, "B")
-    return _Original(code, size, flatbuffers.string(buffer, details, 1) if code == _TIMESTAMP else b"", index)
+    is_ordered = bool(dictionary and flatbuffers.scalar(buffer, dictionary, 2, "B"))
+    return _Original(
+        code, size, flatbuffers.string(buffer, details, 1) if code == _TIMESTAMP else b"", index, is_ordered
+    )
 
 
 def _restored(found: FieldType, annotation: tuple[Any, ...], original: _Original | None) -> FieldType | None:
@@ -310,6 +314,7 @@ def _restored(found: FieldType, annotation: tuple[Any, ...], original: _Original
         return None
     code = original.code
     if original.indices is not None:
+        found = found._replace(is_ordered=original.is_ordered)
         is_known = found.arrow in ("string", "binary") and original.indices[0] in (8, 16, 32, 64)
         return found._replace(arrow=_dictionary_name(found.kind, *original.indices)) if is_known else None
     if code == _TIMESTAMP and found.kind == "timestamp":

@@ -8,7 +8,7 @@ from typing import Any
 from mrcore.errors import BadRecordError, InputError, did_you_mean, shown
 from mrcore.formats.arrow import pandas_index
 from mrcore.formats.arrow.arrow_arrays import addresses_of, decoded, is_as_stated, native_array, objects_of, typed_array
-from mrcore.formats.arrow.arrow_leaves import changed_batch, changed_schema, leaf_types
+from mrcore.formats.arrow.arrow_leaves import changed_batch, changed_schema, leaf_types, value_types, values_at
 from mrcore.formats.arrow.arrow_library import import_pyarrow
 from mrcore.formats.arrow.arrow_types import (
     STORED,
@@ -37,6 +37,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
     from mrcore.formats.arrow.arrow_arrays import Batch
+    from mrcore.formats.arrow.arrow_leaves import ValuePath
     from mrcore.formats.arrow.arrow_types import FieldType
     from mrcore.formats.parquet.parquet_footer import Footer
     from mrcore.formats.row_form import Column, Parquet
@@ -216,15 +217,16 @@ class TableFile:
         """Whether a column has no values but texts such as ``NA``, so that it fits a column of numbers."""
         return all(_are_markers(array) for group in self.row_groups for array in self._arrays(group, path))
 
-    def magnitudes(self, path: Path) -> Iterator[tuple[int, int]]:
+    def magnitudes(self, path: Path, inside: ValuePath = ()) -> Iterator[tuple[int, int]]:
         """Yields for parts of a column of ints or decimals how many units its values have at most, and their number."""
         for group in self.row_groups:
-            yield from self._magnitudes(group, path)
+            yield from self._magnitudes(group, path, inside)
 
-    def _magnitudes(self, group: RowGroup, path: Path) -> Iterator[tuple[int, int]]:
+    def _magnitudes(self, group: RowGroup, path: Path, inside: ValuePath) -> Iterator[tuple[int, int]]:
         from pyarrow import compute  # which takes a while
 
-        for array in map(decoded, self._arrays(group, path)):
+        for whole in self._arrays(group, path):
+            array = decoded(values_at(whole, inside))
             ends = [end.as_integer_ratio() for end in compute.min_max(array).as_py().values() if end is not None]
             unit = 10 ** getattr(array.type, "scale", 0)
             yield max([abs(above) * unit // below for above, below in ends], default=0), len(array)
@@ -384,10 +386,7 @@ def _are_markers(array: Any) -> bool:
 
 def array_at(batch: Batch, path: Path) -> Any:
     """Returns a column of a batch, or a field of a struct."""
-    array = batch.column(batch.schema.get_field_index(path[0]))
-    for name in path[1:]:
-        array = array.flatten()[array.type.get_field_index(name)]  # which is null where the struct is
-    return array
+    return values_at(batch.column(batch.schema.get_field_index(path[0])), path[1:])
 
 
 class ParquetFile(TableFile):
@@ -442,9 +441,15 @@ class ParquetFile(TableFile):
         """The row groups, in their order."""
         return self._footer.row_groups
 
-    def _magnitudes(self, group: RowGroup, path: Path) -> Iterator[tuple[int, int]]:
-        found = self._footer.magnitude(group, path)
-        return super()._magnitudes(group, path) if found is None else iter((found,))
+    def _magnitudes(self, group: RowGroup, path: Path, inside: ValuePath) -> Iterator[tuple[int, int]]:
+        found = self._footer.magnitude(group, self._leaf_paths.get((*path, *inside), ()) if inside else path)
+        return super()._magnitudes(group, path, inside) if found is None else iter((found,))
+
+    @functools.cached_property
+    def _leaf_paths(self) -> dict[ValuePath, Path]:
+        """The paths in the footer, where each writer names the levels of lists in its own way."""
+        paths = [path for path, _ in value_types(self._arrow.struct(self.schema))]
+        return {path: leaf.path for path, leaf in zip(paths, self._footer.schema.leaves, strict=False)}
 
     def batches(self, group: RowGroup, paths: Sequence[Path], *, coded: bool = False) -> Iterator[Batch]:
         """See :meth:`TableFile.batches`."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from typing import Protocol
+from typing import Protocol, cast
 
 from msgspec.structs import replace
 
@@ -13,7 +13,7 @@ from mrcore.formats.arrow.arrow_library import NeedsArrow
 from mrcore.formats.arrow.arrow_types import DECIMAL_DIGITS, WIDE_DIGITS, common_type, field_type, name_of, narrow_type
 from mrcore.formats.parquet.parquet_footer import expect_footers
 from mrcore.formats.parquet.parquet_schema import plain_name
-from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS, Column
+from mrcore.formats.row_form import NUMBERS, WIDE_DECIMALS, WIDE_TYPES, Column, StoredType
 from mrcore.formats.schemas import text_numbers_metadata
 from mrcore.kernels.values.value import DECIMALS
 from mrcore.storage.inputs.mapped import open_input
@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
     from mrcore.formats.arrow.arrow_types import FieldType
     from mrcore.formats.discovery.inputs import Input
+    from mrcore.formats.parquet.pyarrow_reader import TableFile
 
     Path = tuple[str, ...]
 
@@ -93,14 +94,15 @@ def find_table_columns(
         kinds = {column.name: column.type for column in stated}
         named = {".".join(path): path for path in sorted(paths, key=len, reverse=True)}
         kinds = {path[0]: "json" for name, path in named.items() if name in kinds} | kinds
-        return tuple([look.stated(named[name], kind, groups) for name, kind in kinds.items() if name in named])
+        columns = [look.stated(named[name], kind, groups) for name, kind in kinds.items() if name in named]
+        return tuple([look.with_stored_types(column, groups) for column in columns])
     for files in groups[1:]:
         if files.fields.keys().isdisjoint(groups[0].fields):
             names = f"{shown(files.inputs[0].path)} and {shown(groups[0].inputs[0].path)}"
             raise InputError(f"files have different columns: {names} have none in common: read them separately")
     columns = [look.column(path, [one for one in groups if path in one.fields], len(schemas)) for path in paths]
     columns = text_numbers_metadata.with_text_numbers(columns, list(look.text_numbers))
-    columns = [_as_guessed(column) for column in columns]
+    columns = [_as_guessed(look.with_stored_types(column, groups)) for column in columns]
     whole = {column.name: column for column in columns if not column.path}  # a name with a point comes before a path
     return (*whole.values(), *[column for column in columns if column.name not in whole])
 
@@ -221,6 +223,31 @@ class _Look:
         is_unified = kind == "json" and _layouts_differ(found)
         name = ".".join(path)
         return Column(name, kind, path=path if is_inner else (), arrow=arrow, optional=optional, is_unified=is_unified)
+
+    def with_stored_types(self, column: Column, groups: list[_Files]) -> Column:
+        """Returns a column that says where it has ordered categories, and nested values that exceed 64 bits."""
+        path = column.path or (column.name,)
+        stored: list[StoredType] = []
+        for files in groups:
+            field = files.fields.get(path)
+            if field is not None and field.is_ordered:
+                stored.append(StoredType((), "ordered"))
+            elif field is not None and getattr(field.arrow, "num_fields", 0):
+                stored += self._types_inside(path, files)
+        return replace(column, stored_types=tuple(dict.fromkeys(stored))) if stored else column
+
+    def _types_inside(self, path: Path, files: _Files) -> Iterator[StoredType]:
+        from mrcore.formats.arrow.arrow_leaves import value_types
+
+        for inside, arrow_type in value_types(files.fields[path].arrow):
+            leaf = field_type(arrow_type)
+            if leaf.is_ordered or leaf.kind in WIDE_TYPES:
+                yield StoredType(inside, "ordered" if leaf.is_ordered else leaf.kind)
+            elif leaf.is_uint64 or (leaf.kind in DECIMALS and leaf.precision >= DECIMAL_DIGITS):
+                opened = cast("Iterator[TableFile]", self._opened(files))  # footers describe no nested columns
+                if any(units > INT_MAX for file in opened for units, _ in file.magnitudes(path, inside)):
+                    decimals = WIDE_DECIMALS[leaf.scale] if leaf.precision <= WIDE_DIGITS else "json"
+                    yield StoredType(inside, "uint64" if leaf.is_uint64 else decimals)
 
     def _widened(self, kind: str, path: Path, groups: list[_Files]) -> str:
         """Returns the type of a column of ints or decimals: a wide one if 64 bits may not do for it."""

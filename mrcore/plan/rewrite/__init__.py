@@ -104,6 +104,10 @@ def prepare(plan: Node, memory: int | None = None, *, skips_bad: bool = False) -
                 from mrcore.plan.rewrite.sort_ties import break_sort_ties
 
                 plan = break_sort_ties(plan)
+        if any(isinstance(node, nodes.Table) and node.inner for node in walk(plan)):
+            from mrcore.plan.rewrite.typed_fields import parse_typed_fields
+
+            plan = parse_typed_fields(plan)  # of the steps that could not move into a scan
     plan = state_columns(plan)  # the columns are final, and the rules below read them
 
     # ---- Sorts come before joins, because a join whose order no result shows has more strategies.

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from mrcore.engine.expr.expressions import SHOWN_WHOLE, Call, Lit, compact, fold, show
 from mrcore.engine.functions.function_columns import Function, FunctionColumns
 from mrcore.formats.row_form import Column
+from mrcore.plan.narrow_floats import as_written
 from mrcore.plan.nodes import Apply, RowBatches, Select, Where, Write, rebuild
 from mrcore.plan.properties import columns_of
 from mrcore.windowing.times import parse_period, show_period
@@ -98,6 +99,12 @@ def _begun_move(call: Call, arguments: list[Any]) -> Expression:
 
 def _is_call(expression: Expression, operation: str) -> TypeGuard[Call]:
     return isinstance(expression, Call) and expression.operation == operation
+
+
+def with_unrounded_literals(end: End) -> End:
+    """Returns an end that compares narrow floats with literals of 64 bits, as all did up to mrcore 0.11.0."""
+    change = functools.partial(_with_expressions, change=lambda expression, _: as_written(expression))
+    return replace(end, input=rebuild(end.input, change))
 
 
 def _begun_step(node: Node, begun_steps: str) -> Node:

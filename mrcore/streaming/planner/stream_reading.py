@@ -17,6 +17,7 @@ from mrcore.plan.physical.fusion import scanned
 from mrcore.plan.physical.lower import lower
 from mrcore.plan.physical.scans import Rows, Text
 from mrcore.plan.rewrite import prepare
+from mrcore.plan.rewrite.typed_fields import parse_typed_fields
 from mrcore.streaming.operators.element_input import Reading
 from mrcore.streaming.program import OF_OBJECTS
 
@@ -78,6 +79,8 @@ def reading_of(plan: Node, *, reads_fields: bool, has_keys: bool = False) -> Rea
     """
     if any(isinstance(node, Clocked) and node.step.ids for node in walk(plan)):
         raise UsageError("distinct(within=...) of a stream must directly precede window() or group_by()")
+    if reads_fields:
+        plan = parse_typed_fields(plan)
     graph = lower(prepare(plan if isinstance(plan, Write) else Collect(plan)), native=False)
     stage = graph.stages[0]
     if (

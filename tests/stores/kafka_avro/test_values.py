@@ -242,3 +242,10 @@ def test_an_invalid_field_of_the_reader_is_named(logs, registry, got, state, fie
     schema["fields"].append(field)
     with pytest.raises(mr.MrcoreError, match=message):
         got.start(read(logs, registry, reader_schema=schema), state).drain()
+
+
+def test_a_float_meets_its_threshold(logs, registry, got, state):
+    schema = record(score="float", user=record("User", score="float"))
+    logs.append(written(registry, schema, [{"score": 0.7, "user": {"score": 0.7}}]))
+    got.start(read(logs, registry).select(mr.col("score") >= 0.7, inner=mr.col("user.score") == 0.7), state).drain()
+    assert got.rows == [{"score": True, "inner": True}]
