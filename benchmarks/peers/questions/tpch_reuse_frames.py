@@ -1,4 +1,4 @@
-"""The 22 queries of TPC-H in a second spelling, which follows the habits of data frame programs instead of the SQL text.
+"""The 22 queries of TPC-H in a second spelling, which follows the habits of data frame programs.
 
 Joins begin at another table than in `tpch_frames.py`, and filters stand beside the table that they test. Rows that a
 query needs twice are named once and used twice, or a window function takes the place of the subquery. No column is

@@ -56,8 +56,7 @@ TEXT_WIDTH = 3  # a text counts as so many values
 
 def optimize_joins(plan: Node) -> Node:
     """Returns a bounded plan with its joins reordered, and with semi joins below the aggregations that they read."""
-    sizes = [node.size for node in nodes.walk(plan) if isinstance(node, nodes.Table)]
-    if None not in sizes and sum(filter(None, sizes)) < INPUT_BYTES_MIN:
+    if not has_large_input(plan):
         return plan
     estimator = Estimator()
     prover = PurityProver()
@@ -67,6 +66,12 @@ def optimize_joins(plan: Node) -> Node:
         context = JoinContext(reordered, estimator, prover)
     optimized = reduce_aggregations(context)
     return plan if optimized == plan else state_columns(optimized)
+
+
+def has_large_input(plan: Node) -> bool:
+    """Whether the tables of a plan may be so large that another order of joins pays."""
+    sizes = [node.size for node in nodes.walk(plan) if isinstance(node, nodes.Table)]
+    return None in sizes or sum(filter(None, sizes)) >= INPUT_BYTES_MIN
 
 
 def reorder_joins(context: JoinContext) -> Node:

@@ -19,7 +19,7 @@ from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
 from mrcore.plan.ordering import has_unique_right_keys
 from mrcore.plan.properties import before_steps, can_materialize, columns_of, has_all_columns
-from mrcore.plan.rewrite import join_order
+from mrcore.plan.rewrite.join_order import has_large_input
 from mrcore.plan.rewrite.projection_pushdown import column_names, selected
 from mrcore.plan.schemas import unused_name
 
@@ -60,8 +60,7 @@ def _nodes_to_free(rows: Node) -> set[Node]:
         visited += inputs
     if not any(isinstance(node, nodes.Join) and node.left_on for node in visited) or not _is_plain(rows):
         return set()
-    input_bytes = sum(node.size or 0 for node in nodes.walk(rows) if isinstance(node, nodes.Table))
-    return set(visited) if input_bytes >= join_order.INPUT_BYTES_MIN else set()
+    return set(visited) if has_large_input(rows) else set()
 
 
 def _ordered_inputs(node: Node) -> Sequence[Node] | None:
