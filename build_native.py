@@ -58,6 +58,7 @@ class Native(NamedTuple):
     link_flags: list[str]
     directives: dict[str, object]
     shared: str  # the full name of the module that holds what all kernels use of Cython's own code
+    optional_flags: tuple[str, ...]  # for the units in C, where the compiler accepts them
 
 
 class Recipe(NamedTuple):
@@ -253,6 +254,17 @@ def identify_tools(compiler: list[str]) -> str:
     )
 
 
+def accepted_flags(compiler: list[str], flags: Iterable[str]) -> tuple[str, ...]:
+    """Returns those of the flags that the compiler and its assembler know."""
+    with tempfile.TemporaryDirectory() as folder:
+        command = [*compiler, "-Werror", "-x", "c", "-c", "-", "-o", f"{folder}/probe.o"]
+        return tuple(
+            flag
+            for flag in flags
+            if subprocess.run([*command, flag], input=b"int probe;\n", capture_output=True, check=False).returncode == 0
+        )
+
+
 def build_all(units: list[Unit], recipe: Recipe) -> Product:
     """Builds everything in parallel, says what each unit took, and returns the shared object."""
     began = time.monotonic()
@@ -313,7 +325,12 @@ class BuildKernels(build_ext):
             directives=tuple(sorted(self.native.directives.items())),
             shared=self.native.shared,
         )
-        library = build_all(self.native.units, recipe)
+        accepted = accepted_flags(self.compiler.compiler_so, self.native.optional_flags)
+        units = [
+            unit._replace(flags=(*unit.flags, *accepted)) if unit.source.endswith(".c") else unit
+            for unit in self.native.units
+        ]
+        library = build_all(units, recipe)
         (extension,) = self.extensions
         target = self.get_ext_fullpath(extension.name)
         os.makedirs(os.path.dirname(target), exist_ok=True)

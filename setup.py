@@ -38,6 +38,9 @@ ONLY_GLUE = {  # these hand each batch to csrc, and have no loop over its rows
 }  # fmt: skip
 # These passes take a sixth of the time of -O2 on Cython's C, and jobs run as many instructions without them.
 PASSES_LEFT_OUT = ("-fno-gcse", "-fno-schedule-insns2", "-fno-expensive-optimizations")
+# Intel's processors from Skylake to Cascade Lake decode a loop again in each round if a jump touches a 32-byte boundary
+# (the JCC erratum). GNU as pads such jumps since 2.34, on x86 only.
+OPTIONAL_FLAGS = ("-Wa,-mbranches-within-32B-boundaries",)
 
 DIRECTIVES = {
     "language_level": "3",
@@ -100,7 +103,7 @@ def all_units() -> list[Unit]:
 
 
 class Build(BuildKernels):
-    native = Native(all_units(), link_flags, DIRECTIVES, SHARED)
+    native = Native(all_units(), link_flags, DIRECTIVES, SHARED, OPTIONAL_FLAGS)
 
 
 setup(cmdclass={"build": BuildAfresh, "build_ext": Build}, ext_modules=[Extension(LIBRARY, [])])
