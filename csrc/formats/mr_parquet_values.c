@@ -267,6 +267,9 @@ const uint8_t *mr_parquet_split(const uint8_t *at, const uint8_t *end, size_t co
     for (; done < count; done++) {
         if (left < 4 || load32(at) > left - 4)
             return NULL;
+        /* A large page has left the cache while it was decompressed, and the chain would wait for each line. */
+        __builtin_prefetch((const void *)((uintptr_t)at + 2048));
+        __builtin_prefetch((const void *)((uintptr_t)at + 2048 + 64));
         size_t size = load32(at);
         strings[done] = (mr_string){at + 4, size};
         at += 4 + size;

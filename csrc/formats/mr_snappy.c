@@ -33,6 +33,14 @@ static inline void repeat(uint8_t *out, size_t offset, size_t length, size_t roo
             out[i] = (out - offset)[i];
         return;
     }
+    /* A run of one number is repeated in a register, because a load across several recent stores stalls. */
+    static const uint64_t repeaters[9] = {0, 0x0101010101010101, 0x0001000100010001, [4] = 0x100000001, [8] = 1};
+    if (offset <= 8 && repeaters[offset]) {
+        const uint64_t word = (mr_bytes_load(out - offset, 8) & UINT64_MAX >> (64 - 8 * offset)) * repeaters[offset];
+        for (size_t at = 0; at < 64; at += sizeof word)
+            memcpy(out + at, &word, sizeof word);
+        return;
+    }
     const uint8_t *from = out - offset, *end = out + length;
     for (; offset < 16 && out < end; out += offset, offset *= 2)
         move16(out, from);
@@ -91,8 +99,8 @@ static const tag_meaning meanings[256] = {TAGS_64(0), TAGS_64(64), TAGS_64(128),
 
 /* Decodes elements up to the first unusual one, or for about `most` bytes of output. Literals and copies take the same
  * instructions, because in text no predictor can tell which comes next. Both candidates for the next tag are loaded
- * before it is known which one counts. */
-static inline void decode_short_elements(snappy *s, size_t most)
+ * before it is known which one counts. Each element copies `eager` bytes, whatever its length. */
+static inline void decode_short_elements(snappy *s, size_t most, size_t eager)
 {
     const uint8_t *in = s->in, *in_limit = s->in_end - SLACK, *start = s->start, *out_limit = s->out_end - SLACK;
     uint8_t *out = s->out;
@@ -104,8 +112,10 @@ static inline void decode_short_elements(snappy *s, size_t most)
         size_t offset = (mr_bytes_load(in + 1, 2) & meaning->mask) + meaning->offset;
         if (length > 64 || offset < meaning->offset_min || offset > (size_t)(out - start))
             break;
-        const uint8_t *earlier = out - offset, *after_copy = in + kind + 1;
-        const uint8_t *literal = in + 1, *after_literal = in + (tag >> 2) + 2;
+        /* Without this the compiler takes the addresses of the next tag from the sums below, which delays the loads. */
+        const uint8_t *literal = in + 1;
+        __asm__("" : "+r"(literal));
+        const uint8_t *earlier = out - offset, *after_copy = literal + kind, *after_literal = literal + (tag >> 2) + 1;
         size_t tag_after_copy = in[kind + 1], tag_after_literal = in[(tag >> 2) + 2];
         /* Without this the compiler moves the loads into branches. */
         __asm__(""
@@ -114,12 +124,11 @@ static inline void decode_short_elements(snappy *s, size_t most)
         const uint8_t *from = kind ? earlier : literal;
         in = kind ? after_copy : after_literal;
         tag = kind ? tag_after_copy : tag_after_literal;
-        move16(out, from);
-        if (__builtin_expect(length > 16, 0)) {
-            move16(out + 16, from + 16);
-            move16(out + 32, from + 32);
-            move16(out + 48, from + 48);
-        }
+        for (size_t at = 0; at < eager; at += 16)
+            move16(out + at, from + at);
+        if (__builtin_expect(length > eager, 0))
+            for (size_t at = eager; at < 64; at += 16)
+                move16(out + at, from + at);
         out += length;
     }
     s->in = in;
@@ -167,10 +176,15 @@ mr_status mr_snappy_decompress(const uint8_t *in, size_t in_size, uint8_t *out, 
     for (size_t pause = 0; s.in < s.in_end;) {
         if (has_slack(&s))
             pause = decode_pairs(&s) >= 64 ? 0 : (2 * pause + 1) % PAUSE_MAX;
-        if (has_slack(&s))
-            decode_short_elements(&s, pause);
-        if (s.in < s.in_end && !decode_element(&s))
-            return MR_CORRUPT;
+        const uint8_t *paused = s.out;
+        for (size_t done = 0; done <= pause && s.in < s.in_end; done = (size_t)(s.out - paused)) {
+            if (has_slack(&s) && out_size / 5 > in_size / 2) /* what compresses well has many long copies */
+                decode_short_elements(&s, pause - done, 32);
+            else if (has_slack(&s))
+                decode_short_elements(&s, pause - done, 16);
+            if (s.in < s.in_end && !decode_element(&s))
+                return MR_CORRUPT;
+        }
     }
     return s.out == s.out_end ? MR_OK : MR_CORRUPT;
 }
