@@ -113,6 +113,7 @@ static const uint64_t *counts_of(const mr_partials *partials, const row_range *r
 static int are_narrow(const uint64_t *numbers, size_t count, unsigned bits)
 {
     uint64_t all = 0, bias = (uint64_t)1 << bits;
+#pragma GCC unroll 4
     for (size_t i = 0; i < count; i++)
         all |= numbers[i] + bias;
     return all < 2 * bias;
@@ -304,7 +305,8 @@ static uint64_t add_words(targets *to, size_t at, const uint64_t *const *addends
     if (to->is_single) {
         for (unsigned w = 0; w < width; w++) {
             uint64_t sum = addends[w] == ones ? to->count : 0;
-            for (size_t i = 0; addends[w] != ones && i < to->count; i++)
+#pragma GCC unroll 4
+            for (size_t i = addends[w] == ones ? to->count : 0; i < to->count; i++)
                 sum += addends[w][i];
             cells[to->words + w] += sum;
         }

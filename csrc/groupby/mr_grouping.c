@@ -473,7 +473,21 @@ static int find_by_hash(mr_grouping_table *table, const probe_rows *rows, size_t
     return 1;
 }
 
-/* Does the same for rows that have these positions in the index. */
+/* Lists the first of each run of missing rows with one position in the index, and returns how many they are. */
+static size_t find_firsts(const uint32_t *positions, const probe_rows *missing, uint16_t *restrict firsts)
+{
+    size_t count = 0;
+    uint32_t previous = UINT32_MAX;
+    for (size_t m = 0; m < missing->count; m++) {
+        const uint16_t row = missing->row[m];
+        firsts[count] = row;
+        count += positions[row] != previous;
+        previous = positions[row];
+    }
+    return count;
+}
+
+/* Does what find_by_hash() does for rows that have these positions in the index. */
 static int find_by_index(mr_grouping_table *table, const mr_column *columns, size_t from, size_t count, size_t words,
                          const uint32_t *positions, uint32_t *restrict numbers)
 {
@@ -487,14 +501,19 @@ static int find_by_index(mr_grouping_table *table, const mr_column *columns, siz
     probe_rows rows = {find_missing(numbers, count, missing), missing, 0, 0};
     if (!rows.count)
         return reserve(table, 0, words);
-    make_keys(table, columns, table->by, from, &rows);
     if (!table->index.is_complete) {
-        if (!find_by_hash(table, &rows, words, found))
+        uint16_t firsts[STEP];
+        probe_rows runs = {find_firsts(positions, &rows, firsts), firsts, 0, 0};
+        make_keys(table, columns, table->by, from, &runs);
+        if (!find_by_hash(table, &runs, words, found))
             return 0;
+        for (size_t i = 0; i < runs.count; i++)
+            index[positions[firsts[i]]] = found[i];
         for (size_t m = 0; m < rows.count; m++)
-            numbers[missing[m]] = index[positions[missing[m]]] = found[m];
+            numbers[missing[m]] = index[positions[missing[m]]];
         return 1;
     }
+    make_keys(table, columns, table->by, from, &rows);
     if (!has_key_room(table, &rows) || !reserve(table, rows.count, words))
         return 0;
     for (size_t m = 0; m < rows.count; m++) {
