@@ -137,4 +137,5 @@ def _bytes_of(footer: Footer, columns: Sequence[Column]) -> _Bytes | str:
         entries = min(chunk.values, chunk.uncompressed_size // 4) if chunk.has_dictionary else 0
         total += chunk.size + chunk.uncompressed_size * (1 + (leaf.physical == BYTE_ARRAY)) + DICTIONARY_BYTES * entries
         of_row += max(VALUE_BYTES, chunk.decoded_size / max(1, group.rows))
+    of_row /= 2 if nested and len(footer.row_groups) == 1 else 1  # one task reads it all, so workers gain less
     return _Bytes(total, of_row, bool(nested))
