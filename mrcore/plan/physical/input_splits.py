@@ -190,10 +190,10 @@ def with_scan(splits: Splits, stage: Stage, source: Source) -> Splits:
 
     scan = plan_scan(source, splits.inputs, is_pruned=stage.kind.steps_run_in_scan)
     splits = splits._replace(scan=scan, needs_pyarrow=scan.by_pyarrow > 0 or scan.has_nested)
-    return splits._replace(work_bytes=_work_bytes(splits, stage, source))
+    return splits._replace(work_bytes=scan_work_bytes(splits, stage, source))
 
 
-def _work_bytes(splits: Splits, stage: Stage, source: Source) -> int | None:
+def scan_work_bytes(splits: Splits, stage: Stage, source: Source, *, is_collected: bool = False) -> int | None:
     """See :mod:`mrcore.plan.physical.scan_work`. Joins and lists make further rows, so they get no estimate."""
     read = source.read
     if splits.size <= config.SMALL_INPUT or splits.needs_pyarrow or any(file.copy for file in splits.inputs):
@@ -201,7 +201,7 @@ def _work_bytes(splits: Splits, stage: Stage, source: Source) -> int | None:
     steps = source.operators if source.key is None or source.key.is_of_join else source.operators[:-1]
     if not isinstance(read, Rows) or not all(isinstance(step, Where | Select) for step in steps):
         return None
-    if not is_read_natively(stage, source):
+    if not (is_collected or is_read_natively(stage, source)):
         return None
     from mrcore.plan.physical.fusion import scanned
     from mrcore.plan.physical.scan_work import scan_work

@@ -13,10 +13,10 @@ from mrcore.engine.least_memory import MERGE_LEAST, combiner_least, grouped_merg
 from mrcore.engine.operators.pairs import GroupPairs
 from mrcore.engine.operators.text import ParseLines, Tokenize
 from mrcore.engine.operators.user_functions import PythonFunction
-from mrcore.plan.physical import fusion
+from mrcore.plan.physical import fusion, input_splits
 from mrcore.plan.physical.describe import operators_of
 from mrcore.plan.physical.input_splits import PYTHON_COST, is_read_natively, native_work_bytes, split_inputs
-from mrcore.plan.physical.outputs import Runs
+from mrcore.plan.physical.outputs import Elements, Runs
 from mrcore.plan.physical.partitions import (
     ROWS_PART_BYTES,
     STREAM_RANGES,
@@ -55,7 +55,12 @@ class OperatorChain(StageKind, frozen=True):
         assert isinstance(source.read, Files)
         if slots is not None and self.has_visible_splits(graph, index):
             slots = None
-        is_native = is_read_natively(graph.stages[index], source)
+        stage = graph.stages[index]
+        # The splits of collected rows follow the columns that are read. Jobs that can resume must keep their splits.
+        is_collected = len(graph.stages) == 1 and stage.exchange is None and stage.emit == Elements()
+        if is_collected and inputs.scan is not None and not stage.calls_user:
+            inputs = inputs._replace(work_bytes=input_splits.scan_work_bytes(inputs, stage, source, is_collected=True))
+        is_native = is_read_natively(stage, source)
         return split_inputs(inputs, source.read, split_bytes, slots, is_native=is_native, in_order=source.is_in_order)
 
     def has_visible_splits(self, graph: StageGraph, index: int) -> bool:

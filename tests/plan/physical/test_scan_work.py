@@ -42,3 +42,10 @@ def test_part_files_follow_the_size_of_the_input(rows, tmp_path, monkeypatch):
     monkeypatch.setattr(config, "reducers", lambda size: 5 if size > 5 << 20 else 1)
     rows.group_by("day").agg(n=mr.len()).write_csv(f"{tmp_path}/out/", executor=mr.Inline())
     assert len(list((tmp_path / "out").glob("part-*"))) == 5
+
+
+def test_collecting_few_columns_makes_few_tasks(rows):
+    days = rows.filter(mr.col("day") == 7).select("day")
+    assert re.search(r"^map +1 task", days.explain(mr.Local(2)), re.M)
+    assert not re.search(r"^map +1 task", days.map(str).explain(mr.Local(2)), re.M)
+    assert days.collect(mr.Inline()) == [{"day": 7}] * 100
