@@ -61,6 +61,7 @@ if TYPE_CHECKING:
     from mrcore.formats.parquet.pyarrow_reader import TableFile
     from mrcore.formats.parquet.spark_calendar import LegacyMarks
     from mrcore.formats.row_form import Column
+    from mrcore.formats.schemas.column_ranges import Range
     from mrcore.kernels.groupby.top_filter import TopFilter
     from mrcore.storage.filesystem.mapped_out import FileBuffers
     from mrcore.storage.inputs.byte_ranges import ByteRanges
@@ -115,6 +116,7 @@ class ParquetReader:
         self._cursors: list[ColumnCursor | None] = []
         self._nested: dict[int, NestedColumn] = {}  # of the file that batches() reads
         self.pass_arrays: Callable[[dict[str, Any]], dict[str, Any]] | None = None  # see engine.rows.passed_arrays
+        self.needs_row_group: Callable[[dict[str, Range]], bool] | None = None  # asked with its statistics
         self._is_native = False  # whether the last batch was read natively
         self.skipped = 0
         self.rows = 0
@@ -193,6 +195,8 @@ class ParquetReader:
                 may_divide = not isinstance(leaves, str) and object_of(fd) is None  # both tasks would fetch its chunks
                 pieces, pruned = pieces_of(footer, span, self._wanted, self._pruner, may_divide=may_divide)
                 self.pruned += pruned
+                if self.needs_row_group is not None and may_divide:  # a sorted file has its extremes at both ends
+                    pieces = pieces[-1:] + pieces[:-1]
                 # Pages of lists do not say which rows they have, so their row groups stay undivided.
                 self._nested = {} if self._source.as_batches or span.row_range else nested_columns(footer, self._wanted)
                 leaves = leaves_of(footer, self._wanted, self._nested) if self._nested else leaves
@@ -359,7 +363,8 @@ class ParquetReader:
             if conditions is None:
                 self.pruned += not piece.start
                 return
-        if self._only_counts and sample is None:
+        is_needed = self.needs_row_group is None or self.needs_row_group(footer.ranges(piece.group, self._wanted))
+        if not is_needed or (self._only_counts and sample is None):
             self.rows += piece.stop - piece.start
             self.filtered += piece.stop - piece.start
             return

@@ -23,6 +23,7 @@ from mrcore.stages.aggregate.clustered_keys import ClusterTrial
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.rows.grouper import GroupScheme
+    from mrcore.formats.schemas.column_ranges import Range
     from mrcore.kernels.values.columns import Columns
     from mrcore.storage.intermediate.runfile import RunWriter
 
@@ -52,7 +53,8 @@ class GroupDistributor:
         self._writer = GroupWriter(self._buckets, scheme.splitters)
         series_bytes = min(SERIES_BYTES, (scheme.memory - buckets_bytes) // 3) if layout.series else 0
         table_bytes = scheme.memory - buckets_bytes - series_bytes
-        self._groups = GroupTable(by, States(layout.states), table_bytes, apart=bool(layout.series), partials=True)
+        self._states = States(layout.states)
+        self._groups = GroupTable(by, self._states, table_bytes, apart=bool(layout.series), partials=True)
         self._groups_max = table_bytes // (GROUP_BYTES + KEY_BYTES * len(by) + STATE_BYTES * len(layout.states))
         self._series_count = len(layout.series)
         self._counted = [number for number in range(len(layout.series)) if number not in layout.selected]
@@ -141,6 +143,12 @@ class GroupDistributor:
         if rows:
             septets = [rows >> shift & 0x7F for shift in range(0, rows.bit_length(), 7)]  # LEB128, as in mr_state.h
             self._buckets.append(b"", bytes([*[septet | 0x80 for septet in septets[:-1]], septets[-1]]))
+
+    def may_change_extremes(self, ranges: dict[str, Range]) -> bool:
+        """See :mod:`mrcore.stages.aggregate.extremes`."""
+        from mrcore.stages.aggregate.extremes import may_change_extremes
+
+        return may_change_extremes(self.scheme.grouping, self._groups, self._states, ranges)
 
     def finish(self) -> None:
         """Writes the remaining groups, which leaves the distributor empty."""

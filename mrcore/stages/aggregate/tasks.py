@@ -98,6 +98,8 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     only_counts = isinstance(source.form, Parquet) and not source.columns and not source.steps
     if only_counts:
         cast("ParquetReader", reader).count_from_footers()
+    elif _needs_only_extremes(source, operator.grouping):
+        cast("ParquetReader", reader).needs_row_group = cast("GroupDistributor", grouper).may_change_extremes
     doubt = ""
     bytes_in = 0
     sound_rows = SoundRows(source, env.left_out)
@@ -140,6 +142,14 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     )
     env.give(grouper)
     return result
+
+
+def _needs_only_extremes(source: RowSource, grouping: Grouping) -> bool:
+    """Whether all results are the min or max of a whole column, as Parquet files store it."""
+    if not isinstance(source.form, Parquet) or grouping.by or source.steps or source.sample is not None:
+        return False
+    is_stored = not any(column.in_path for column in source.columns)
+    return is_stored and all(aggregate.function in ("min", "max") for aggregate in grouping.aggregates)
 
 
 def take_grouper(env: TaskEnv, scheme: GroupScheme) -> GroupDistributor | Grouper:
