@@ -232,7 +232,7 @@ class _Look:
             field = files.fields.get(path)
             if field is not None and field.is_ordered:
                 stored.append(StoredType((), "ordered"))
-            elif field is not None and getattr(field.arrow, "num_fields", 0):
+            elif field is not None and getattr(field.arrow, "num_fields", 0) > 0:
                 stored += self._types_inside(path, files)
         return replace(column, stored_types=tuple(dict.fromkeys(stored))) if stored else column
 

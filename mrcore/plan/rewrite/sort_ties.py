@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.expr.expressions import Col
-from mrcore.formats.row_form import POSITION_BITS, POSITION_PATH, Column
+from mrcore.formats.row_form import POSITION_BITS, POSITION_PATH, Column, Columnar, Csv
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
 from mrcore.plan.ordering import has_unique_right_keys
@@ -66,8 +66,8 @@ def _nodes_to_free(rows: Node) -> set[Node]:
 def _ordered_inputs(node: Node) -> Sequence[Node] | None:
     """Returns the inputs whose order shows in that of a node; None if columns cannot express its order."""
     match node:
-        case nodes.Table() if type(node) is nodes.Table and has_all_columns(node):
-            return () if node.size is not None and node.size < 1 << POSITION_BITS else None
+        case nodes.Table() if _has_positions(node):
+            return ()
         case nodes.GroupBy() | nodes.Best(limit=1) if _is_plain(node):
             return () if set(node.by).issubset(column_names(node)) else None
         case nodes.Where() | nodes.Select():
@@ -77,6 +77,13 @@ def _ordered_inputs(node: Node) -> Sequence[Node] | None:
         case nodes.Join(how="inner" | "left" | "semi" | "anti" | "cross", maintain_order="") if _has_plain_sides(node):
             return node.inputs[:1] if node.how in ("semi", "anti") or has_unique_right_keys(node) else node.inputs
     return None
+
+
+def _has_positions(table: nodes.Table) -> bool:
+    """Whether its reader can add the position of each row."""
+    is_of_files = type(table) is nodes.Table and getattr(table.paths, "messages", None) is None
+    fits = table.size is not None and table.size < 1 << POSITION_BITS
+    return is_of_files and fits and isinstance(table.form, Csv | Columnar)
 
 
 def _is_plain(rows: Node) -> bool:
