@@ -31,9 +31,12 @@ from mrcore.plan.physical.scans import MaterializedRows, Shuffled
 from mrcore.runtime.stages.left_parts import left_part, span_of
 from mrcore.runtime.stages.pipelines import VALUE_BYTES, Pipeline, stored_rows
 from mrcore.stages.operators.adaptive_joins import AdaptiveJoin, adaptive_join, join_input
-from mrcore.stages.operators.driver import OperatorTasks
 from mrcore.stages.operators.join_strategy import JoinStrategy
 from mrcore.stages.operators.sorted_join_task import SortedJoin
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from mrcore.stages.operators.driver import OperatorTasks
 
 PROBE_ROWS_MIN = 20_000  # fewer rows are shuffled in the time of one more step
 SIZE_RATIO_MIN = 2  # of the probe rows of a task to the build rows, which each task loads again
@@ -102,7 +105,7 @@ class SortedJoinStrategy(JoinStrategy):
             return self._tasks, own
         reader = self._tasks.runner.tasks(readers[0])
         source, *others = reader.stage.sources
-        if not isinstance(reader, OperatorTasks) or reader.delivery is None or others or source.sides:
+        if not isinstance(reader, type(self._tasks)) or reader.delivery is None or others or source.sides:
             return self._tasks, own
         later = native_map(reader.stage, source) if type(source.read) is MaterializedRows else None
         if not isinstance(later, RowWriting) or ROW_NUMBER in later.columns:
