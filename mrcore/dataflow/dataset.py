@@ -1885,7 +1885,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         ``adaptive_broadcasts``. The hash table is built from the smaller side of an ``inner`` join, the left side of a
         ``right`` join, and otherwise the right side. The tables of one pipeline may take 512 MiB, and about half of a
         worker's memory. The second is a result that is written to part files: the right side of an ``inner``, ``left``,
-        ``semi`` or ``anti`` join is broadcast if its files have up to about 1 MiB.
+        ``semi`` or ``anti`` join is broadcast if its files have up to about 1 MiB. For a data frame or a single file, a
+        local job joins a small side in memory, too, and keeps the order of the shuffle that :meth:`explain` shows.
 
         A ``cross`` join keeps the order of the left side, and takes a right side of any size. With a right side of one
         row, it costs about as much as a constant column.

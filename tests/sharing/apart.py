@@ -83,7 +83,7 @@ class Apart(Inline):
                         os.unlink(os.path.join(folder, found))
 
     def _run(
-        self, spec: TaskSpec, attempt: AttemptId, runs: tuple[bytes, ...], env: TaskEnv, watcher: Watcher
+        self, step: Step, spec: TaskSpec, attempt: AttemptId, runs: tuple[bytes, ...], env: TaskEnv, watcher: Watcher
     ) -> TaskResult:
         machine = self._machines[self._tasks % MACHINES]
         self._tasks += 1
@@ -101,7 +101,7 @@ class Apart(Inline):
         with contextlib.closing(DiskBudget.create(os.path.join(machine, b"disk"), None, 0, replace=True)) as disk:
             there.disk = disk
             with _only_in(machine, os.path.dirname(self._folder)):
-                result = self._run_there(spec, attempt, runs, there, watcher)
+                result = self._run_there(step, spec, attempt, runs, there, watcher)
         name = os.path.basename(result.output)
         self._places[name] = machine
         output = os.path.join(self._folder, name)
@@ -110,12 +110,12 @@ class Apart(Inline):
         return msgspec.structs.replace(result, output=output)
 
     def _run_there(
-        self, spec: TaskSpec, attempt: AttemptId, runs: tuple[bytes, ...], env: TaskEnv, watcher: Watcher
+        self, step: Step, spec: TaskSpec, attempt: AttemptId, runs: tuple[bytes, ...], env: TaskEnv, watcher: Watcher
     ) -> TaskResult:
         folder = self._folder
         self._folder = env.folder
         try:
-            return super()._run(spec, attempt, runs, env, watcher)
+            return super()._run(step._replace(memory_parts=None), spec, attempt, runs, env, watcher)
         finally:
             self._folder = folder
 
