@@ -251,6 +251,23 @@ INLINE void add_packed(const mr_members *members, mr_arrow_target *elements, int
     elements->length += members->count;
 }
 
+/* The loop for lists of strings. Its layout is a constant, and the bytes that it writes cannot alias its counts. */
+INLINE int add_strings(mr_members members, mr_arrow_target *elements, int fills)
+{
+    const mr_layout layout = {.kind = MR_LAYOUT_STRING};
+    mr_arrow_target target = *elements;
+    for (mr_string member; members.count;) {
+        if (!mr_members_take(&members, &layout, &member))
+            return 0;
+        if (member.at)
+            add_leaf(&layout, &target, member, fills);
+        else
+            end_value(&layout, &target, 0, fills);
+    }
+    *elements = target;
+    return 1;
+}
+
 INLINE mr_status add_nested(const mr_layout *layout, mr_arrow_target *target, mr_string cell, int fills)
 {
     const int is_list = layout->kind == MR_LAYOUT_LIST;
@@ -261,6 +278,9 @@ INLINE mr_status add_nested(const mr_layout *layout, mr_arrow_target *target, mr
         return MR_CORRUPT;
     if (members.width && layout[1].kind != MR_LAYOUT_BOOL) {
         add_packed(&members, target + 1, fills);
+    } else if (is_list && layout[1].kind == MR_LAYOUT_STRING && !members.width) {
+        if (!add_strings(members, target + 1, fills))
+            return MR_CORRUPT;
     } else {
         for (uint32_t node = 1; members.count; node += is_list ? 0 : layout[node].nodes) {
             mr_string member;
