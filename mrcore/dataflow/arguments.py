@@ -178,10 +178,15 @@ def whole_number(value: object, least: int, what: str) -> int:
     return min(value, sys.maxsize)
 
 
+def is_misread_flag(flag: object) -> bool:
+    """Whether a flag is a text such as ``"asc"``, which is true although it does not say so."""
+    return isinstance(flag, str) and flag.lower() not in ("", "desc", "descending", "true")
+
+
 def flag_for_each(flags: Any, count: int, name: str) -> list[bool]:
     """Returns a flag for each key of a sort, given one for all or a list."""
     each = [flags] * count if isinstance(flags, bool) else flags
-    if not isinstance(each, list | tuple) or len(each) != count or any(isinstance(flag, str) for flag in each):
+    if not isinstance(each, list | tuple) or len(each) != count or any(map(is_misread_flag, each)):
         raise UsageError(f"{name}={flags!r}: write True or False, or a list with one of them for each of {count} keys")
     return [bool(flag) for flag in each]
 

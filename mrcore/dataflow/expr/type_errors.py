@@ -250,12 +250,7 @@ def _code_of(value: Any, depth: int = _DEPTH_MAX) -> str:
     if isinstance(value, str) and not getattr(value, "family", ""):  # mr.Int8 is one, and cast() takes "int8" for it
         return repr(getattr(value, "width", "") or value)
     # Other objects are left out, because repr() of a dataset runs a job.
-    is_plain = type(value).__module__ in (
-        "builtins",
-        "datetime",
-        "decimal",
-        "types",
-    )
+    is_plain = type(value).__module__ in ("builtins", "datetime", "decimal", "types")
     return repr(value) if is_plain and not repr(value).startswith("<") else _OMITTED
 
 

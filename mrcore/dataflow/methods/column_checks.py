@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from mrcore.dataflow.arguments import is_misread_flag
 from mrcore.engine.column_names import HIDDEN
 from mrcore.errors import UsageError, did_you_mean, type_error
 from mrcore.plan.properties import fields_of, schema_of
@@ -123,7 +124,7 @@ def order_of(
         UsageError: a column does not exist, or ``descending`` has the wrong length.
     """
     descends = [descending] * len(columns) if isinstance(descending, bool) else list(descending)
-    if not columns or len(descends) != len(columns) or any(isinstance(flag, str) for flag in descends):
+    if not columns or len(descends) != len(columns) or any(map(is_misread_flag, descends)):
         raise UsageError(f"{name}() needs at least one column, and one descending flag for all or for each")
     types = key_types(plan)
     if types is not None:
