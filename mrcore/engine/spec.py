@@ -181,6 +181,7 @@ class RunSource(msgspec.Struct, frozen=True, array_like=True, tag="runs"):
     whole: int = 0  # number of partitions, if a single task reads them all; 0: each task reads its own
     keys: KeyRange | None = None  # what the task reads instead of the partition with its number
     is_unsorted: bool = False  # the runs are buckets of a distribution shuffle
+    stop: int = 0  # a local task that reduces groups goes on with the next partitions, up to before this one
 
 
 class RowSource(msgspec.Struct, frozen=True, array_like=True, tag="rows"):

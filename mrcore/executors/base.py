@@ -73,6 +73,7 @@ class Step(NamedTuple):
         is_interim: only the next step of the same stage reads the output.
         number: identifies the step in all runs of the job; None: the number of steps that were run before it.
         memory_parts: tasks that run in the caller's process may leave their tables here, instead of in files.
+        is_small: it runs no user code, and takes about as long as sending it to a worker would.
     """
 
     name: str
@@ -85,6 +86,7 @@ class Step(NamedTuple):
     is_interim: bool = False
     number: int | None = None
     memory_parts: MemoryParts | None = None
+    is_small: bool = False
 
 
 class Executor(Protocol):

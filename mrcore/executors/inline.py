@@ -45,6 +45,7 @@ class Inline:
     """
 
     workers = 0
+    shares_folder = True  # a task can read all partitions of a run file
 
     def __init__(
         self,

@@ -22,7 +22,7 @@ PLAIN_TYPES = tuple(kind for kind in TYPES if kind != "json")
 """The types whose values every format has."""
 WIDE_DECIMALS = tuple([f"decimal(38,{scale})" for scale in range(39)])
 """Decimals of Parquet and Arrow that may need more than 64 bits, by their number of places."""
-WIDE_TYPES = (*WIDE_DECIMALS, "uint64", "uuid")
+WIDE_TYPES = frozenset([*WIDE_DECIMALS, "uint64", "uuid"])
 """Types of Parquet and Arrow whose values need more than 64 bits; the kernels have them as cells."""
 
 

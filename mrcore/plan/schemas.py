@@ -223,6 +223,9 @@ class Schema(Mapping[str, Column]):
     def __getitem__(self, name: str) -> Column:
         return self.field(name).column
 
+    def __contains__(self, name: object) -> bool:
+        return name in self._shared or name in self._changed or name in self._inner
+
     def __iter__(self) -> Iterator[str]:
         return iter(self._shared | self._changed | self._inner)
 

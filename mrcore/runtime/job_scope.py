@@ -485,7 +485,7 @@ class JobScope:
         if self._history is None and (self._record is not None or names_collector()):
             from mrcore.runtime.progress.history_writer import HistoryWriter
 
-            self._history = HistoryWriter(self._record, self.control.meter)
+            self._history = HistoryWriter(self._record, self.control.meter, self.control.lock)
             self._history.begin(self._about, self.control.parent, is_local=self._options.cluster is None)
             self.control.add(self._history.read)
         return None if self._history is None else self._history.trace

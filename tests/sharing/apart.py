@@ -42,6 +42,8 @@ class Apart(Inline):
 
     workers = MACHINES
 
+    shares_folder = False
+
     def __init__(self, folder: bytes, disk: DiskBudget | None = None, *, skip_bad: int = 0) -> None:
         super().__init__(folder, disk, skip_bad=skip_bad)
         self._machines = [folder + b"-machine-%d" % number for number in range(MACHINES)]

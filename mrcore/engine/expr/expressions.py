@@ -666,14 +666,14 @@ def is_native(expression: Expression) -> bool:
 
 def columns_in(expression: Expression) -> dict[str, None]:
     """Returns the names of the columns that an expression reads."""
-    found = dict[str, None]()
+    found: dict[str, None] = {}
     left = [expression]
     while left:
         one = left.pop()
         if type(one) is Col:
             found[one.name] = None
         elif type(one) is Call:
-            left += reversed(one.arguments)
+            left += one.arguments[::-1]
     return found
 
 

@@ -205,6 +205,13 @@ class Merging:
             self.runs += found
             self.bytes_in += sum(run.size for run in found)
 
+    def restart(self, paths: Sequence[bytes], partition: int) -> None:
+        """Replaces the runs, which have been read, by those of another partition."""
+        if self._temporary:  # else the files can stay open
+            self.__exit__()
+        self.runs = []
+        self.add(paths, partition)
+
     def _reader(self, path: bytes) -> RunReader:
         if path not in self._readers:
             self._readers[path] = RunReader(path)
@@ -226,10 +233,12 @@ class Merging:
         return self._sort(self.runs, min(self.limits.out_bytes, BLOCK_SIZE))
 
     def _merge_to_fit(self) -> None:
+        passes = 1
         while self._over(self.runs):
             self.close_files()
             self._pass()
-            self.passes += 1
+            passes += 1
+        self.passes = max(self.passes, passes)
 
     def _over(self, runs: list[RunSegment]) -> int:
         """Returns by how many runs these are too many for one merge."""

@@ -128,6 +128,8 @@ class LocalExecutor:
         record: the job's record in the history.
     """
 
+    shares_folder = True  # a task can read all partitions of a run file
+
     def __init__(
         self,
         workers: int,
@@ -147,10 +149,13 @@ class LocalExecutor:
         self._cpu = cpu
         self._variables = environment() | ({} if place.attachments is None else place.attachments.place(place.folder))
         self._pool = worker_pool()
+        # Loading the modules of tasks here takes as long as ten steps save, so it would slow a program of one job.
+        self._may_run_inline = self._pool.has_served_job and not place.durable and place.attachments is None
         self._outputs = SharedFolder(place.folder, place.disk)
         self._token = os.urandom(32)
         self._stack = contextlib.ExitStack()
         self._steps: dict[int, Step] = {}  # steps that are done, by number
+        self._inline_outputs: dict[int, TaskResult] = {}  # of the steps that ran in this process, by number
         self._skipped: dict[int, int] = {}  # number of skipped records, by step
         self._watcher = WatcherRelay()
         self._job: LocalJob | None = None
@@ -182,6 +187,7 @@ class LocalExecutor:
             if error[0] is None:  # else the first error says more
                 raise
         finally:
+            self._pool.has_served_job = True
             self._steps.clear()
             self._stack.close()
             with contextlib.suppress(OSError):
@@ -232,12 +238,17 @@ class LocalExecutor:
         """Makes outputs again that a step reads and that cannot be read any more; returns whether there were any."""
         found = False
         for number in filter(self._steps.__contains__, reader.reads):  # the driver skips steps that are all uploaded
-            tasks, outputs = self._open_step(number, self._steps[number], watcher)
-            self._end(tasks)
-            if self._lost(outputs):
+            if self._has_lost_outputs(number, watcher):
                 found = True
                 self._recompute(number, watcher)
         return found
+
+    def _has_lost_outputs(self, number: int, watcher: Watcher) -> bool:
+        if (result := self._inline_outputs.get(number)) is not None:
+            return bool(result.check) and not is_as_written(result.output, result.bytes_out, int(result.check, 16))
+        tasks, outputs = self._open_step(number, self._steps[number], watcher)
+        self._end(tasks)
+        return bool(self._lost(outputs))
 
     def _recompute(self, number: int, watcher: Watcher) -> None:
         """Runs the lost tasks of a step again, under the same name. Their own inputs may be lost, too."""
@@ -248,6 +259,9 @@ class LocalExecutor:
     # ---- one step ---------------------------------------------------------------------------
 
     def _run(self, number: int, step: Step, watcher: Watcher) -> Iterator[tuple[int, TaskResult]]:
+        if step.is_small and self._may_run_inline:
+            yield from self._run_inline(number, step, watcher)
+            return
         self._cancel_if_replanned(number, step)
         tasks, outputs = self._open_step(number, step, watcher)
         ledger = self._open().coordinator.scheduler.ledger
@@ -279,6 +293,16 @@ class LocalExecutor:
         self._skipped[number] = ledger.jobs[tasks.name].skipped  # later steps may skip only what is left of the limit
         self._end(tasks)
         self._outputs.remove(tasks.inputs_left())
+
+    def _run_inline(self, number: int, step: Step, watcher: Watcher) -> Iterator[tuple[int, TaskResult]]:
+        """Runs a step with one task in each half in this process, without the journal."""
+        from mrcore.executors.inline import Inline
+
+        if number in self._inline_outputs:  # a repair
+            self.remove([self._inline_outputs[number].output])
+        for half, result in Inline(self._place.folder, self._place.disk).run(step, watcher):
+            self._inline_outputs[number] = result
+            yield half, result
 
     def _cancel_if_replanned(self, number: int, step: Step) -> None:
         """Cancels an earlier run's step with other numbers of tasks, whose outputs mean something else."""

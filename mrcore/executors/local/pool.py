@@ -91,6 +91,7 @@ class WorkerPool:
 
     def __init__(self, loop: EventLoop) -> None:
         self.loop = loop
+        self.has_served_job = False
         self._idle: list[_Idle] = []
         self._asked: dict[WorkerProcess, _Asked] = {}
         self._template: _Idle | None = None

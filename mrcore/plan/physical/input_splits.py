@@ -285,6 +285,8 @@ def split_inputs(
         if splits.work_bytes is not None:
             work = min(work, WORK_MARGIN * splits.work_bytes + FILE_COST * len(inputs))
         count = equal_count(work, slots, is_native=is_native, is_grouped=is_grouped)
+        if is_native and native_work_bytes(splits, work) < min(work, 2 * slots * config.SPLIT_MIN):
+            count = min(count, slots)  # on a few columns, a second wave costs more set-up than its balance saves
         equal = max(1, -(-total // count))
         tapered = slots if count >= 2 * slots > 2 else 0
         tasks = plan_equal_splits(

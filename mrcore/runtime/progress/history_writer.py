@@ -31,6 +31,7 @@ from mrcore.storage.job_history.history_files import new_id
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
+    from threading import RLock
 
     from mrcore.executors.job_events import JobEvent
     from mrcore.runtime.progress.meter import ProgressMeter
@@ -68,7 +69,8 @@ class HistoryWriter(JobRecorder):
         meter: reads the same events, and gives the numbers of ``mrcore jobs``.
     """
 
-    def __init__(self, record: JobRecord | None, meter: ProgressMeter) -> None:
+    def __init__(self, record: JobRecord | None, meter: ProgressMeter, lock: RLock) -> None:
+        self._lock = lock  # under which other threads call read()
         self._record = record or _NoRecord()
         self._meter = meter
         self._export: TraceExport | None = None
@@ -170,6 +172,10 @@ class HistoryWriter(JobRecorder):
 
     def tick(self) -> None:
         """Writes the progress and the events that have waited; to be called several times a second."""
+        with self._lock:
+            self._write_progress()
+
+    def _write_progress(self) -> None:
         meter = self._meter
         now = self._meter.now()
         self._record.progress(

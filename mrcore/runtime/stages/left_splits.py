@@ -26,7 +26,7 @@ def split_left(files: Sequence[Span], graph: StageGraph, index: int, source: Sou
     """
     total = sum(file.size for file in files)
     count = min(slots, equal_count(total, slots, is_native=is_read_natively(graph.stages[index], source)))
-    if count == 1 or not _may_divide(graph, index, source):
+    if count == 1 or not may_divide(graph, index, source):
         return list(files)
     spans = []
     for file in files:
@@ -41,7 +41,7 @@ def split_rows(
 ) -> list[tuple[Span, ...]]:
     """Returns the spans of each map task of a source that reads column files, in order."""
     files = [span_of(part) for part in parts]
-    if not _may_divide(graph, index, source):
+    if not may_divide(graph, index, source):
         return [(file,) for file in files]
     is_native = is_read_natively(graph.stages[index], source)
     return equal_splits(files, sum(part.raw_bytes for part in parts), slots, is_native=is_native)
@@ -86,7 +86,8 @@ def even_ranges(
     return [tuple(spans) for spans in ranges]
 
 
-def _may_divide(graph: StageGraph, index: int, source: Source) -> bool:
+def may_divide(graph: StageGraph, index: int, source: Source) -> bool:
+    """Whether no result shows how the input of a source is divided into files and tasks."""
     kind = graph.stages[index].kind
     has_clock = any(isinstance(operator, Clock) for operator in source.operators)
     is_in_order = source.is_in_order or (has_clock and kind.steps_run_in_scan)

@@ -9,9 +9,10 @@ from msgspec.structs import replace
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.parts import open_part
-from mrcore.engine.spec import CopyText, PartWrite
+from mrcore.engine.spec import CopyText, PartWrite, RowSource
 from mrcore.errors import BadRecordError
 from mrcore.executors.base import with_last_specs
+from mrcore.formats.row_form import ColumnFiles
 from mrcore.runtime.counters import Counters
 from mrcore.runtime.stages.delivery import Delivery
 from mrcore.runtime.stages.left_parts import LeftParts, remove_file
@@ -38,6 +39,8 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.unpacker import Unpacker
 
 JOINED_HERE_BYTES_MAX = 8 << 30  # of a job's input; one machine copies that in about ten seconds
+SMALL_STEP_BYTES = 1 << 20  # of all files that a small step reads
+SMALL_STEP_SHARE_MIN = 512 << 20  # with less memory for each task, the budget has no room for one in the driver
 
 
 class Grant(NamedTuple):
@@ -104,6 +107,7 @@ class StageSteps:
         self.numbers: StepNumbers
         self._aligners: dict[int, SplitAligner] = {}  # of the running stage
         self.joins_here = False
+        self._calls_user = graph.calls_user
         self._interim: list[bytes] = []  # outputs that only the next step reads
 
     def enter(self, executor: Executor) -> None:
@@ -164,6 +168,7 @@ class StageSteps:
         self.execution.control.steps[number] = self.graph, stage
         is_read = not self._is_consumed(stage) if step.is_interim else stage in self.read
         step = step._replace(reads=tuple(reads), is_read=is_read, stays=stays, number=number)
+        step = step._replace(is_small=self._is_small(stage, step))
         if not stays:
             step = self._with_memory_parts(stage, step)
         if delivery is not None and delivery.upload:
@@ -195,6 +200,23 @@ class StageSteps:
         self.executor.remove(self._interim)
         self._interim = [result.output for result in halves[step.merge is not None]] if step.is_interim else []
         return halves
+
+    def _is_small(self, stage: int, step: Step) -> bool:
+        """Whether a step is one built-in task on a few rows, and no option asks for a worker process."""
+        options = self.options
+        if options.workers is not None or options.task.memory or options.retries.timeout_s or self.grant.skips:
+            return False
+        if self.grant.memory < SMALL_STEP_SHARE_MIN or self._calls_user or self.graph.stages[stage].table:
+            return False
+        if len(step.tasks) != 1 or not isinstance(rows := step.tasks[0].source, RowSource):
+            return False
+        reads_columns = isinstance(rows.form, ColumnFiles)
+        # A shuffle holds its rows, of which a join or a compressed file may give any number.
+        if step.merge is not None and (step.merge.tasks > 1 or rows.sides or not reads_columns):
+            return False
+        is_native = reads_columns or all(span.reader_bytes and not span.copy for span in rows.spans)
+        sizes = [span.size for source in (rows, *rows.sides) for span in source.spans]
+        return is_native and sum(sizes) <= SMALL_STEP_BYTES
 
     def _with_memory_parts(self, stage: int, step: Step) -> Step:
         """Returns a step whose tasks need no files for a result that becomes a table of this process."""

@@ -12,6 +12,7 @@ from mrcore.engine.operators.row_spec import Pieces, selection_of
 from mrcore.engine.spec import (
     FindSessions,
     GroupRows,
+    KeyRange,
     NumberOnly,
     PartWrite,
     RowSource,
@@ -23,6 +24,8 @@ from mrcore.executors.base import Merge, Step
 from mrcore.plan.physical.outputs import Lines
 from mrcore.plan.physical.partitions import decides_parts, shuffle_of
 from mrcore.plan.physical.scans import MaterializedRows, Rows, Shuffled
+from mrcore.plan.physical.stages import Exchange
+from mrcore.runtime.stages.left_splits import may_divide
 from mrcore.runtime.stages.reduce_ranges import KeyGroups, Reduced, run_reduce_step, with_samples
 from mrcore.runtime.stages.runner import StageTasks
 from mrcore.runtime.stages.scan_sources import row_sources
@@ -37,6 +40,8 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.pipelines import Pipeline
     from mrcore.runtime.stages.runner import StageRunner
     from mrcore.runtime.stages.table_steps import Table
+
+COALESCED_PARTITIONS_MAX = 8  # of a reduce task; a larger job takes long enough to start a task for each
 
 
 class AggregateTasks(StageTasks):
@@ -132,7 +137,22 @@ class AggregateTasks(StageTasks):
 
     def reduce_specs(self, runs: Sequence[LeftPart]) -> list[TaskSpec]:
         source = RunSource(names=tuple([os.path.basename(run.path) for run in runs]))
-        return with_samples(self.steps, [self._reduce_spec(task, source) for task in range(self._partitions)])
+        count = self._partitions
+        slots = self.steps.sizing.slots
+        sources = [source] * count
+        if slots < count <= COALESCED_PARTITIONS_MAX * slots and not runs and self._may_coalesce():
+            bounds = [count * slot // slots for slot in range(slots + 1)]
+            sources = [replace(source, keys=KeyRange(bounds[slot]), stop=bounds[slot + 1]) for slot in range(slots)]
+        return with_samples(self.steps, [self._reduce_spec(task, source) for task, source in enumerate(sources)])
+
+    def _may_coalesce(self) -> bool:
+        """Whether a task may reduce several partitions. Their number stays, because the ties of a sort show it."""
+        graph = self.graph
+        if not getattr(self.steps.executor, "shares_folder", False) or self.stage.exchange != Exchange():
+            return False
+        is_intermediate = self.stage.left_columns is not None and not self.stage.cell and self.index not in graph.ends
+        sources = [(reader, source) for reader in graph.readers[self.index] for source in graph.stages[reader].sources]
+        return is_intermediate and all(may_divide(graph, reader, source) for reader, source in sources)
 
     def reduce_half(self, specs: list[TaskSpec]) -> Merge:
         def checked_specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:
@@ -141,11 +161,13 @@ class AggregateTasks(StageTasks):
 
         return Merge("reduce", len(specs), checked_specs, guess=lambda maps: specs)
 
-    def key_groups(self) -> KeyGroups:
+    def key_groups(self) -> KeyGroups | None:
         """The pieces of one key's sessions stay together, and so do the records with the values of one group."""
         from mrcore.engine.rows.group_layout import layout_of
 
         grouping = self._grouping
+        if not grouping.by:
+            return None
         if grouping.is_of_pieces:
             return KeyGroups(len(grouping.by) - len(PIECE_KEY))
         return KeyGroups(len(grouping.by)) if layout_of(grouping).series else KeyGroups()

@@ -214,6 +214,18 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         )
         merging = stack.enter_context(open_merge(spec, env, memory, kind, states))
         merge, blocks = _sorted_groups(merging, states, folded=target.form == "records")
+        earlier_records = 0
+
+        def blocks_of_all_partitions() -> Iterator[memoryview]:
+            nonlocal merge, blocks, earlier_records
+            yield from blocks
+            for partition in range(spec.partition + 1, cast("RunSource", spec.source).stop):
+                earlier_records += merge.records_in
+                del merge, blocks  # their memory must be free before the next ones take as much
+                merging.restart(env.runs, partition)
+                merge, blocks = _sorted_groups(merging, states, folded=False)  # noqa: RUF059 - it is nonlocal
+                yield from blocks
+
         with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
             if target.form == "records":
                 assert isinstance(blocks, Merge)
@@ -222,7 +234,7 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                     env.progress(0)
                 rows = blocks.records_out
             else:
-                batches = _rows_of(blocks, reader, env.progress)
+                batches = _rows_of(blocks_of_all_partitions(), reader, env.progress)
                 if operator.first is not None:
                     batches = first_groups(batches, grouping.results, operator.first, top_bytes)
                 rows = write_groups(part, batches, grouping, list_max, operator.projections)
@@ -231,7 +243,7 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         env.output,
         merging.bytes_in,
         part.size,
-        merge.records_in,
+        earlier_records + merge.records_in,
         rows,
         part.check,
         passes=merging.passes,

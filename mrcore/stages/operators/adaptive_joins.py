@@ -99,6 +99,13 @@ class AdaptiveJoin(NamedTuple):
 
 def adaptive_join(graph: StageGraph, index: int) -> AdaptiveJoin | None:
     """Returns the choices of a stage; None if it is no join, or can only shuffle its inputs as they are."""
+    known: dict[int, AdaptiveJoin | None] = graph.__dict__.setdefault("adaptive_joins", {})
+    if index not in known:  # the history and the run ask for it, for this stage and for its inputs
+        known[index] = _find_choices(graph, index)
+    return known[index]
+
+
+def _find_choices(graph: StageGraph, index: int) -> AdaptiveJoin | None:
     stage = graph.stages[index]
     join = stage.join
     if join is None or not (join.build or join.is_unordered) or len(stage.sources) != len(JOIN_INPUTS):

@@ -243,7 +243,7 @@ def test_two_halves_go_on_to_the_same_bytes(work, after):
 def test_a_later_step_reads_what_an_earlier_one_made_even_if_it_was_lost(work, durable):
     record = JobRecord.begin({})
     control = JobControl()
-    history = HistoryWriter(record, control.meter)
+    history = HistoryWriter(record, control.meter, control.lock)
     control.add(history.read)
     with executor_of(work, 2, durable=durable, faults=RetryPolicy(attempts_max=1), record=history) as executor:
         maps = [result for _, result in executor.run(Step("map", work.map_specs(3)), control)]
