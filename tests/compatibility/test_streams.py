@@ -12,7 +12,7 @@ import mrcore as mr
 from mrcore.connectors.files.cut import Cut
 from mrcore.storage.inputs.attachments import STORES_VARIABLE
 from mrcore.streaming.runner.stored import StoredStream
-from tests.compatibility import script_cases, store_stream_case, stream_cases
+from tests.compatibility import expression_cases, script_cases, store_stream_case, stream_cases
 from tests.compatibility.archives import cases_in, releases_with, same_everywhere, unpack, write_input
 from tests.compatibility.stream_cases import ALL_CASES as CASES
 from tests.compatibility.stream_cases import SECONDS, VIEWS, events, lines, start, view_case, written_rows
@@ -39,6 +39,19 @@ def test_a_killed_stream_goes_on_from_its_snapshot_and_its_epochs(release, name,
         elif name == "dedup":
             rows = mr.read_csv("out", delimiter="\t").collect(mr.Inline())
             assert sorted("|".join(map(str, row.values())).replace(" ", "T") for row in rows) == expected()["out"]
+
+
+@pytest.mark.parametrize("name", expression_cases.CASES)
+def test_only_a_new_stream_gets_corrected_expressions(name, tmp_path):
+    case = expression_cases.CASES[name]
+    with same_everywhere(unpack("0.11.0", "expression_streams", tmp_path, name)):
+        start(case, 2).drain()
+        assert written_rows(case.key) == expected()
+        Path("state").rename("old-state")
+        Path("out").rename("old-out")
+        stream_cases.submit(case).drain()
+        assert len(written_rows(case.key)["out"]) == len(expected()["out"])
+        assert written_rows(case.key) != expected()
 
 
 WITH_FUNCTIONS = ("python-windows", "python-sessions", "pairs", "python-passing", "added-rows")

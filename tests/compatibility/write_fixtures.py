@@ -144,7 +144,19 @@ def interrupted(folder):
 def streams(folder):
     from tests.compatibility import stream_cases
 
-    for name, case in stream_cases.cases_of(mr.__version__).items():
+    _write_streams(folder, stream_cases.cases_of(mr.__version__))
+
+
+def expression_streams(folder):
+    from tests.compatibility import expression_cases
+
+    _write_streams(folder, expression_cases.CASES)
+
+
+def _write_streams(folder, cases):
+    from tests.compatibility import stream_cases
+
+    for name, case in cases.items():
         with _killed_stream(folder / name, case) as expected:
             stream_cases.start(case, 2).drain()
             expected |= stream_cases.written_rows(case.key)
@@ -401,7 +413,7 @@ def main():
     if HAS_NEWER_CASES:
         kinds += [upgraded_streams, script_streams, merged_stream]
     if HAS_CASES_OF_0_11:
-        kinds += [stream_in_store, typed_keys, stream_on_servers, partial_epochs, kafka_datasets]
+        kinds += [stream_in_store, typed_keys, stream_on_servers, partial_epochs, kafka_datasets, expression_streams]
     if HAS_CASES_OF_0_11 and mr.__version__ != "0.11.0":
         kinds += [counted_ones, job_in_store]
     os.umask(0o022)
