@@ -31,6 +31,8 @@ def fit_comparison(operation: str, arguments: Sequence[Value]) -> Expression | N
     """Returns what replaces a comparison of narrow floats with literals; None if a call is right as it is."""
     if operation not in ("less", "equal", IS_IN, "list.contains"):
         return None
+    if operation in ("less", "equal") and (of_branches := _fit_branches(operation, arguments)) is not None:
+        return of_branches
     is_swapped = _number_in(arguments[0].expression) is not None
     values, literal = (arguments[1], arguments[0]) if is_swapped else arguments[:2]
     width = float_width(values.lineage.part(ELEMENTS) if operation == "list.contains" else values.lineage)
@@ -50,6 +52,23 @@ def fit_comparison(operation: str, arguments: Sequence[Value]) -> Expression | N
     else:
         fitted = Call("or", (written, Call(operation, (values.expression, Lit(rounded[0]), *written.arguments[2:]))))
     return Call(AT_WIDTH, (written, fitted))
+
+
+def _fit_branches(operation: str, arguments: Sequence[Value]) -> Expression | None:
+    """Does the same for a threshold that ``when()`` chooses among literals, by rounding both sides."""
+    operands = [argument.expression for argument in arguments]
+    for threshold, values in (arguments, arguments[::-1]):
+        if not isinstance(threshold.expression, Call) or not threshold.type == values.type == "float":
+            continue
+        is_narrow = float_width(values.lineage) == "float32"
+        if is_narrow and fold(threshold.expression, lambda leaf: isinstance(leaf, Lit), _chooses_literals):
+            fitted = [Call("math.float32", (operand,)) for operand in operands]
+            return Call(AT_WIDTH, (Call(operation, tuple(operands)), Call(operation, tuple(fitted))))
+    return None
+
+
+def _chooses_literals(call: Call, are_literals: list[bool]) -> bool:
+    return call.operation == "choose" and all(are_literals[1:])
 
 
 def as_written(expression: Expression) -> Expression:

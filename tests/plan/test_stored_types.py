@@ -85,6 +85,13 @@ def test_float32_is_compared_as_in_polars(tmp_path, source):
     assert stored(tmp_path, table, source).select(**conditions(col("x"))).collect() == expected
 
 
+def test_a_chosen_threshold_is_rounded(tmp_path):
+    rows = stored(tmp_path, table_of(pa.array([0.7, 0.1, 0.05, None], pa.float32())))
+    threshold = mr.when(col("x") > 0.5).then(0.7).when(col("x") > 0).then(0.1)
+    assert values_of(rows.select(x=col("x") >= threshold)) == [True, True, False, None]
+    assert values_of(rows.select(x=threshold == col("x"))) == [True, True, False, None]
+
+
 @pytest.mark.parametrize("step", STEPS)
 def test_the_width_passes_steps(tmp_path, step):
     rows = STEPS[step](stored(tmp_path, table_of(pa.array(SCORES, pa.float32()))))

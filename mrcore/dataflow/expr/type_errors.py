@@ -120,7 +120,10 @@ class _Search(NamedTuple):
         # A call on several columns does not say which of them is meant.
         unnamed = [repr(name) for name in error._columns if name in schema and repr(name) not in code + reason]
         place = f" of column {', '.join(unnamed[:3])}" if unnamed else ""
-        if inner_call is not None and _OMITTED not in code and not selectors_in(expression_of(failing).unresolved):
+        texts = sorted(text for text in getattr(failing, "_texts", ()) if text in schema)
+        if texts:  # a conversion would hide that the column was meant
+            reason = f"{reason.partition(': ')[0]}: {texts[0]!r} is text: for the column, write mr.col({texts[0]!r})"
+        elif inner_call is not None and _OMITTED not in code and not selectors_in(expression_of(failing).unresolved):
             reason = self._with_tested_remedy(call, reason)
         return f"{code}{place}: {reason}"
 

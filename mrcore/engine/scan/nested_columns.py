@@ -102,6 +102,8 @@ def _paths_in(layout: Layout, path: Path) -> Iterator[tuple[Layout, Path]]:
 def _is_stored_as(footer: Footer, leaf: Leaf, layout: Layout, path: Path) -> bool:
     if [repetition == REPEATED for repetition in leaf.repetitions] != [is_repeated for _, is_repeated in path]:
         return False
+    if layout.kind == "null":  # its leaf is an INT32, but its cells have no width
+        return False
     stored = leaf_type(leaf.physical, leaf.width, leaf.annotation)
     if stored is None or any(name not in (None, actual) for (name, _), actual in zip(path, leaf.path, strict=True)):
         return False

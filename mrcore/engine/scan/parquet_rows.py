@@ -115,7 +115,7 @@ class ParquetReader:
         self._marks: LegacyMarks | None = None  # of the file for which they are
         self._cursors: list[ColumnCursor | None] = []
         self._nested: dict[int, NestedColumn] = {}  # of the file that batches() reads
-        self.pass_arrays: Callable[[dict[str, Any]], dict[str, Any]] | None = None  # see engine.rows.passed_arrays
+        self.pass_arrays: Callable[[dict[str, Any]], dict[str, Any]] | None = None  # see engine.python.passed_arrays
         self.needs_row_group: Callable[[dict[str, Range]], bool] | None = None  # asked with its statistics
         self._is_native = False  # whether the last batch was read natively
         self.skipped = 0
@@ -385,7 +385,7 @@ class ParquetReader:
             batch_rows = BATCH
             period = footer.record_batch_rows(group, [column.name for column in self._wanted])
         nested = self._nested
-        opened = {column: column.open(self._pool, source, footer, group) for column in set(nested.values())}
+        opened = {column: column.open(self._pool, source, footer, group) for column in dict.fromkeys(nested.values())}
         all_cursors = [opened[nested[at]] if at in nested else cursor for at, cursor in enumerate(self._cursors)]
         rejected = 0  # before the batch that is being read
         try:

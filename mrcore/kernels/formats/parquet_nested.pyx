@@ -110,6 +110,8 @@ cdef class NestedCursor(ColumnCursor):
             (<mr_nested_node *><uint8_t *>self.nodes)[index] = mr_nested_node(definition, repetition, &leaf.state)
             if not codec.nodes[index].children:
                 leaf.cursor, kind = cursors[len(self.leaves)]
+                if (kind in ("string", "binary")) == bool(codec.nodes[index].width):
+                    raise ValueError(f"a cursor of type {kind} for a leaf of width {codec.nodes[index].width}")
                 leaf.cursor.page.max_repetition = repetition
                 leaf.cursor.page.definitions = leaf.state.definitions
                 leaf.layout = &codec.nodes[index]

@@ -56,7 +56,7 @@ def _refuse_to_spill(size):
 
 
 @cython.final
-cdef class PackedRows:
+cdef class _PackedRows:
     """The records of one input. After :meth:`group`, those of key k are ``records[starts[k] : starts[k + 1]]``."""
 
     cdef Workspace workspace
@@ -247,7 +247,7 @@ cdef class SortedHashJoin:
 
     cdef readonly Workspace workspace
     cdef Partitions table
-    cdef PackedRows left, right, build, probe
+    cdef _PackedRows left, right, build, probe
     cdef tuple taken
     cdef Columns joined
     cdef bint keeps_left, keeps_right, keeps_matches, is_filter
@@ -259,8 +259,8 @@ cdef class SortedHashJoin:
     def __init__(self, merging, int build, size_t bytes_max, size_t new_keys_max):
         left, right, how, taken, keys = merging
         self.workspace = Workspace(bytes_max, _refuse_to_spill)
-        self.left = PackedRows(self.workspace, left, [column for column, _ in keys])
-        self.right = PackedRows(self.workspace, right, [column for _, column in keys])
+        self.left = _PackedRows(self.workspace, left, [column for column, _ in keys])
+        self.right = _PackedRows(self.workspace, right, [column for _, column in keys])
         if not keys or self.left.keys.key_types != self.right.keys.key_types:
             raise ValueError(f"keys of {self.left.keys.key_types} and of {self.right.keys.key_types}")
         self.build = self.right if build == RIGHT else self.left
@@ -291,7 +291,7 @@ cdef class SortedHashJoin:
         else:
             self.add(self.probe, batch, True, self.keeps_right)
 
-    cdef int add(self, PackedRows side, Columns batch, bint keeps_matched, bint keeps_unmatched) except -1:
+    cdef int add(self, _PackedRows side, Columns batch, bint keeps_matched, bint keeps_unmatched) except -1:
         cdef uint64_t[ROWS_MAX] keys
         cdef uint32_t[ROWS_MAX] rows
         cdef size_t row, column, count = 0

@@ -17,7 +17,7 @@ from mrcore.engine.expr.expressions import Col
 from mrcore.formats.row_form import POSITION_BITS, POSITION_PATH, Column, Columnar, Csv
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
-from mrcore.plan.ordering import has_unique_right_keys
+from mrcore.plan.ordering import Required, has_unique_right_keys, required_orders
 from mrcore.plan.properties import before_steps, can_materialize, columns_of, has_all_columns
 from mrcore.plan.rewrite.join_order import has_large_input
 from mrcore.plan.rewrite.projection_pushdown import column_names, selected
@@ -32,35 +32,39 @@ VISITS_MAX = 96  # of nodes below one sort. It bounds the new keys, which double
 
 def break_sort_ties(plan: Node) -> Node:
     """Returns a bounded plan with the longer sort keys. Its nodes must not state their columns yet."""
-
-    def change(reader: Node) -> Node:
-        # The reader decides, because the key of a sort also chooses the part file of each row.
-        is_single_file = isinstance(reader, nodes.Write) and reader.single
-        if not (is_single_file or isinstance(reader, nodes.Collect | nodes.Limit | nodes.Slice)):
-            return reader
-        steps = [reader]
-        while isinstance(sort := steps[-1].inputs[0], nodes.Where | nodes.Select):
-            steps.append(sort)
-        if type(sort) is not nodes.Order or not (ordered := _nodes_to_free(sort.input)):
-            return reader
-        rows, tie_keys = _Rewriter(ordered).run(sort.input)
-        total = nodes.PositionOrder(rows, (*sort.by, *[(name, False) for name in tie_keys]))
-        return nodes.on_top_of(selected(total, column_names(sort)), steps)
-
-    return nodes.rebuild(plan, change)
+    if isinstance(plan, nodes.Ends):  # each end writes the same bytes as if it ran alone
+        return plan.reading(tuple(map(break_sort_ties, plan.inputs)))
+    plan_nodes = nodes.walk(plan)
+    required = required_orders(plan_nodes)
+    rebuilt: dict[Node, Node] = {}
+    for node in plan_nodes:
+        new = node.reading(tuple([rebuilt[source] for source in node.inputs]))
+        # A sort into part files stays, because its key also chooses the file of each row.
+        if type(new) is nodes.Order and required[node.digest] >= Required.ARRIVAL:
+            new = _without_ties(new)
+        rebuilt[node] = new
+    return rebuilt[plan]
 
 
-def _nodes_to_free(rows: Node) -> set[Node]:
+def _without_ties(sort: nodes.Order) -> Node:
+    ordered = _nodes_to_free(sort.input)
+    if not ordered:
+        return sort
+    rows, tie_keys = _Rewriter(ordered).run(sort.input)
+    return selected(nodes.PositionOrder(rows, (*sort.by, *[(name, False) for name in tie_keys])), column_names(sort))
+
+
+def _nodes_to_free(rows: Node) -> list[Node]:
     """Returns the nodes that decide the order of some rows; none if the rule cannot apply, or does not pay."""
     visited = [rows]
     for node in visited:  # which grows
         inputs = _ordered_inputs(node)
         if inputs is None or len(visited) > VISITS_MAX:
-            return set()
+            return []
         visited += inputs
     if not any(isinstance(node, nodes.Join) and node.left_on for node in visited) or not _is_plain(rows):
-        return set()
-    return set(visited) if has_large_input(rows) else set()
+        return []
+    return visited if has_large_input(rows) else []
 
 
 def _ordered_inputs(node: Node) -> Sequence[Node] | None:
@@ -108,8 +112,8 @@ class _Keyed(NamedTuple):
 class _Rewriter:
     """Adds these columns to the nodes that :func:`_nodes_to_free` has found."""
 
-    def __init__(self, ordered: set[Node]) -> None:
-        self._ordered = ordered
+    def __init__(self, ordered: list[Node]) -> None:
+        self._ordered = set(ordered)
         taken = {name for node in ordered for name in column_names(node)}
         self._names = (unused_name(f"tie {number}", taken) for number in itertools.count(1))
 

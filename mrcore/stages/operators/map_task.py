@@ -499,7 +499,7 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
     if is_filtered and taker is not None:
         taker.push_down(reader)
     if native and task.output and task.plan.writing and hasattr(reader, "pass_arrays"):
-        from mrcore.engine.rows.passed_arrays import pass_arrays
+        from mrcore.engine.python.passed_arrays import pass_arrays
 
         reader.pass_arrays = functools.partial(pass_arrays, task.plan.writing, task.output)
     try:

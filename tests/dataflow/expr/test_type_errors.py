@@ -259,3 +259,10 @@ def test_the_arguments_of_a_writer_are_not_shown(rows):
     error = type_error("", "not defined for string")
     rows._restate(error, (mr.Dataset.write_postgres, (rows, "password=hunter2"), {}), inspect.currentframe())
     assert str(error) == "write_postgres(): not defined for string"
+
+
+@pytest.mark.filterwarnings("ignore")
+def test_a_text_that_names_a_column_gets_no_conversion():
+    rows = mr.from_dict({"x": [2], "low": [1]})
+    with pytest.raises(mr.UsageError, match=r"'low' is text: for the column, write mr.col\('low'\)$"):
+        rows.filter(mr.col("x").is_between("low", 3))

@@ -154,3 +154,26 @@ def test_bad_text_is_an_error_only_if_a_step_reads_it(tmp_path):
     assert mr.read_parquet(tmp_path).to_arrow()["v"].combine_chunks().equals(lists)
     with pytest.raises(InputError, match=r"not UTF-8.*column v"):
         mr.read_parquet(tmp_path).explode("v").to_arrow()
+
+
+OTHER_LEAVES = {
+    pa.null(): None,
+    pa.float16(): 0.5,
+    pa.binary(3): b"abc",
+    pa.time32("ms"): datetime.time(1),
+    pa.time64("us"): datetime.time(1),
+    pa.duration("us"): datetime.timedelta(1),
+    pa.timestamp("ns", "UTC"): 1000,
+    pa.decimal128(5, 2): Decimal("1.50"),
+    pa.large_string(): "a",
+}
+
+
+@pytest.mark.parametrize("kind", OTHER_LEAVES, ids=str)
+def test_other_leaves_are_read_as_by_pyarrow(tmp_path, kind):
+    leaves = pa.array([0.5, None]).cast(kind) if kind == pa.float16() else pa.array([OTHER_LEAVES[kind], None], kind)
+    lists = pa.ListArray.from_arrays([0, 0, 2], leaves)
+    structs = pa.StructArray.from_arrays([pa.array([1, 2]), leaves, lists], names=["a", "b", "c"])
+    for values in (lists, structs):
+        pq.write_table(pa.table({"v": values}), tmp_path / "v.parquet")
+        assert mr.read_parquet(tmp_path / "v.parquet").to_arrow(mr.Inline()) == pq.read_table(tmp_path / "v.parquet")

@@ -11,6 +11,7 @@ import pytest
 
 import mrcore as mr
 from mrcore import col
+from mrcore.plan.physical import partitions
 from mrcore.plan.rewrite import join_order, semi_join_reduction
 from mrcore.stages.operators import join_strategy
 
@@ -139,3 +140,13 @@ def test_part_files_of_a_sort_do_not_change(tables, tmp_path, monkeypatch):
         parts.append([path.read_bytes() for path in sorted(folder.glob("part-*"))])
     assert len(parts[0]) == 3
     assert parts[0] == parts[1]
+
+
+def test_all_readers_of_a_sort_get_the_same_ties(monkeypatch):
+    monkeypatch.setattr(partitions, "FEW_BYTES", 0)  # so that a shuffled join would deliver its rows by partition
+    facts = mr.from_dict({"k": list(range(100)), "class": [0, 1] * 50})
+    ordered = facts.join(mr.from_dict({"k": list(range(100)), "v": [1] * 100}), on="k").sort("class")
+    expected = [*range(0, 100, 2), *range(1, 100, 2)]
+    for rows in (ordered, ordered.with_row_index(), ordered.map(dict), ordered.with_columns(col("v").cum_sum())):
+        assert [row["k"] for row in rows.collect(HERE)] == expected
+    assert [row["k"] for row in ordered.group_by("class").agg(col("k").last()).collect(HERE)] == [98, 99]
