@@ -24,7 +24,7 @@ from mrcore.plan.nodes import Node
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Sequence
 
 SortKey = tuple[tuple[str, bool], ...]
 """Pairs of a column and whether it is descending, most significant first."""
@@ -91,6 +91,8 @@ def _required_of_each_input(node: Node, of_output: Required) -> Required:
             return Required.ARRIVAL
         case nodes.GroupBy():
             return Required.ARRIVAL if shows_arrival_order(node) else Required.NOTHING
+        case nodes.Best() if not of_output and _has_only_keys(node, node.by):  # as in unique(keys).size()
+            return Required.NOTHING
         case nodes.Order():
             return Required.ARRIVAL if of_output and shows_arrival_order(node) else Required.NOTHING
         case _ if isinstance(node, (*SHUFFLES, nodes.Best)):
@@ -159,10 +161,11 @@ def has_unique_right_keys(join: nodes.Join) -> bool:
 
 def _has_no_ties(sort: nodes.Order) -> bool:
     """Whether rows that a sort finds equal are the same. Equal floats may differ in the sign of a zero."""
-    if isinstance(sort, nodes.PositionOrder):
-        return True
-    keys = dict(sort.by)
-    is_key = [column.name in keys and column.type not in ("float", "json") for column in sort.columns]
+    return isinstance(sort, nodes.PositionOrder) or _has_only_keys(sort, dict(sort.by))
+
+
+def _has_only_keys(rows: nodes.Order | nodes.Best, keys: Collection[str]) -> bool:
+    is_key = [column.name in keys and column.type not in ("float", "json") for column in rows.columns]
     return bool(is_key) and all(is_key)
 
 

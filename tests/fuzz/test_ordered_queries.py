@@ -19,7 +19,8 @@ import pyarrow.parquet as pq
 from ordered_queries import KINDS, Query, make_query, make_table, write_table
 
 import mrcore as mr
-from mrcore.plan.rewrite import broadcast_joins
+from mrcore.plan.rewrite import broadcast_joins, join_order
+from mrcore.stages.operators import sorted_hash_joins
 
 SMALL_TABLES = (0, 1, 6, 6, 40, 40, 40, 40, 300, 300, 300, 2500, 2500)
 ANY_TABLES = (*SMALL_TABLES * 2, 14_000, 14_000, 60_000)
@@ -58,6 +59,8 @@ def check(seed, sizes, folder, monkeypatch):
         sides.append(Query(write_table(rng, table, folder / name), f"SELECT *, id AS _n FROM {name}_rows", KINDS))
     query = make_query(rng, *sides)
     monkeypatch.setattr(broadcast_joins, "BROADCAST_BYTES", rng.choice([0, 1 << 24]))
+    monkeypatch.setattr(join_order, "INPUT_BYTES_MIN", 0 if seed % 3 else math.inf)
+    monkeypatch.setattr(sorted_hash_joins, "PROBE_ROWS_MIN", 0 if seed % 2 else math.inf)
     expected = database.execute(f"SELECT {', '.join(query.kinds)} FROM ({query.sql}) ORDER BY _n").fetchall()
     rows = answer_of(rng, query.rows, folder)
     place = f"seed {seed}\n{query.rows!r}\n{query.sql}\n"

@@ -83,7 +83,7 @@ def test_a_fetch_goes_on_at_the_byte_where_a_connection_broke(port, soon):
 
 @pytest.mark.parametrize("evict", [False, True])
 def test_a_large_synced_file_comes_whole_through_a_break(port, soon, monkeypatch, evict):
-    monkeypatch.setattr(arriving_file, "CACHED_BYTES", 1 << 20)
+    monkeypatch.setattr(arriving_file, "CACHED_BYTES", 1 << 10)  # the break may lose most of what was under way
     advice = []
     advise = os.posix_fadvise
     monkeypatch.setattr(os, "posix_fadvise", lambda *arguments: advice.append(advise(*arguments)))

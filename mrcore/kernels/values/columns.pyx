@@ -170,7 +170,8 @@ cdef class Columns:
                     found.strings[at] = found.strings[row]
             else:
                 for at, row in enumerate(rows):
-                    found.numbers[at] = found.numbers[row]
+                    if at != row:  # the first rows can be kept of numbers in a read-only mapping, too
+                        found.numbers[at] = found.numbers[row]
         self.rows = len(rows)
 
     def copy_rows(self, Columns source not None, size_t start, size_t stop):

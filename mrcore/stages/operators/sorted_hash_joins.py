@@ -32,7 +32,7 @@ from mrcore.runtime.stages.left_parts import left_part, span_of
 from mrcore.runtime.stages.pipelines import VALUE_BYTES, Pipeline, stored_rows
 from mrcore.stages.operators.adaptive_joins import AdaptiveJoin, adaptive_join, join_input
 from mrcore.stages.operators.join_strategy import JoinStrategy
-from mrcore.stages.operators.sorted_join_task import SortedJoin
+from mrcore.stages.operators.sorted_join_spec import SortedJoin
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:

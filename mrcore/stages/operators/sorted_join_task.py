@@ -7,7 +7,6 @@ import contextlib
 import msgspec
 
 from mrcore.engine.environment import TaskEnv
-from mrcore.engine.operators.program import RowMerging, RowWriting
 from mrcore.engine.parts import Part
 from mrcore.engine.python.python_output import PythonOutput
 from mrcore.engine.python.row_output import writer_to
@@ -15,22 +14,10 @@ from mrcore.engine.python.user_code import Enough
 from mrcore.engine.rows.join_tasks import run_write_rows
 from mrcore.engine.rows.row_pipeline import RowPipeline
 from mrcore.engine.scan.column_rows import ColumnReader
-from mrcore.engine.spec import CustomTask, RowSource, TaskResult, TaskSpec
+from mrcore.engine.spec import CustomTask, TaskResult, TaskSpec
 from mrcore.errors import MrcoreError
 from mrcore.kernels.join.sorted_hash import JoinTooLarge, SortedHashJoin
-
-
-class SortedJoin(msgspec.Struct, frozen=True, array_like=True):
-    """The arguments of a task, whose source is the probe side."""
-
-    merging: RowMerging
-    build: int  # the number of the build side among the join's inputs
-    build_rows: RowSource  # its column files
-    writing: RowWriting  # from the joined rows to the output
-    partitions: int  # of the shuffle whose order the rows get
-    bytes_max: int
-    new_keys_max: int = 1 << 15  # whose hash table stays in the cache
-    ranges: tuple[int, int] | None = None  # the first and the stop of its key ranges; None: it only sorts its source
+from mrcore.stages.operators.sorted_join_spec import SortedJoin
 
 
 def run_sorted_join(spec: TaskSpec, env: TaskEnv) -> TaskResult:

@@ -118,7 +118,7 @@ def test_only_a_stream_of_an_earlier_release_aggregates_its_key(tmp_path, is_old
 
 
 def test_an_error_names_the_replaced_column():
-    with pytest.raises(mr.UsageError, match="--type v=float"):
+    with pytest.raises(mr.UsageError, match=r"mr.sum\(mr.col\('v'\).cast\(float\)\)"):
         mr.from_dict({"v": ["a"]}).group_by(v=v.upper()).agg(total=mr.sum("v"))
 
 
@@ -155,7 +155,7 @@ def test_a_function_has_every_method_and_operator(name):
             assert type(getattr(function, member)) is type(getattr(v.sum(), member)), member
     for member, method in inspect.getmembers(mr.Expr, inspect.isfunction):
         if member.startswith("__") and method.__annotations__.get("return") == "Expr":
-            operands = [2] * (method.__code__.co_argcount - 1)
+            operands = [2] * (len(inspect.signature(method).parameters) - 1)
             assert repr(getattr(function, member)(*operands)) == repr(method(function.alias("x"), *operands))
 
 

@@ -242,3 +242,9 @@ def test_intervals_pass_through():
     for part in table, table.select(["one"]):
         assert mr.from_arrow(part).collect(mr.Local(workers=1)) == part.to_pylist()
         assert mr.from_arrow(part).to_arrow() == part
+
+
+def test_a_limit_does_not_write_to_the_mapped_frame():
+    rows = mr.from_dict({"v": list(range(5000))})
+    assert rows.head(3).select(mr.sum("v")).collect(mr.Inline()) == [{"v": 3}]
+    assert rows.head(1500).to_arrow(mr.Inline())["v"].to_pylist() == list(range(1500))

@@ -257,6 +257,13 @@ def test_copies_of_random_shared_joins_keep_the_rows(tables, monkeypatch, seeds)
     assert changed > len(seeds) / 4
 
 
+def test_joins_below_unique_are_reordered_if_only_its_keys_are_read(shop, large):
+    orders = sales(shop).filter(col("age") == 7).unique(["day", "order"]).group_by("day")
+    assert shape_of(orders.len()) == ("lines", ("orders", "buyers"))
+    assert orders.len().collect(HERE) == [{"day": 7, "len": 500}, {"day": 57, "len": 500}]
+    assert shape_of(orders.agg(col("price").sum())) == WRITTEN
+
+
 def test_joins_below_a_sort_are_reordered(shop, large):
     assert shape_of(sales(shop).filter(col("age") == 7).sort("day").head(3)) == ("lines", ("orders", "buyers"))
 
