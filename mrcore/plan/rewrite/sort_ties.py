@@ -13,7 +13,8 @@ import itertools
 from msgspec.structs import replace
 
 from mrcore.base.tuples import NamedTuple
-from mrcore.engine.expr.expressions import Col
+from mrcore.engine.expr.expressions import Call, Col, Expression, Lit
+from mrcore.engine.expr.predicates import disjunction
 from mrcore.formats.row_form import POSITION_BITS, POSITION_PATH, Column, Columnar, Csv
 from mrcore.plan import nodes
 from mrcore.plan.nodes import Node
@@ -102,6 +103,15 @@ def _has_plain_sides(join: nodes.Join) -> bool:
     return has_equal_types and all(map(_is_plain, join.inputs))
 
 
+def _sort_key_of(node: nodes.Join | nodes.GroupBy | nodes.Best) -> Sequence[Expression]:
+    """Returns the values by which the shuffle of a node sorts. To a join, all keys that have a null are one key."""
+    keys = list(map(Col, node.left_on if isinstance(node, nodes.Join) else node.by))
+    if not isinstance(node, nodes.Join) or node.how not in ("left", "anti") or len(keys) == 1:
+        return keys
+    has_null = disjunction([Call("is_null", (key,)) for key in keys])
+    return [Call("choose", (has_null, Lit(None), key)) for key in keys]
+
+
 class _Keyed(NamedTuple):
     """Rows with further columns, by which a sort restores their logical order."""
 
@@ -137,12 +147,12 @@ class _Rewriter:
             position = Column(next(self._names), "int", path=POSITION_PATH, in_path=True)
             return _Keyed(replace(node, columns=(*node.columns, position)), (position.name,))
         if isinstance(node, nodes.Join) and not set(inputs[0].keys).isdisjoint(inputs[1].keys):
-            renamed = self._copied(*inputs[1])
+            renamed = self._copied(inputs[1].rows, list(map(Col, inputs[1].keys)))
             inputs[1] = _Keyed(selected(renamed.rows, [*column_names(node.right), *renamed.keys]), renamed.keys)
         rows = node.reading(tuple([source.rows for source in inputs]))
         keys = tuple([name for source in inputs for name in source.keys])
         if isinstance(rows, nodes.Join | nodes.GroupBy | nodes.Best):
-            rows, own_keys = self._copied(rows, rows.left_on if isinstance(rows, nodes.Join) else rows.by)
+            rows, own_keys = self._copied(rows, _sort_key_of(rows))
             keys = (*own_keys, *keys)
         elif isinstance(rows, nodes.Over):
             rows = replace(rows, step=replace(rows.step, kept=(*rows.step.kept, *keys)))
@@ -150,7 +160,7 @@ class _Rewriter:
             rows = replace(rows, columns=(*rows.columns, *[(name, Col(name)) for name in keys]))
         return _Keyed(rows, keys)
 
-    def _copied(self, rows: Node, names: Sequence[str]) -> _Keyed:
-        """Returns rows with copies of some columns, which no later step can drop or overwrite."""
-        copies = {next(self._names): Col(name) for name in names}
+    def _copied(self, rows: Node, values: Sequence[Expression]) -> _Keyed:
+        """Returns rows with copies of some values, which no later step can drop or overwrite."""
+        copies = {next(self._names): value for value in values}
         return _Keyed(nodes.Select(rows, tuple(copies.items()), keeps=True) if copies else rows, tuple(copies))
