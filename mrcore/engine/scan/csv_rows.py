@@ -7,6 +7,7 @@ import re
 import msgspec
 
 from mrcore.base.findings import Kind, report
+from mrcore.engine.column_names import HIDDEN
 from mrcore.errors import BadRecordError, InputError, did_you_mean, shown
 from mrcore.formats.csv.csv_header import Header, fill_row, hint, read_header, reader_of
 from mrcore.formats.row_form import NUMBERS, Column
@@ -94,7 +95,7 @@ class CsvRows:
             form = self._form
             names = header.names
             places = {name: place for place, name in enumerate(names)}
-            fields = [column.path[0] if column.path else column.name for column in self._wanted]
+            fields = list(map(_field_of, self._wanted))
             for column, field in zip(self._wanted, fields, strict=True):
                 if field not in places and not column.optional:
                     raise InputError(
@@ -196,6 +197,11 @@ class CsvRows:
             return f"if that is a decimal comma, write --delimiter ';' --decimal ','; {skip}"
         title = f"if a title is above the header, write --skip-lines {form.skip_lines + 1}; " if is_first else ""
         return f"{title}name more columns with --skip-lines 1 --header a,b,c --fill, {skip}"
+
+
+def _field_of(column: Column) -> str:
+    """Only a hidden copy is read by its path. That of a renamed column is its name in the input, not in an output."""
+    return column.path[0] if column.path and column.name.startswith(HIDDEN) else column.name
 
 
 def _checks_of(column: Column, form: Csv) -> int:

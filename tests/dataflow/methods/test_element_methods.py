@@ -402,3 +402,8 @@ def test_results_larger_than_the_budget_are_the_same_for_any_workers(tmp_path):
     expected = [line.upper() for line in sorted(lines, key=lambda line: int(line.split()[0]), reverse=True)]
     assert outcomes[0][:2] == ([expected[:100_000], expected[100_000:200_000], expected[200_000:]], [expected])
     assert outcomes[0] == outcomes[1] == outcomes[2]
+
+
+def test_a_result_in_csv_is_read_by_its_own_names(tmp_path):
+    swapped = mr.from_dict({"a": [1], "b": [2]}).select(b=mr.col("a"), a=mr.col("b"))
+    assert list(swapped.write_csv(tmp_path / "out.csv", executor=HERE).read()) == [{"b": 1, "a": 2}]
