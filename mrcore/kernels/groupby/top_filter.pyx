@@ -21,6 +21,8 @@ cdef enum:
     FIRST_CREDIT = 128        # rows that may become candidates at first, besides twice the limit
     ROWS_A_CREDIT = 32        # then one in so many, so that rows in the reverse order cost little
     CANDIDATE_COST = 8        # in rows that are sorted: so many pass for each before a large limit gets candidates
+    CACHED_CANDIDATES = 16384
+    UNCACHED_COST = 128       # more, for each further one: so many objects are slow to sort and to collect
 
 
 cdef class TopFilter:
@@ -57,6 +59,7 @@ cdef class TopFilter:
         self.limit = min(limit, <size_t>1 << 40)
         self.credit = 2 * self.limit + FIRST_CREDIT
         self.rows_to_wait = CANDIDATE_COST * (self.limit - min(self.limit, <size_t>FIRST_CREDIT))
+        self.rows_to_wait += UNCACHED_COST * (self.limit - min(self.limit, <size_t>CACHED_CANDIDATES))
         self.bytes_max = bytes_max if self.limit * CANDIDATE_BYTES < bytes_max else 0
 
     def keep(self, Columns columns not None):
