@@ -177,11 +177,11 @@ def placeholders_in(expression: Any) -> list[Placeholder]:
 
 def selectors_in(expression: Expression) -> list[Columns]:
     """Returns the placeholders of several columns in an expression, also those inside others."""
-    found = []
-    for one in placeholders_in(expression):
-        inside = one.parts if isinstance(one, Applied) else ()
-        found += [one] if isinstance(one, Columns) else [each for part in inside for each in selectors_in(part)]
-    return found
+    selectors = []
+    for leaf in placeholders_in(expression):
+        inside = leaf.parts if isinstance(leaf, Applied) else ()
+        selectors += [leaf] if isinstance(leaf, Columns) else [inner for part in inside for inner in selectors_in(part)]
+    return selectors
 
 
 def with_all_leaves(expression: Expression, change: Callable[[Col | Lit], Expression]) -> Expression:

@@ -342,8 +342,12 @@ class _Parts:
         return self._names[key]
 
     def _has_truth_values(self, values: Expr) -> bool:
-        made = values.made
-        return has_truth_values(self._plan, made.name) if isinstance(made, Col) else self._type_of(values) == "bool"
+        expression = values.made
+        return (
+            has_truth_values(self._plan, expression.name)
+            if isinstance(expression, Col)
+            else self._type_of(values) == "bool"
+        )
 
     def _is_valid(self, values: Expr) -> bool:
         try:
