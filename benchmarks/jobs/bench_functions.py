@@ -2,7 +2,7 @@
 """Times users' own map and reduce functions, beside a plain loop in one process or another build of mrcore.
 
 ``function_programs.py`` has the jobs, and ``function_loops.py`` the loops. Word counts read the files of ``--text``;
-the orders of the joins and the graph are generated. All programs of a case must write the same lines.
+the other inputs are generated. All programs of a case must write the same lines.
 """
 
 from __future__ import annotations
@@ -21,9 +21,11 @@ from benchmarks.jobs.bench_pairs import write_input  # noqa: E402
 from benchmarks.jobs.function_loops import LOOPS  # noqa: E402
 from benchmarks.timing import absolute, benchmark, in_turns, option_parser, timed  # noqa: E402
 
-CASES = (*LOOPS, "add", "other-function", "other-combiner", "dicts")
+CASES = (*LOOPS, "add", "other-function", "other-combiner", "dicts", "untranslated", "fallback", "tiny")
 PAGE_BYTES = 80  # about, of a line of the graph
 LINKS_MAX = 15
+REQUEST_BYTES = 85  # about, of a line of the log
+LOG_FACTOR = 6  # the log is so much larger than the other inputs, because its jobs are faster
 
 
 def write_graph(path: Path, size_bytes: int) -> None:
@@ -36,6 +38,26 @@ def write_graph(path: Path, size_bytes: int) -> None:
             file.write(f"p{page} {draw.random():.6f} {' '.join(links)}\n")
 
 
+def write_log(path: Path, size_bytes: int) -> None:
+    """Writes the requests for 10,000 pages, in the Common Log Format."""
+    draw = random.Random(3)
+    with path.open("w") as file:
+        for number in range(size_bytes // REQUEST_BYTES):
+            client = f"10.0.{draw.getrandbits(8)}.{draw.getrandbits(8)} - - [01/Jan/2026:10:00:{number % 60:02} +0000]"
+            status = 200 if draw.random() < 0.8 else 404
+            file.write(f'{client} "GET /page/{int(10_000 ** draw.random())} HTTP/1.1" {status} {draw.getrandbits(16)}\n')
+
+
+def write_cities(path: Path, size_bytes: int) -> None:
+    """Writes lines of which nine in ten fall back, because the lower case of a capital I with a dot is two letters."""
+    draw = random.Random(4)
+    words = [f"Word{number}," for number in range(10_000)]
+    with path.open("wb") as file:
+        while file.tell() < size_bytes:
+            city = "\u0130zmir" if draw.random() < 0.9 else "Ankara"
+            file.write(f"{' '.join(draw.choices(words, k=8))} {city}.\n".encode())
+
+
 def check_lines(digests: set[int], folder: Path) -> str | None:
     """Compares the lines of a run with those of earlier runs, however they are divided into parts."""
     parts = (folder / "out").glob("part-*")
@@ -46,13 +68,17 @@ def check_lines(digests: set[int], folder: Path) -> str | None:
 def main() -> None:
     parser = option_parser(__doc__, CASES)
     parser.add_argument("--text", type=absolute, required=True, metavar="DIR", help="a folder of UTF-8 text files")
-    parser.add_argument("--mib", type=float, default=48, help="size of the orders, and of the graph (default: 48)")
+    parser.add_argument("--mib", type=float, default=48, help="size of each generated input (default: 48)")
     parser.add_argument("--before", type=absolute, metavar="PYTHON", help="also time the mrcore of this Python")
     options = parser.parse_args()
     with benchmark(options) as (scratch, report):
         (scratch / "text").symlink_to(options.text)
         write_input(scratch, int(options.mib * 2**20))
         write_graph(scratch / "graph.txt", int(options.mib * 2**20))
+        if any(case.startswith("fields") for case in options.cases):
+            write_log(scratch / "access.log", int(LOG_FACTOR * options.mib * 2**20))
+        write_cities(scratch / "cities.txt", int(options.mib * 2**20))
+        (scratch / "tiny.txt").write_text("To be, or not to be.\n" * 100)
         for case in options.cases:
             job = ["-P", HERE / "function_programs.py", case]
             commands = {"mrcore": [sys.executable, *job]}

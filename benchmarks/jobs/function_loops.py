@@ -18,6 +18,31 @@ def wordcount() -> Iterator[str]:
             for line in file:
                 for word in line.split():
                     counts[word] = counts.get(word, 0) + 1
+    return sum_lines(counts)
+
+
+def cleaned_words() -> Iterator[str]:
+    counts: dict[str, int] = {}
+    for name in os.listdir("../text"):
+        with open(f"../text/{name}", encoding="utf-8") as file:
+            for line in file:
+                for word in line.lower().split():
+                    cleaned = word.strip(".,")
+                    counts[cleaned] = counts.get(cleaned, 0) + 1
+    return sum_lines(counts)
+
+
+def bytes_by_path() -> Iterator[str]:
+    sizes: dict[str, int] = {}
+    with open("../access.log", encoding="utf-8") as file:
+        for line in file:
+            fields = line.split()
+            if len(fields) == 10 and fields[8] == "200":
+                sizes[fields[6]] = sizes.get(fields[6], 0) + int(fields[9])
+    return sum_lines(sizes)
+
+
+def sum_lines(counts: dict[str, int]) -> Iterator[str]:
     for word in sorted(counts):
         escaped = word.replace("\\", "\\\\")
         yield f"{escaped}\t{counts[word]}\n"
@@ -54,7 +79,7 @@ def pagerank() -> Iterator[str]:
         yield f"{page}\t{(0.15 + 0.85 * totals[page], links_of[page])}\n"
 
 
-LOOPS = {"wordcount": wordcount, "wordcount-combiner": wordcount, "join": join, "pair-join": join, "pagerank": pagerank}
+LOOPS = {"cleaned-words": cleaned_words, "fields": bytes_by_path, "fields-lambdas": bytes_by_path,"wordcount": wordcount, "wordcount-combiner": wordcount, "join": join, "pair-join": join, "pagerank": pagerank}
 
 if __name__ == "__main__":
     os.mkdir("out")

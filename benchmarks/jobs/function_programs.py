@@ -31,6 +31,30 @@ class CombinedWordCount(WordCount):
         yield word, sum(counts)
 
 
+class CleanedWords(WordCount):
+    combine = mr.Sum()
+
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        for word in line.lower().split():
+            yield word.strip(".,"), 1
+
+
+class UntranslatedWords(CleanedWords):
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        for word in line.casefold().split():
+            yield word.strip(".,"), 1
+
+
+class BytesByPath(mr.MapReduce):
+    encoding = "utf-8"
+    combine = mr.Sum()
+
+    def map(self, line: str, ctx: mr.Context) -> Pairs:
+        fields = line.split()
+        if len(fields) == 10 and fields[8] == "200":
+            yield fields[6], int(fields[9])
+
+
 class MeanLineLength(mr.MapReduce):
     """The total length and the number of the lines that have a word: a combiner that is not a plain sum."""
 
@@ -109,6 +133,11 @@ class OrdersByUser(mr.MapReduce):
 CLASSES = {
     "wordcount": (WordCount, "../text"),
     "wordcount-combiner": (CombinedWordCount, "../text"),
+    "cleaned-words": (CleanedWords, "../text"),
+    "untranslated": (UntranslatedWords, "../text"),
+    "fallback": (CleanedWords, "../cities.txt"),
+    "tiny": (CleanedWords, "../tiny.txt"),
+    "fields": (BytesByPath, "../access.log"),
     "other-combiner": (MeanLineLength, "../text"),
     "join": (Join, ["../users.txt", "../orders.txt"]),
     "pagerank": (PageRankStep, "../graph.txt"),
@@ -121,6 +150,10 @@ def dataset_of(job: str) -> mr.Dataset:
         users = mr.read_text("../users.txt", encoding="utf-8").map(lambda line: tuple(line.split()))
         orders = mr.read_text("../orders.txt", encoding="utf-8").map(str.split)
         return orders.map(lambda fields: (fields[1], int(fields[2]))).join(users)
+    if job == "fields-lambdas":
+        requests = mr.read_text("../access.log", encoding="utf-8").map(lambda line: line.split())
+        served = requests.filter(lambda fields: len(fields) == 10 and fields[8] == "200")
+        return served.map(lambda fields: (fields[6], int(fields[9]))).reduce_by_key(mr.Sum())
     lines = mr.read_text("../text", encoding="utf-8")
     if job == "add":
         return lines.flat_map(str.split).map(lambda word: (word, 1)).reduce_by_key(lambda a, b: a + b)

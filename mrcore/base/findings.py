@@ -44,6 +44,10 @@ class Kind(msgspec.Struct, frozen=True, array_like=True, order=True):
 PYTHON_ROWS = Kind("", "rows that operators without a function of the user's took in Python", is_told=False)
 """The driver sums these for each stage, and adds them to no counter."""
 
+TRANSLATED_RECORDS = Kind("records_translated", "records that translated functions took", is_told=False)
+FALLBACK_RECORDS = Kind("records_fallback", "records of translated functions that CPython ran", is_told=False)
+"""These two go to ``JobResult.used``, because the counters of a job must not depend on translation."""
+
 
 class Finding(msgspec.Struct, frozen=True, array_like=True):
     """How often something was found, and the first example in the order of the input. A count of 0: nobody counts."""

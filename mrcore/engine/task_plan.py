@@ -17,7 +17,7 @@ from mrcore.engine.functions import OPERATORS, python_step
 from mrcore.engine.operators import Operator
 from mrcore.engine.operators.pairs import GroupPairs
 from mrcore.engine.operators.program import Program, RowFeeding, RowMerging, RowPairing, RowShuffle, RowWriting, Shuffle
-from mrcore.engine.operators.user_functions import MapRowBatches, PythonFunction, UserObject, unwrap
+from mrcore.engine.operators.user_functions import FunctionSource, MapRowBatches, PythonFunction, UserObject, unwrap
 from mrcore.engine.spec import Code
 from mrcore.storage.outputs.partfile import PartWriter, read_part
 
@@ -41,6 +41,7 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
         writing, pairing, feeding: at most one of them: what the kernels do in place of ``operators``.
         row_shuffle: if the records of the shuffle are flat rows, their layouts.
         merging: what the kernels do in place of ``after``.
+        sources: if map tasks are to translate ``operators``, one for each; None for a function that is built in.
     """
 
     operators: tuple[Operator, ...] = ()
@@ -55,6 +56,7 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
     feeding: RowFeeding | None = None
     row_shuffle: RowShuffle | None = None
     merging: tuple[RowMerging, RowWriting] | None = None
+    sources: tuple[FunctionSource | None, ...] = ()
 
     @property
     def row_batches(self) -> MapRowBatches | None:

@@ -28,7 +28,7 @@ from __future__ import annotations
 
 import contextlib
 
-from mrcore.base.findings import PYTHON_ROWS, Findings, Kind
+from mrcore.base.findings import FALLBACK_RECORDS, PYTHON_ROWS, TRANSLATED_RECORDS, Findings, Kind
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -56,6 +56,7 @@ class Counters:
         left_out: the reports of all tasks about rows and records that they left out, stage by stage.
         findings: what they have found in the data.
         python_rows: how many rows fell back to Python, for the map tasks and for the reduce tasks of each stage.
+        translation: how many records translated functions took, and how many fell back; empty without such functions.
         notes: what the user is told if functions count.
     """
 
@@ -67,6 +68,7 @@ class Counters:
         self.memory_peak = 0
         self.findings = Findings()
         self.python_rows: list[int] = []
+        self.translation: dict[str, int] = {}
         self._faults = {"records_skipped"}  # the names of the counters of what is wrong with the data
 
     def add_maps(self, maps: Sequence[TaskResult], *, native: bool, reads_input: bool) -> None:
@@ -149,6 +151,8 @@ class Counters:
             for found in result.findings:
                 if found.kind == PYTHON_ROWS:
                     self.python_rows[-1] += found.count
+                elif found.kind in (TRANSLATED_RECORDS, FALLBACK_RECORDS):
+                    add_counters(self.translation, {found.kind.counter: found.count})
                 elif found.count:
                     self._faults.add(found.kind.counter)
                     self._add(found.kind.counter, found.count)

@@ -238,11 +238,13 @@ def _run_ends(
         _fill_caches(steps)  # before the scope ends, because that removes the files
         used = {"memory_peak": steps.counters.memory_peak, "tmp_peak": execution.disk.peak}
         used |= getattr(steps.executor, "network_bytes", {})
+        used |= steps.counters.translation
         execution.done(
             steps.counters.counted(
                 sum(delivery.records for delivery in steps.deliveries.values()),
                 sum(delivery.bytes for delivery in steps.deliveries.values()),
-            )
+            ),
+            steps.counters.translation,
         )
     clock.lap("commit")
     return JobResults(

@@ -542,8 +542,12 @@ class JobScope:
 
         return seal_identity(msgspec.structs.replace(self._identity, counters=dict(counters), slots=0))
 
-    def done(self, counters: Mapping[str, int]) -> None:
-        """Writes into the history that the job has succeeded, and leaves standard input consumed if it has read it."""
+    def done(self, counters: Mapping[str, int], translation: Mapping[str, int] | None = None) -> None:
+        """Writes into the history that the job has succeeded, and leaves standard input consumed if it has read it.
+
+        Args:
+            translation: as :class:`mrcore.runtime.counters.Counters` has it.
+        """
         consume_standard_input(self._inputs)
         if self._record is not None and self._history is not None:
             from mrcore.net.process_clock import process_clock
@@ -551,7 +555,7 @@ class JobScope:
             self._history.tick()  # the progress of a short job is written only here
             self._record.say("counters", at=process_clock().stamp(), counters=dict(counters))
             self._end_events(None)
-            self._record.end("succeeded", counters=dict(counters))
+            self._record.end("succeeded", "", counters=dict(counters), **(translation or {}))
 
     def _told(self, workers: int) -> dict[str, object]:
         from mrcore.runtime.progress.recorded_plan import recorded_plan

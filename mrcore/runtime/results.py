@@ -45,6 +45,8 @@ class JobResult(NamedTuple):
         used: ``memory_peak``, the most bytes that a task held; ``tmp_peak``, the most bytes of intermediate files.
             On a cluster also ``network_between_workers`` and ``network_to_driver``: the bytes of task outputs that were
             fetched, also for attempts that failed or lost. Unlike the counters, these depend on where tasks ran.
+            If mappers were translated, also ``records_translated``, and ``records_fallback`` for the records that
+            they left to CPython.
         plan: how the job was run: workers, memory, splits.
         id: the job's name in the history (``mrcore jobs``); empty if it has none.
         was_complete: whether an earlier run had completed the output, so that nothing was run.

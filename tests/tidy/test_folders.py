@@ -14,7 +14,7 @@ from source_tree import Breach, Tree, breaches, imports, longest_module, module_
 
 ORDERS = {
     "mrcore.engine": (
-        "column_names flag_pickles interruption least_memory record_page running_code skipped_rows",
+        "column_names flag_pickles interruption least_memory record_page running_code skipped_rows tracers",
         "regex/",
         "search/ udf/ text/",
         "value_pickles",
@@ -29,7 +29,7 @@ ORDERS = {
         "rows/",
         "analytic/ python/",
         "functions/",
-        "task_plan",
+        "task_plan translation/",
         "keyed/ programs/",
         "copy_task task",
     ),

@@ -306,6 +306,8 @@ def _print_json(graph: StageGraph, arguments: argparse.Namespace, result: JobRes
     }
     if "network_to_driver" in result.used:
         about["network"] = {way: result.used[f"network_{way}"] for way in ("between_workers", "to_driver")}
+    if "records_fallback" in result.used:
+        about["translation"] = {name: result.used[name] for name in ("records_translated", "records_fallback")}
     if result.number is not None:
         about["result"] = result.number
     elif arguments.output is None:
@@ -314,6 +316,8 @@ def _print_json(graph: StageGraph, arguments: argparse.Namespace, result: JobRes
 
 
 def _say(result: JobResult, tokens: str) -> None:
+    from mrcore.cli.jobs.foreground import fallback_remark
+
     if result.was_complete:
         write_note("mrcore: the job is already complete: nothing was run")
         return
@@ -329,5 +333,5 @@ def _say(result: JobResult, tokens: str) -> None:
     write_note(
         f"mrcore: {what}, {counters['records_out']:,} lines; {counters['bytes_in']:,} bytes in "
         f"{seconds['total']:.3f} s ({rate:,.1f} MB/s): {times}; {counters['spills']:,} spills, "
-        f"{result.used['tmp_peak']:,} bytes of intermediate files{network}"
+        f"{result.used['tmp_peak']:,} bytes of intermediate files{network}{fallback_remark(result)}"
     )

@@ -86,6 +86,20 @@ class PythonFunction(Operator, msgspec.Struct, frozen=True, array_like=True, tag
         return f"{self.method}({self.function})"
 
 
+class FunctionSource(msgspec.Struct, frozen=True, array_like=True):
+    """The source of a function, for a task that translates it; see :mod:`mrcore.engine.translation.sources`.
+
+    Attributes:
+        text: a module that ends with the function. It is compiled, and never run.
+        line_offset: what to add to a line number of the text to get that in the function's file.
+        variables: the names that the file declares ``global`` or ``nonlocal``, and so may rebind while a task runs.
+    """
+
+    text: str
+    line_offset: int
+    variables: tuple[str, ...]
+
+
 class MapRowBatches(Operator, msgspec.Struct, frozen=True, array_like=True, tag="row batches"):
     """Calls a function of the user's with Arrow record batches. Only native steps stand between it and the scan.
 

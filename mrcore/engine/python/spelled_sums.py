@@ -12,10 +12,11 @@ import dis
 import functools
 import inspect
 import operator
-import sys
 import types
 from collections.abc import Callable
 from typing import Any
+
+from mrcore.engine.tracers import is_traced
 
 _ADDITIONS = (
     "return a + b",
@@ -53,7 +54,7 @@ def is_group_sum(method: object) -> bool:
 
 
 def _matches(function: object, parameters: str, bodies: tuple[str, ...]) -> bool:
-    if not isinstance(function, types.FunctionType) or sys.gettrace() is not None or sys.getprofile() is not None:
+    if not isinstance(function, types.FunctionType) or is_traced():
         return False
     for name in function.__code__.co_names:
         meaning = function.__globals__.get(name, getattr(builtins, name, None))

@@ -10,13 +10,11 @@ from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
 from cpython.float cimport PyFloat_AS_DOUBLE
 from cpython.object cimport PyObject
 from cpython.tuple cimport PyTuple_GET_ITEM, PyTuple_GET_SIZE
-from libc.string cimport memcpy, memset
+from libc.string cimport memset
 
-from mrcore.kernels.aggregates._c cimport (
-    mr_accumulate_add, mr_accumulate_rehash, mr_accumulate_slot, mr_accumulate_table,
-)
+from mrcore.kernels.aggregates._c cimport mr_accumulate_add, mr_accumulate_rehash, mr_accumulate_slot
 from mrcore.kernels.base cimport _c
-from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
+from mrcore.kernels.base._c cimport int64_t, uint8_t, uint64_t
 from mrcore.kernels.base.memory cimport Pages, Scratch
 from mrcore.kernels.python.chain cimport END, Sink
 from mrcore.kernels.python.codec cimport may_imitate_none
@@ -25,8 +23,7 @@ from mrcore.kernels.python.pairs cimport PairWriter, take_word
 from mrcore.kernels.shuffle._c cimport MR_RADIX_ADD_SLACK
 
 cdef enum:
-    BATCH = 256      # most pairs that wait
-    TEXT = 64 << 10  # most bytes of their keys
+    TEXT = 64 << 10  # most bytes of the keys that wait
     KEY_MAX = 4096   # longer keys do not wait
 
 cdef enum:
@@ -51,10 +48,6 @@ cdef class AccumulatorTable:
     Cost: 16 bytes per slot, of which at most two thirds are filled. Each key takes 32 bytes, and its own bytes rounded
     up to a multiple of 8; and 272 bytes more if its values are too far apart for a sum of 128 bits.
     """
-
-    cdef mr_accumulate_table table
-    cdef Pages slots
-    cdef list arena  # Pages, in the order in which they were filled
 
     def __cinit__(self):
         self.slots = Pages(sizeof(mr_accumulate_slot) << START_BITS)
@@ -107,18 +100,6 @@ cdef class FloatAdder(Sink):
             as many keys as pairs, the next pairs go directly to the writer.
     """
 
-    cdef PairWriter writer
-    cdef AccumulatorTable table
-    cdef size_t room, waiting, used
-    cdef Py_UCS4 plain  # the letter of the keys' type if their bytes need no encoding by the writer; otherwise 0
-    cdef int64_t added, bypass, bypass_next
-    cdef Pages pages
-    cdef Scratch terms  # of a sum, while the state of a mean is written
-    cdef uint8_t *text
-    cdef const uint8_t *keys[BATCH]
-    cdef uint32_t[BATCH] sizes
-    cdef double[BATCH] values
-
     def __init__(self, PairWriter writer not None, AccumulatorTable table not None, size_t room):
         if writer.fold not in ("sum", "mean"):
             raise ValueError(f"the fold of the writer must be sum or mean, got {writer.fold}")
@@ -149,14 +130,15 @@ cdef class FloatAdder(Sink):
         cdef size_t size
         cdef uint64_t word = 0
         cdef int shift, overflow = 0
-        if self.bypass or type(element) is not tuple or PyTuple_GET_SIZE(element) != 2:
-            self.bypass -= self.bypass > 0
+        if type(element) is not tuple or PyTuple_GET_SIZE(element) != 2:
             return self.writer.take_encoded(element)
         value = PyTuple_GET_ITEM(element, 1)
         if type(<object>value) is not float:
             return self.writer.take_encoded(element)
-        if self.waiting == BATCH or TEXT - self.used < KEY_MAX:
-            self.pass_on()  # done first, because it overwrites self.writer.key, which may soon hold the key's bytes
+        if self.bypass:
+            self.bypass -= 1
+            return self.writer.take_encoded(element)
+        self.make_room()  # done first, because it overwrites self.writer.key, which may soon hold the key's bytes
         key = <object>PyTuple_GET_ITEM(element, 0)
         if self.plain == u"i" and type(key) is int:
             word = <uint64_t>_c.PyLong_AsLongLongAndOverflow(key, &overflow) ^ <uint64_t>1 << 63
@@ -175,13 +157,29 @@ cdef class FloatAdder(Sink):
             size = self.writer.key.used
             if self.writer.place is None and len(self.writer.keys.kinds) == 1:
                 self.plain = self.writer.keys.kinds[0]
+        return self.wait(text, size, PyFloat_AS_DOUBLE(<object>value))
+
+    cdef int take_float(self, const uint8_t *key, size_t size, double value) except -1:
+        """Takes a pair whose key is encoded; see :meth:`PairWriter.take_int`."""
+        if self.bypass:
+            self.bypass -= 1
+            self.writer.pairs += 1
+            return self.writer.add_value(key, size, value)
+        self.make_room()
+        return self.wait(key, size, value)
+
+    cdef inline int make_room(self) except -1:
+        return self.pass_on() if self.waiting == BATCH or TEXT - self.used < KEY_MAX else 0
+
+    cdef inline int wait(self, const uint8_t *key, size_t size, double value) except -1:
+        """Adds a pair to those that wait, for which there must be room."""
         self.writer.pairs += 1
-        if size > KEY_MAX:  # a key of this size was encoded by the writer
-            return self.writer.add_value(text, size, <object>value)
-        memcpy(self.text + self.used, text, size)
+        if size > KEY_MAX:
+            return self.writer.add_value(key, size, value)
+        _c.mr_bytes_copy(self.text + self.used, key, size)
         self.keys[self.waiting] = self.text + self.used
         self.sizes[self.waiting] = size
-        self.values[self.waiting] = PyFloat_AS_DOUBLE(<object>value)
+        self.values[self.waiting] = value
         self.used += size
         self.waiting += 1
         return 0

@@ -32,6 +32,12 @@ cdef extern from "Python.h":
     const char *ascii_of "(const char *)PyUnicode_DATA"(PyObject *text)
     Py_ssize_t length_of "PyUnicode_GET_LENGTH"(PyObject *text)
 
+cdef enum:
+    NO_RECORD = -1  # value of the cell while no record is being processed
+    ANYTHING = 0    # which values a fold can take
+    NUMBERS = 1
+    ORDERED = 2
+
 
 cdef class PairWriter(Sink):
     cdef object owner, place, fold
@@ -61,6 +67,8 @@ cdef class PairWriter(Sink):
     cdef int64_t last_number  # its value in C
     cdef int wait(self, const uint8_t *key, size_t size, int64_t number) except -1
     cdef int take_encoded(self, object element) except -1
+    cdef int take_int(self, const uint8_t *key, size_t size, int64_t number) except -1
+    cdef int take_value(self, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size) except -1
     cdef int leave_table(self) except -1
     cdef bint keep_number(self, object value) except -1
     cdef int add_batch(self) except -1

@@ -39,10 +39,6 @@ cdef enum:
     KEY_MAX = 4096  # longer keys do not wait
     TEXT = 64 << 10
     PREFIX = 2      # bytes of the partition before each key, if a function chooses it
-    NO_RECORD = -1  # value of the cell while no record is being processed
-    ANYTHING = 0    # which values a fold can take
-    NUMBERS = 1
-    ORDERED = 2
 
 
 PREFIX_BYTES = PREFIX
@@ -144,6 +140,25 @@ cdef class PairWriter(Sink):
             _c.mr_bytes_copy(space, text, size)
             text = space
         return self.wait(text, size, self.last_number) if is_for_table else self.add_value(text, size, value)
+
+    cdef int take_int(self, const uint8_t *key, size_t size, int64_t number) except -1:
+        """Does what :meth:`take` does, with a key that is encoded in the type of ``keys``, and has 16 readable bytes."""
+        cdef bint suits_table = number == 1 or not self.counts_ones
+        self.pairs += 1
+        if suits_table and self.table is not None:
+            return self.wait(key, size, number)
+        if self.is_uniform and not suits_table:
+            self.leave_table()
+        self.value.used = 0
+        put_int_value(self.value, number)
+        return self.add(key, size, self.value.bytes, self.value.used)
+
+    cdef int take_value(self, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size) except -1:
+        """Does the same with an encoded value that is no int, and that the fold can take."""
+        self.pairs += 1
+        if self.is_uniform:
+            self.leave_table()
+        return self.add(key, size, value, value_size)
 
     cdef int leave_table(self) except -1:
         self.is_uniform = False

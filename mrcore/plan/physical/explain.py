@@ -72,12 +72,13 @@ def fused_text(stage: Stage, sources_max: int | None, *, combiner: str = "", red
     return StageText("native", maps, reduce, stage.emit.describe())
 
 
-def show_source(stage: Stage, source: Source, scan: str, native_count: int, combiner: str) -> str:
+def show_source(stage: Stage, source: Source, scan: str, native_count: int, combiner: str, *, is_translated: bool = False) -> str:
     """Returns the text of a source's map tasks.
 
     Args:
         scan, combiner: the texts before and behind its operators.
         native_count: how many first operators the kernels run.
+        is_translated: the mapper machine runs all of them.
     """
     if isinstance(source.read, Shuffled):
         return scan
@@ -87,6 +88,8 @@ def show_source(stage: Stage, source: Source, scan: str, native_count: int, comb
     for position, operator in enumerate(source.operators):
         if isinstance(operator, Lookup):
             texts.append(f"{operator.describe()} with stage {source.sides[operator.side].stage}")
+        elif is_translated and operator.describe():
+            texts.append(f"{operator.describe()} [translated]")
         else:
             texts.append(marked(operator.describe(), position >= native_count or isinstance(operator, MapRowBatches)))
     return joined([*texts, combiner])

@@ -15,7 +15,7 @@ from typing import cast
 
 from msgspec.structs import replace
 
-from mrcore.base.findings import PYTHON_ROWS, report
+from mrcore.base.findings import FALLBACK_RECORDS, PYTHON_ROWS, TRANSLATED_RECORDS, report
 from mrcore.engine.context import Context
 from mrcore.engine.least_memory import top_filter_bytes
 from mrcore.engine.operators.program import BatchFunction
@@ -54,7 +54,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from mrcore.engine.environment import TaskEnv
-    from mrcore.engine.operators.program import Program, RowPairing, RowShuffle, RowWriting
+    from mrcore.engine.operators.program import Program, RowPairing, RowShuffle, RowWriting, Shuffle
     from mrcore.engine.python.row_batches import RowBatches
     from mrcore.engine.python.row_feed import RowFeed
     from mrcore.engine.python.row_output import RowTaker
@@ -66,6 +66,7 @@ if TYPE_CHECKING:
     from mrcore.kernels.groupby.top_rows import TopPacker
     from mrcore.kernels.join.lookup import LookupTable
     from mrcore.kernels.python.chain import Sink
+    from mrcore.kernels.python.mapper_feed import MapperFeed
     from mrcore.kernels.values.columns import Columns
 
     Feed = TextFeed | ElementFeed | RowBatches | RowFeed
@@ -572,7 +573,8 @@ def _run_text(task: MapTask, program: Program, source: TextSource, output: Sink)
     from mrcore.engine.text.keys import is_plain
 
     chain = Chain(record_steps(program, task.ctx), output, task.ctx)
-    feed = record_feed(task.program, source.keys, chain, task.page.cell)
+    mapper_feed = _mapper_feed(task, source, chain) if task.plan.sources else None
+    feed = mapper_feed or record_feed(task.program, source.keys, chain, task.page.cell)
     sink = RecordSink(feed, task.spec.memory, not is_plain(source.keys))
     keys = SteppedKeyFeed(source.keys, sink, task.progress, is_whole=task.plan.has_batches)
     bytes_in = 0
@@ -582,7 +584,38 @@ def _run_text(task: MapTask, program: Program, source: TextSource, output: Sink)
             bytes_in += _run_span(task, feed, keys, span, source)
     finally:
         task.skipped = feed.skipped + keys.skipped
+    if task.plan.sources:
+        translated = 0 if mapper_feed is None else mapper_feed.translated
+        report(TRANSLATED_RECORDS, translated)
+        report(FALLBACK_RECORDS, feed.records - translated)
     return bytes_in, feed.records
+
+
+def _mapper_feed(task: MapTask, source: TextSource, chain: Chain) -> MapperFeed | None:
+    """Returns a feed that runs the translated functions; None if they cannot be translated in this process."""
+    from mrcore.engine.text.keys import table_keys
+    from mrcore.engine.tracers import is_traced
+    from mrcore.engine.translation.assembler import Untranslatable
+    from mrcore.engine.translation.chain import Translation
+    from mrcore.kernels.python.mapper import Machine
+    from mrcore.kernels.python.mapper_feed import MapperFeed
+
+    if is_traced():
+        return None
+    aggregate = cast("Shuffle", task.program.shuffle).aggregate
+    is_counted = aggregate is not None and aggregate.ones
+    try:
+        translation = Translation(task.plan.operators, task.plan.sources, is_counted=is_counted)
+    except Untranslatable:  # the worker's copy of a module differs from the driver's
+        return None
+    return MapperFeed(
+        chain,
+        *table_keys(source.keys),
+        task.plan.encoding,
+        machine=Machine(translation.program.instructions(), translation.program.initial_values, task.spec.memory),
+        is_current=translation.constants.are_unchanged,
+        cell=task.page.cell,
+    )
 
 
 def _run_span(task: MapTask, feed: TextFeed, keys: KeyFeed, span: Span, source: TextSource) -> int:

@@ -28,6 +28,7 @@ from mrcore.plan.physical.scans import Files, Rows, Stored
 from mrcore.stages.kind import StageIdentity, StageKind
 from mrcore.stages.operators.task_bounds import functions_see_tasks, shows_parts
 from mrcore.stages.operators.task_plans import task_plans
+from mrcore.stages.operators.translated_maps import decide_translation
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -133,12 +134,19 @@ class OperatorChain(StageKind, frozen=True):
         from mrcore.plan.physical.explain import IN_PYTHON, StageText, marked
 
         stage = graph.stages[index]
-        maps = [_show_source(stage, source) for source in stage.sources[:sources_max]]
+        maps = []
+        obstacles: list[str] = []
+        for source in stage.sources[:sources_max]:
+            decision = decide_translation(stage, source)
+            maps.append(_show_source(stage, source, is_translated=bool(decision.sources)))
+            obstacles += decision.obstacles
+        remarks = [("python", f"not translated: {obstacle}") for obstacle in dict.fromkeys(obstacles)]
+        remarks += _remarks(graph, index)
         reduce = None if stage.exchange is None or isinstance(stage.emit, Runs) else _show_reduce(stage)
         tier = _show_tier(stage)
         # If the kernels run all operators, Python only makes the objects or lines of the output.
         is_output_alone = tier.startswith("python") and not any(IN_PYTHON in text for text in (*maps, reduce or ""))
-        return StageText(tier, maps, reduce, marked(stage.emit.describe(), is_output_alone), _remarks(graph, index))
+        return StageText(tier, maps, reduce, marked(stage.emit.describe(), is_output_alone), tuple(remarks))
 
 
 def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: bool, density: int = 1) -> int:
@@ -209,7 +217,7 @@ def _computes_rows(stage: Stage) -> bool:
 # ---- explain()
 
 
-def _show_source(stage: Stage, source: Source) -> str:
+def _show_source(stage: Stage, source: Source, *, is_translated: bool) -> str:
     from mrcore.plan.physical.explain import marked, show_source
 
     read = source.read
@@ -221,7 +229,7 @@ def _show_source(stage: Stage, source: Source) -> str:
         has_pairs = source.key is None  # only the records of a shuffle key are combined natively
         in_python = has_pairs or native_count < len(source.operators)
         combiner = marked(f"{stage.reducer.describe()} in each task", in_python)
-    return show_source(stage, source, read.describe(), native_count, combiner)
+    return show_source(stage, source, read.describe(), native_count, combiner, is_translated=is_translated)
 
 
 def _count_native(stage: Stage, source: Source) -> int:

@@ -11,6 +11,7 @@ from mrcore.engine.task_plan import TaskPlan
 from mrcore.plan.physical import fusion
 from mrcore.plan.physical.outputs import Lines, Runs
 from mrcore.plan.physical.scans import Shuffled, Text
+from mrcore.stages.operators.translated_maps import decide_translation
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -48,6 +49,7 @@ def task_plans(graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:
             pairing=native if isinstance(native, RowPairing) and has_layout else None,
             feeding=fusion.feeding(source) if native is None else None,
             row_shuffle=row_shuffle,
+            sources=decide_translation(stage, source).sources,
         )
         plans.append(plan)
     return tuple(plans)

@@ -1,0 +1,131 @@
+/* int(), float() and arithmetic in the mapper machine. What leaves int64, or raises an error in Python, falls back. */
+#ifndef MR_MAPPER_NUMBERS_H
+#define MR_MAPPER_NUMBERS_H
+
+#include "mapper/mr_mapper_text.h"
+#include "values/mr_number.h"
+
+#define NUMBER_BYTES_MAX 64 /* far below Python's least limit on the digits of an int, which counts leading zeros */
+
+/* Parses a number that is long, has a plus or an exponent, or has white space around it, such as the CR of CRLF. */
+NEVER_INLINE int parse_number(value *result, value text, int is_float)
+{
+    int64_t integer;
+    double real;
+    if (text.size > NUMBER_BYTES_MAX)
+        return 0;
+    text = strip_bytes(text, ascii_spaces, LEFT | RIGHT);
+    if (is_float)
+        return mr_float64_parse(text.text, text.size, &real) == MR_OK && set_float(result, real);
+    return mr_int64_parse(text.text, text.size, &integer) == MR_OK && set_int(result, integer);
+}
+
+ALWAYS_INLINE int to_int(value *result, value operand)
+{
+    int64_t integer;
+    if (operand.type == MR_MAPPER_FLOAT)
+        return truncate_double(result, operand.real);
+    if (!(operand.type & MR_MAPPER_TEXT))
+        return (operand.type & MR_MAPPER_INTEGRAL) && set_int(result, operand.integer);
+    if (MR_INT64_READ(operand.text, operand.size, &integer))
+        return set_int(result, integer);
+    return parse_number(result, operand, 0);
+}
+
+ALWAYS_INLINE int to_float(value *result, value operand)
+{
+    double real;
+    if (!(operand.type & MR_MAPPER_TEXT))
+        return to_double(operand, &real) && set_float(result, real);
+    if (MR_FLOAT64_READ(operand.text, operand.size, &real))
+        return set_float(result, real);
+    return parse_number(result, operand, 1);
+}
+
+/* Exponentiation by squaring; the exponent is not negative. */
+NEVER_INLINE int int_power(value *result, int64_t base, int64_t exponent)
+{
+    int64_t power = 1;
+    for (; exponent; exponent >>= 1) {
+        if ((exponent & 1) && __builtin_mul_overflow(power, base, &power))
+            return 0;
+        if (exponent > 1 && __builtin_mul_overflow(base, base, &base))
+            return 0;
+    }
+    return set_int(result, power);
+}
+
+/* C rounds a quotient towards zero, and Python rounds it down. */
+ALWAYS_INLINE int divide_ints(value *result, int64_t dividend, int64_t divisor, int wants_remainder)
+{
+    if (!divisor || (dividend == INT64_MIN && divisor == -1))
+        return 0;
+    const int64_t remainder = dividend % divisor;
+    const int was_rounded_up = remainder && (remainder < 0) != (divisor < 0);
+    if (wants_remainder)
+        return set_int(result, was_rounded_up ? remainder + divisor : remainder);
+    return set_int(result, dividend / divisor - was_rounded_up);
+}
+
+/* The same for floats. floor(dividend / divisor) would be wrong where the division rounds, as in 1 // 0.1. */
+NEVER_INLINE int divide_floats(value *result, double dividend, double divisor, int wants_remainder)
+{
+    const double estimate = dividend / divisor;
+    if (!(fabs(estimate) < 0x1p49)) /* below this, the rounding errors of the quotient stay far from one half */
+        return 0;
+    const double remainder = fmod(dividend, divisor); /* which is exact */
+    const int was_rounded_up = remainder != 0 && (remainder < 0) != (divisor < 0);
+    if (wants_remainder)
+        return set_float(result, copysign(was_rounded_up ? remainder + divisor : remainder, divisor));
+    return set_float(result, copysign(round((dividend - remainder) / divisor) - was_rounded_up, estimate));
+}
+
+ALWAYS_INLINE int calculate_ints(value *result, mr_mapper_operation operation, int64_t left, int64_t right)
+{
+    int64_t integer;
+    switch (operation) {
+    case MR_MAPPER_ADD:
+        return !__builtin_add_overflow(left, right, &integer) && set_int(result, integer);
+    case MR_MAPPER_SUBTRACT:
+        return !__builtin_sub_overflow(left, right, &integer) && set_int(result, integer);
+    case MR_MAPPER_MULTIPLY:
+        return !__builtin_mul_overflow(left, right, &integer) && set_int(result, integer);
+    case MR_MAPPER_POWER:
+        return int_power(result, left, right);
+    default:
+        return divide_ints(result, left, right, operation == MR_MAPPER_REMAINDER);
+    }
+}
+
+ALWAYS_INLINE int calculate_floats(value *result, mr_mapper_operation operation, double left, double right)
+{
+    switch (operation) {
+    case MR_MAPPER_ADD:
+        return set_float(result, left + right);
+    case MR_MAPPER_SUBTRACT:
+        return set_float(result, left - right);
+    case MR_MAPPER_MULTIPLY:
+        return set_float(result, left * right);
+    case MR_MAPPER_DIVIDE:
+        return right != 0 && set_float(result, left / right);
+    case MR_MAPPER_POWER: { /* CPython calls the same function, and has rules of its own outside the normal range */
+        const double power = pow(left, right);
+        return (isnormal(power) || (left == 0 && right > 0)) && set_float(result, power);
+    }
+    default:
+        return right != 0 && divide_floats(result, left, right, operation == MR_MAPPER_REMAINDER);
+    }
+}
+
+/* Does one of the operations from ADD to POWER. */
+ALWAYS_INLINE int calculate(value *result, mr_mapper_operation operation, value left, value right)
+{
+    double left_real, right_real;
+    const int gives_float = operation == MR_MAPPER_DIVIDE || (operation == MR_MAPPER_POWER && right.integer < 0);
+    if (are_integral(left, right) && !gives_float)
+        return calculate_ints(result, operation, left.integer, right.integer);
+    return to_double(left, &left_real) && to_double(right, &right_real) &&
+           calculate_floats(result, operation, left_real, right_real);
+}
+
+#endif

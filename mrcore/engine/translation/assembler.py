@@ -1,0 +1,140 @@
+"""Collects the instructions and registers of a program; ``csrc/mapper/mr_mapper.h`` says what they do."""
+
+from __future__ import annotations
+
+from typing import Literal, TypeAlias
+
+# Later functions are inlined at each `yield` of an earlier one, so a program could grow exponentially.
+INSTRUCTIONS_MAX = 2000
+REGISTERS_MAX = 8000
+
+Kind: TypeAlias = Literal["text", "list", "tuple", "none", "other"]
+Instruction: TypeAlias = tuple[str, int, int, int, int]
+
+
+class Untranslatable(Exception):
+    """A function must be left to CPython. The message names the construct, and never a value, which may be a secret.
+
+    Attributes:
+        line: of the construct in its file; 0 if there is none.
+    """
+
+    line = 0
+
+
+class Register:
+    """A place for a value.
+
+    Attributes:
+        kind: a guess at what it holds, by which functions are refused whose records would all fall back. No result
+            depends on the guess, because the machine checks types.
+    """
+
+    def __init__(self, number: int, kind: Kind) -> None:
+        self.number = number
+        self.kind = kind
+
+
+Value: TypeAlias = "Register | tuple[Value, ...]"
+"""The result of an expression. A tuple is built only when that is needed, so a pair that is yielded never is."""
+
+
+class Label:
+    """The target of jumps."""
+
+    def __init__(self, *, is_used: bool = False) -> None:
+        self.is_used = is_used
+
+
+class Assembler:
+    """A program while it is written. Registers are never reused, so inlined functions cannot disturb each other.
+
+    Attributes:
+        initial_values: of each register.
+        record: the register that gets each record.
+    """
+
+    def __init__(self) -> None:
+        self._code: list[Label | tuple[str, int | Label, int, int, int]] = []
+        self.initial_values: list[object] = []
+        self.record = self.register("text")
+
+    def instructions(self) -> list[Instruction]:
+        """Returns the instructions, with indices in place of labels."""
+        indices: dict[Label, int] = {}
+        unresolved: list[tuple[str, int | Label, int, int, int]] = []
+        for entry in self._code:
+            if isinstance(entry, Label):
+                indices[entry] = len(unresolved)
+            else:
+                unresolved.append(entry)
+        return [
+            (operation, indices[target] if isinstance(target, Label) else target, a, b, c)
+            for operation, target, a, b, c in unresolved
+        ]
+
+    def register(self, kind: Kind = "other", initial_value: object = None) -> Register:
+        """Returns a new register."""
+        if len(self.initial_values) == REGISTERS_MAX:
+            raise Untranslatable(f"more than {REGISTERS_MAX:,} values")
+        self.initial_values.append(initial_value)
+        return Register(len(self.initial_values) - 1, kind)
+
+    def constant(self, value: object) -> Register:
+        """Returns a register that holds a constant."""
+        kinds: dict[type, Kind] = {str: "text", bytes: "text", tuple: "tuple", type(None): "none"}
+        return self.register(kinds.get(type(value), "other"), value)
+
+    def add(self, operation: str, target: Register | Label | None = None, *operands: Value) -> None:
+        """Appends an instruction."""
+        numbers = [self.packed(operand).number for operand in operands]
+        a, b, c = [*numbers, 0, 0, 0][:3]
+        if len(self._code) >= INSTRUCTIONS_MAX:
+            raise Untranslatable(f"more than {INSTRUCTIONS_MAX:,} instructions")
+        if isinstance(target, Label):
+            target.is_used = True
+        self._code.append((operation, target.number if isinstance(target, Register) else target or 0, a, b, c))
+
+    def compute(self, operation: str, *operands: Value, kind: Kind = "other") -> Register:
+        """Appends an instruction, and returns the new register of its result."""
+        result = self.register(kind)
+        self.add(operation, result, *operands)
+        return result
+
+    def packed(self, value: Value) -> Register:
+        """Returns a register that holds a value."""
+        if isinstance(value, Register):
+            return value
+        if not value:
+            return self.constant(())
+        items = [self.packed(item) for item in value]
+        if any(item.number != items[0].number + index for index, item in enumerate(items)):
+            items = [self.compute("MOVE", item) for item in items]
+        return self.compute("PACK", items[0], items[-1], kind="tuple")
+
+    def place(self, label: Label) -> None:
+        """Makes a label stand for the next instruction."""
+        if self._code and self._code[-1] == ("JUMP", label, 0, 0, 0):
+            self._code.pop()
+        if label.is_used:
+            self._code.append(label)
+
+    def move_last_result(self, target: Register, source: Register) -> None:
+        """Moves a value that nothing else will read. If the last instruction computed it, it writes to the target."""
+        last = self._code[-1] if self._code else None
+        if isinstance(last, tuple) and last[1] == source.number:
+            self._code[-1] = (last[0], target.number, *last[2:])
+        else:
+            self.add("MOVE", target, source)
+
+    @property
+    def position(self) -> int:
+        """Where the next instruction will be, for :meth:`fuse_loop`."""
+        return len(self._code)
+
+    def fuse_loop(self, start: int) -> None:
+        """Replaces the loop from ``start`` on by one instruction, if it only yields each item with the same value."""
+        match [entry for entry in self._code[start:] if not isinstance(entry, Label)]:
+            case [("MOVE", _, items, *_), ("JUMP", *_), ("EMIT", _, key, value, _), ("NEXT", _, _, item, _)]:
+                if key == item != value:
+                    self._code[start:] = [("EMIT_EACH", 0, items, value, 0)]

@@ -1,0 +1,95 @@
+"""Looks up the names that a function takes from outside, and checks that their values are constants."""
+
+from __future__ import annotations
+
+from types import ModuleType
+
+from mrcore.engine.translation.assembler import Untranslatable
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection
+    from types import FunctionType
+
+# Each task copies the constants of its program, which must stay small compared with its work and its memory.
+VALUES_MAX = 50_000
+TEXT_MAX = 1_000_000
+DEPTH_MAX = 8
+
+_UNDEFINED = object()
+
+
+class Constants:
+    """The constants of one program. It remembers where it found them, so that a task can notice a change."""
+
+    def __init__(self) -> None:
+        self._bindings: list[tuple[Callable[[], object], object]] = []
+        self._value_count = 0
+        self._text_length = 0
+
+    def look_up(self, function: FunctionType, name: str, variables: Collection[str]) -> object:
+        """Returns what a name means in the closure, the globals or the built-ins of a function.
+
+        Args:
+            variables: see :class:`mrcore.engine.operators.user_functions.FunctionSource`.
+        """
+        if name in variables:
+            raise Untranslatable(f"{name}, which a function declares global or nonlocal")
+        if type(function.__globals__) is not dict or type(function.__builtins__) is not dict:
+            raise Untranslatable(f"{name}, whose namespace is not a plain dict")
+        return self._bind(name, lambda: _meaning(function, name))
+
+    def attribute(self, owner: object, name: str) -> object:
+        """Returns a global of a module, such as ``string.punctuation``."""
+        if type(owner) is not ModuleType:
+            raise Untranslatable(f"the attribute {name}")
+        return self._bind(name, lambda: vars(owner).get(name, _UNDEFINED))
+
+    def are_unchanged(self) -> bool:
+        """Whether all names still mean what they did."""
+        return all(read() is value for read, value in self._bindings)
+
+    def check(self, value: object, name: str, depth: int = 0) -> None:
+        """Refuses a value that may change, or that the machine cannot hold. Subclasses may redefine any operation."""
+        self._value_count += 1
+        if type(value) is str or type(value) is bytes:
+            self._text_length += len(value)
+        if self._value_count > VALUES_MAX or self._text_length > TEXT_MAX:
+            raise Untranslatable(f"constants of more than {VALUES_MAX:,} values or {TEXT_MAX:,} characters")
+        if type(value) is tuple and depth < DEPTH_MAX:
+            for item in value:
+                self.check(item, name, depth + 1)
+        elif fault := _fault_of(value):
+            raise Untranslatable(f"{name}, which {'holds' if depth else 'is'} {fault}")
+
+    def _bind(self, name: str, read: Callable[[], object]) -> object:
+        value = read()
+        if value is _UNDEFINED:
+            raise Untranslatable(f"{name}, which is not defined")
+        self._bindings.append((read, value))
+        return value
+
+
+def _meaning(function: FunctionType, name: str) -> object:
+    free_names = function.__code__.co_freevars
+    if function.__closure__ is None or name not in free_names:
+        return function.__globals__.get(name, function.__builtins__.get(name, _UNDEFINED))
+    try:
+        return function.__closure__[free_names.index(name)].cell_contents
+    except ValueError:  # the cell is empty
+        return _UNDEFINED
+
+
+def _fault_of(value: object) -> str:
+    """Returns what a value is if the machine does not take it as a scalar; else an empty string."""
+    if type(value) is str:
+        has_surrogate = not value.isascii() and value.encode(errors="ignore").decode() != value
+        return "text with a lone surrogate" if has_surrogate else ""
+    if type(value) is int:
+        return "" if -(2**63) <= value < 2**63 else "an int of more than 64 bits"
+    if type(value) is float:
+        return "" if value == value else "NaN"  # noqa: PLR0124
+    if type(value) is set or type(value) is list:
+        return f"a mutable {type(value).__name__}: use a {'frozenset' if type(value) is set else 'tuple'}"
+    is_scalar = value is None or type(value) is bool or type(value) is bytes
+    return "" if is_scalar else f"a value of type {type(value).__name__}"

@@ -1,0 +1,151 @@
+"""Finds the source of a function, and proves that it is the source of the code that runs.
+
+A file may have been edited since it was loaded, and a line may have several lambdas. So each candidate is cut out,
+made a small module, and compiled. It counts only if that gives the function's own code object, apart from positions.
+"""
+
+from __future__ import annotations
+
+import ast
+import functools
+import linecache
+import os
+import re
+import warnings
+from types import CodeType, FunctionType
+from typing import TypeAlias
+
+from mrcore.engine.operators.user_functions import FunctionSource
+from mrcore.engine.translation.assembler import Untranslatable
+
+Definition: TypeAlias = ast.FunctionDef | ast.Lambda
+
+_CHANGED = "its source does not match its code, perhaps after an edit"
+_BEHAVIOUR_FLAGS = 0x3AF  # of co_flags. The others say where code was defined, and which __future__ imports it saw.
+_DECLARATION = r"(?m)(?:^|[:;])[ \t]*(?:global|nonlocal)[ \t]+((?:[\w, \t]|\\\n)+)"
+
+
+def find_source(function: FunctionType) -> FunctionSource:
+    """Returns the source from a function's file, or from ``linecache``, where notebooks and job files keep theirs."""
+    path = function.__code__.co_filename
+    lines: list[str] = []
+    if os.path.isfile(path) or not os.path.exists(path):  # reading a pipe again could block
+        linecache.checkcache(path)
+        lines = linecache.getlines(path, function.__globals__)
+    if not lines:
+        raise Untranslatable("it has no source")
+    source = _source_in("".join(lines), function.__code__)
+    if source is None:
+        raise Untranslatable(_CHANGED)
+    return source
+
+
+def verified_definition(source: FunctionSource, code: CodeType) -> Definition:
+    """Returns the syntax tree of a function, if compiling it here gives this code."""
+    definition = _definition_of(source.text, code)
+    if definition is None:
+        raise Untranslatable(_CHANGED)
+    return definition
+
+
+@functools.lru_cache(maxsize=64)
+def _source_in(text: str, code: CodeType) -> FunctionSource | None:
+    module = _parse(text)
+    if module is None:
+        return None
+    declarations = re.findall(_DECLARATION, text) if "global" in text or "nonlocal" in text else []
+    variables = tuple(" ".join(declarations).replace(",", " ").replace("\\", " ").split())
+    lines = text.split("\n")
+    candidates = _candidates(module, code.co_firstlineno)
+    # CPython compiles `name.method()` differently if the module imports the name, but a notebook's cell is no module.
+    for has_imports in (False, True):
+        imports = "; ".join([f"import {name}" for name in _imported_names(module)]) if has_imports else ""
+        for candidate in candidates:
+            standalone = f"{imports}\n{_enclosed(candidate, lines, code.co_freevars)}\n"
+            if (definition := _definition_of(standalone, code)) is not None:
+                return FunctionSource(standalone, candidate.lineno - definition.lineno, variables)
+    return None
+
+
+@functools.lru_cache(maxsize=2)  # the functions of a job are mostly in one file
+def _parse(text: str) -> ast.Module | None:
+    try:
+        with warnings.catch_warnings(action="ignore"):  # the user saw them when the file was loaded
+            return ast.parse(text)
+    except (SyntaxError, ValueError, RecursionError, MemoryError):
+        return None
+
+
+def _candidates(module: ast.Module, line: int) -> list[Definition]:
+    """Returns the functions and lambdas that begin on a line. A function begins with its first decorator."""
+    candidates = []
+    pending: list[ast.AST] = [module]
+    while pending:
+        node = pending.pop()
+        if isinstance(node, ast.stmt | ast.expr):
+            is_decorated = isinstance(node, ast.FunctionDef | ast.ClassDef) and node.decorator_list
+            first_line = node.decorator_list[0].lineno if is_decorated else node.lineno  # type: ignore[union-attr]
+            if not first_line <= line <= (node.end_lineno or line):
+                continue
+            if isinstance(node, Definition) and first_line == line:
+                candidates.append(node)
+        pending += ast.iter_child_nodes(node)
+    return candidates
+
+
+def _imported_names(module: ast.Module) -> list[str]:
+    """Returns the global names that a module binds by ``import``."""
+    names = []
+    pending: list[ast.AST] = [module]
+    while pending:
+        node = pending.pop()
+        if isinstance(node, ast.alias) and node.name != "*":
+            names.append(node.asname or node.name.partition(".")[0])
+        elif not isinstance(node, ast.expr | ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
+            pending += ast.iter_child_nodes(node)
+    return names
+
+
+def _enclosed(definition: Definition, lines: list[str], free_names: tuple[str, ...]) -> str:
+    """Returns the text of a definition, inside a function whose parameters stand for its closure.
+
+    The text keeps its line breaks, because the bytecode depends on them.
+    """
+    own_lines = [line.encode() for line in lines[definition.lineno - 1 : definition.end_lineno]]  # columns count bytes
+    own_lines[-1] = own_lines[-1][: definition.end_col_offset]
+    text = b"\n".join(own_lines)
+    header = f"def _enclosing({', '.join(free_names)}):\n"
+    if isinstance(definition, ast.Lambda):
+        return f"{header} return ({text[definition.col_offset :].decode()})"
+    return header + text.decode() if definition.col_offset else text.decode()
+
+
+@functools.lru_cache(maxsize=64)
+def _definition_of(standalone: str, code: CodeType) -> Definition | None:
+    """Returns the function of a text that :func:`_enclosed` has made, if it compiles to this code."""
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            module = ast.parse(standalone)
+            compiled = compile(module, "<mapper>", "exec", dont_inherit=True)
+    except (SyntaxError, ValueError, RecursionError, MemoryError):
+        return None
+    node: ast.AST | None = module.body[-1]
+    if isinstance(node, ast.FunctionDef) and node.name == "_enclosing":
+        compiled = _last_function(compiled)
+        statement = node.body[0]
+        node = statement.value if isinstance(statement, ast.Return) else statement
+    if isinstance(node, Definition) and _without_positions(_last_function(compiled)) == _without_positions(code):
+        return node
+    return None
+
+
+def _last_function(code: CodeType) -> CodeType:
+    """Returns the function that code defines. Those of its default values and annotations come before it."""
+    return [constant for constant in code.co_consts if isinstance(constant, CodeType)][-1]
+
+
+def _without_positions(code: CodeType) -> CodeType:
+    constants = [_without_positions(item) if isinstance(item, CodeType) else item for item in code.co_consts]
+    return code.replace(
+        co_firstlineno=1, co_linetable=b"", co_flags=code.co_flags & _BEHAVIOUR_FLAGS, co_consts=tuple(constants)
+    )

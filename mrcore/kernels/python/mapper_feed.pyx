@@ -1,0 +1,222 @@
+"""Runs the records of text on the mapper machine, and those that it leaves through the chain of Python functions.
+
+Records wait in a queue, and are then copied to the machine and checked for UTF-8 together. The writer gets the same
+pairs in the same order as it would from the chain alone. So it samples, spills and calls combiners at the same pairs,
+which decides counters and the rounding of floats.
+"""
+cimport cython
+from cpython.exc cimport PyErr_CheckSignals
+from libc.string cimport memcpy
+
+from mrcore.kernels.base._c cimport int64_t, uint8_t
+from mrcore.kernels.base.cpu cimport dispatch
+from mrcore.kernels.python.adder cimport FloatAdder
+from mrcore.kernels.python.chain cimport Chain
+from mrcore.kernels.python.codec cimport KeyCodec
+from mrcore.kernels.python.mapper cimport (
+    MR_MAPPER_BYTES, MR_MAPPER_FIRST_KEY, MR_MAPPER_NONE, MR_MAPPER_NUMBER, MR_MAPPER_PAUSED, MR_MAPPER_SCALAR,
+    MR_MAPPER_STR, MR_MAPPER_TUPLE, Machine, mr_mapper_pair, mr_mapper_record, mr_mapper_run, mr_mapper_stop,
+)
+from mrcore.kernels.python.pairs cimport (
+    MR_TABLE_BATCH_KEY_MAX, NO_RECORD, NUMBERS, ORDERED, PairWriter, RecordFeed, mr_table_batch_put,
+)
+
+from mrcore.kernels.python.codec import TAG_FLOAT
+
+cdef extern from "strings/mr_utf8_strings.h":
+    bint mr_utf8_is_valid(const void *vector, const uint8_t *text, size_t size)
+
+cdef extern from "base/mr_lower.h":
+    void mr_copy_folded(uint8_t *to, const uint8_t *text, size_t size, int lower)
+
+cdef enum:
+    QUEUE_RECORDS = 256
+    QUEUE_BYTES = 4 << 10  # stays in the L1 cache; a longer record is queued alone
+    # If more than half of the records of a trial fall back, the machine pauses. It is tried again, because a task may
+    # come to a file in another language. The pause doubles while the trials fail.
+    TRIAL_RECORDS = 1024
+    PAUSE_RECORDS_MIN = 8 * TRIAL_RECORDS
+    PAUSE_RECORDS_MAX = 256 * TRIAL_RECORDS
+
+cdef uint8_t FLOAT = TAG_FLOAT
+
+
+@cython.final
+cdef class MapperFeed(RecordFeed):
+    """A :class:`RecordFeed` with a machine whose program does what the chain does.
+
+    Args:
+        chain: must end in a :class:`PairWriter` or a :class:`FloatAdder`.
+        encoding: None or UTF-8.
+        is_current: says before each feed whether the program's constants are still those of the functions.
+
+    ``translated`` counts the ``records`` that did not fall back.
+    """
+
+    cdef Machine machine
+    cdef object is_current
+    cdef PairWriter writer
+    cdef FloatAdder adder
+    cdef KeyCodec decoder  # if the writer needs keys as objects, for a partitioner or a descending order
+    cdef mr_mapper_record[QUEUE_RECORDS] queue
+    cdef size_t queued
+    cdef const uint8_t *queue_text  # the first queued record, and
+    cdef size_t queue_at            # its offset in the data that is being fed
+    cdef bint is_outdated
+    cdef int64_t paused_until, next_pause, trial_start, trial_fallbacks  # in records
+    cdef readonly int64_t translated
+
+    def __init__(self, Chain chain not None, str tokenizer="lines", bint lower=False, str encoding=None, *,
+                 Machine machine not None, is_current, cell=None):
+        RecordFeed.__init__(self, chain, tokenizer, lower, encoding, cell=cell)
+        if encoding is not None and not self.is_utf8:
+            raise ValueError(f"the machine reads bytes and UTF-8, got {encoding}")
+        self.machine = machine
+        self.is_current = is_current
+        self.next_pause = PAUSE_RECORDS_MIN
+        if isinstance(chain.sink, FloatAdder):
+            self.adder = chain.sink
+        self.writer = chain.sink if self.adder is None else self.adder.writer
+        if self.writer.place is not None or self.writer.keys.descending is not None:
+            self.decoder = KeyCodec()
+        machine.state.record_type = MR_MAPPER_STR if self.is_utf8 else MR_MAPPER_BYTES
+        machine.state.value_types = MR_MAPPER_SCALAR | MR_MAPPER_TUPLE
+        if self.writer.ones:
+            machine.state.value_types = 0
+        elif self.writer.wanted == NUMBERS:
+            machine.state.value_types = MR_MAPPER_NUMBER
+        elif self.writer.wanted == ORDERED:
+            machine.state.value_types &= ~MR_MAPPER_NONE
+
+    def feed(self, const uint8_t[::1] data, size_t start, size_t stop, bint final):
+        """See :meth:`RecordFeed.feed`."""
+        self.is_outdated = not self.is_current()
+        self.queued = 0
+        fed = RecordFeed.feed(self, data, start, stop, final)
+        self.run_queue()
+        self.cell[0] = NO_RECORD
+        return fed
+
+    cdef int run(self, const uint8_t *text, size_t size, size_t at) except -1:
+        if self.queued and (self.queued == QUEUE_RECORDS or at + size - self.queue_at > QUEUE_BYTES):
+            self.run_queue()
+        if not self.queued:
+            if size > self.machine.record_bytes_max or self.records < self.paused_until or self.is_outdated:
+                return RecordFeed.run(self, text, size, at)
+            self.queue_text = text
+            self.queue_at = at
+        cdef mr_mapper_record *record = &self.queue[self.queued]
+        record.start = at - self.queue_at
+        record.size = size
+        record.is_declined = self.skip is not None and self.base + at in self.skip
+        self.queued += 1
+        return 0
+
+    cdef int run_queue(self) except -1:
+        cdef size_t next = 0
+        cdef size_t first
+        cdef mr_mapper_stop stop
+        cdef mr_mapper_record *record
+        if not self.queued:
+            return 0
+        self.copy_queue()
+        while next < self.queued:
+            first = next
+            self.machine.state.key_type = self.writer.keys.letters
+            stop = mr_mapper_run(&self.machine.state, self.machine.input, self.queue, self.queued, &next)
+            self.write_pairs(&self.queue[first])
+            self.records += next - first
+            self.translated += next - first
+            if stop != MR_MAPPER_PAUSED:
+                record = &self.queue[next]
+                next += 1
+                RecordFeed.run(self, self.queue_text + record.start, record.size, self.queue_at + record.start)
+                if stop == MR_MAPPER_FIRST_KEY:
+                    self.translated += 1
+                else:
+                    self.trial_fallbacks += 1
+        self.locate(&self.queue[self.queued - 1])
+        self.queued = 0
+        if self.records - self.trial_start >= TRIAL_RECORDS:
+            self.end_trial()
+        return PyErr_CheckSignals()
+
+    cdef int copy_queue(self) except -1:
+        """Copies the queued records to the machine, and declines those that CPython could not decode."""
+        cdef uint8_t *text = self.machine.input
+        cdef size_t size = self.queue[self.queued - 1].start + self.queue[self.queued - 1].size
+        cdef const void *vector = dispatch().vector
+        cdef size_t index
+        mr_copy_folded(text, self.queue_text, size, self.lower)
+        if self.is_utf8 and not mr_utf8_is_valid(vector, text, size):
+            for index in range(self.queued):
+                if not mr_utf8_is_valid(vector, text + self.queue[index].start, self.queue[index].size):
+                    self.queue[index].is_declined = True
+        return 0
+
+    cdef void end_trial(self) noexcept:
+        if 2 * self.trial_fallbacks > self.records - self.trial_start:
+            self.paused_until = self.records + self.next_pause
+            self.next_pause = min(2 * self.next_pause, <int64_t>PAUSE_RECORDS_MAX)
+        else:
+            self.next_pause = PAUSE_RECORDS_MIN
+        self.trial_start = max(self.records, self.paused_until)
+        self.trial_fallbacks = 0
+
+    cdef inline int locate(self, const mr_mapper_record *record) except -1:
+        """Makes a record the current one, which an error would name."""
+        self.offset = self.base + self.queue_at + record.start
+        self.cell[0] = self.offset
+        return 0
+
+    cdef int write_pairs(self, const mr_mapper_record *record) except -1:
+        """Gives the writer the pairs of the machine's last run, which began at this record."""
+        cdef const mr_mapper_pair *pairs = self.machine.state.pairs
+        cdef const mr_mapper_pair *end = self.machine.state.next_pair
+        cdef const mr_mapper_pair *pair = pairs
+        cdef PairWriter writer = self.writer
+        cdef double real
+        while True:
+            if self.decoder is None:
+                pair = fill_batch(writer, pair, end)
+            if pair == end:
+                return 0
+            while pairs + record.pairs_end <= pair:
+                record += 1
+            self.locate(record)
+            if self.decoder is not None:
+                self.write_objects(pair)
+            elif not pair.value_size:
+                writer.take_int(pair.key, pair.key_size, pair.integer)
+            elif self.adder is not None and pair.value[0] == FLOAT:
+                memcpy(&real, pair.value + 1, sizeof(real))
+                self.adder.take_float(pair.key, pair.key_size, real)
+            else:
+                writer.take_value(pair.key, pair.key_size, pair.value, pair.value_size)
+            pair += 1
+
+    cdef int write_objects(self, const mr_mapper_pair *pair) except -1:
+        cdef const uint8_t *at = pair.value
+        self.decoder.set_kinds(self.writer.keys.kinds)
+        key = self.decoder.decode(pair.key, pair.key_size)
+        value = self.writer.values.decode(&at, at + pair.value_size) if pair.value_size else pair.integer
+        return self.chain.sink.take((key, value))
+
+
+cdef inline const mr_mapper_pair *fill_batch(
+    PairWriter writer, const mr_mapper_pair *first, const mr_mapper_pair *end
+) noexcept:
+    """Does :meth:`PairWriter.take_int` as long as that only adds to its batch. Returns the first pair that is left."""
+    cdef const mr_mapper_pair *pair = first
+    cdef bint is_full = writer.is_full
+    cdef bint takes_any = not writer.counts_ones
+    if writer.table is None or writer.bypass:
+        return first
+    while pair < end and not is_full:
+        if pair.value_size or pair.key_size > MR_TABLE_BATCH_KEY_MAX or not (takes_any or pair.integer == 1):
+            break
+        is_full = mr_table_batch_put(&writer.batch, pair.key, pair.key_size, pair.integer)
+        pair += 1
+    writer.is_full = is_full
+    writer.pairs += pair - first
+    return pair

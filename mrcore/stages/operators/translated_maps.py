@@ -1,0 +1,90 @@
+"""Decides whether the map tasks of a source translate their functions; see :mod:`mrcore.engine.translation`.
+
+The decision is no part of a job's identity or of its splits, so a job may be resumed with the other one.
+"""
+
+from __future__ import annotations
+
+import codecs
+import os
+
+from mrcore.base.tuples import NamedTuple
+from mrcore.engine.operators.pairs import GroupPairs
+from mrcore.engine.tracers import is_traced
+from mrcore.errors import UsageError
+from mrcore.plan.physical.scans import Text
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from mrcore.engine.operators import Operator
+    from mrcore.engine.operators.user_functions import FunctionSource
+    from mrcore.engine.translation.assembler import Untranslatable
+    from mrcore.plan.physical.stages import Source, Stage
+
+
+class Decision(NamedTuple):
+    """What becomes of the operators of a source. Both fields are empty unless functions of the user's read text.
+
+    Attributes:
+        sources: if they are translated, one for each operator.
+        obstacles: otherwise, why not.
+    """
+
+    sources: tuple[FunctionSource | None, ...] = ()
+    obstacles: tuple[str, ...] = ()
+
+
+def decide_translation(stage: Stage, source: Source) -> Decision:
+    """Tries to translate the operators of a source."""
+    if not isinstance(source.read, Text) or not any(operator.calls_user for operator in source.operators):
+        return Decision()
+    if obstacle := _general_obstacle(stage, source, source.read):
+        return Decision(obstacles=(obstacle,))
+    from mrcore.engine.translation.assembler import Untranslatable
+    from mrcore.engine.translation.chain import Translation, source_of
+
+    try:
+        sources = tuple(map(source_of, source.operators))
+        Translation(source.operators, sources)
+    except Untranslatable as error:
+        return Decision(obstacles=_own_obstacles(source.operators) or (_describe(error),))
+    return Decision(sources)
+
+
+def _general_obstacle(stage: Stage, source: Source, text: Text) -> str:
+    """Returns what prevents translation whatever the functions are; empty if nothing does."""
+    setting = os.environ.get("MRCORE_TRANSLATE") or "1"
+    if setting not in ("0", "1"):
+        raise UsageError(f"MRCORE_TRANSLATE is {setting!r}: set it to 0 to turn translation off, or to 1")
+    if setting == "0":
+        return "MRCORE_TRANSLATE is 0"
+    if is_traced():
+        return "a debugger, a profiler or a coverage tool is active"
+    if not isinstance(stage.reducer, GroupPairs) or source.key is not None:
+        return "the functions do not end in pairs for a shuffle"
+    if text.keys.delimiter:
+        return "the records have a delimiter of their own"
+    if text.encoding is not None and codecs.lookup(text.encoding).name != "utf-8":
+        return f"the encoding is {text.encoding}, and not utf-8"
+    return ""
+
+
+def _own_obstacles(operators: Sequence[Operator]) -> tuple[str, ...]:
+    """Returns the first construct of each operator that would prevent translation in any chain."""
+    from mrcore.engine.translation.assembler import Untranslatable
+    from mrcore.engine.translation.chain import Translation, source_of
+
+    obstacles = []
+    for operator in operators:
+        try:
+            Translation([operator], [source_of(operator)], is_alone=True)
+        except Untranslatable as error:
+            name = operator.describe() or "the step before the shuffle"
+            obstacles.append(f"{name}{',' if error.line else ':'} {_describe(error)}")
+    return tuple(obstacles)
+
+
+def _describe(error: Untranslatable) -> str:
+    return f"line {error.line}: {error}" if error.line else str(error)
