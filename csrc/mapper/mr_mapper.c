@@ -1,3 +1,8 @@
+/* GCC would move the size and the type of each value through a vector register, and merge the jumps of run_record(). */
+#if !defined(__clang__)
+#pragma GCC optimize("no-tree-slp-vectorize", "no-gcse", "no-crossjumping")
+#endif
+
 #include "mapper/mr_mapper.h"
 
 #include "mapper/mr_mapper_numbers.h"
@@ -16,8 +21,10 @@ enum { TARGET_REGISTER, TARGET_FORWARD, TARGET_ANYWHERE };
 #define TARGET_OF(name, target) TARGET_##target,
 static const uint8_t target_kinds[] = {MR_MAPPER_OPERATIONS(TARGET_OF)};
 
-size_t mr_mapper_check(const mr_mapper_instruction *code, size_t count, size_t register_count)
+size_t mr_mapper_prepare(mr_mapper_instruction *code, size_t count, size_t register_count)
 {
+    if (register_count > MR_MAPPER_REGISTERS_MAX)
+        return 0;
     for (size_t index = 0; index < count; index++) {
         const mr_mapper_instruction instruction = code[index];
         if (instruction.operation >= MR_MAPPER_OPERATION_COUNT)
@@ -31,6 +38,10 @@ size_t mr_mapper_check(const mr_mapper_instruction *code, size_t count, size_t r
             return index;
         if (index == count - 1 && instruction.operation != MR_MAPPER_END)
             return index;
+        code[index].target *= kind == TARGET_REGISTER ? sizeof(value) : 1;
+        code[index].a *= sizeof(value);
+        code[index].b *= sizeof(value);
+        code[index].c *= sizeof(value);
     }
     return count;
 }
@@ -48,139 +59,105 @@ ALWAYS_INLINE value scanned(mr_mapper *machine, value operand)
     return operand;
 }
 
-#define REGISTER(operand) (registers + instruction->operand)
+#define REGISTER(operand) ((value *)(registers + instruction->operand))
 #define RESULT REGISTER(target)
-#define A load(REGISTER(a))
-#define B load(REGISTER(b))
+#define A (*REGISTER(a))
+#define B (*REGISTER(b))
+#define C (*REGISTER(c))
+
+/* Threaded code: each instruction ends with its own jump to the next, which saves the loop around a switch. */
+#define LABEL_OF(name, target) &&name,
+#define GO_TO(next) goto *labels[(instruction = (next))->operation]
+#define JUMP_IF(condition)                 \
+    if (condition)                         \
+        GO_TO(code + instruction->target); \
+    GO_TO(instruction + 1)
+#define TRY(is_usual)                     \
+    if (__builtin_expect(!(is_usual), 0)) \
+        return 0;                         \
+    GO_TO(instruction + 1)
 
 /* Runs the program on the record in the first register. Returns 0 if it must fall back. */
-ALWAYS_INLINE int run_record(mr_mapper *machine, uint32_t plain_type)
+static int run_record(mr_mapper *machine, uint32_t plain_type)
 {
+    static const void *const labels[] = {MR_MAPPER_OPERATIONS(LABEL_OF)};
     const mr_mapper_instruction *const code = machine->code;
-    const mr_mapper_instruction *next = code;
-    value *const registers = machine->registers;
-    for (int is_usual = 1; is_usual;) {
-        const mr_mapper_instruction *instruction = next++;
-        switch (instruction->operation) {
-        case MR_MAPPER_END:
-            return 1;
-        case MR_MAPPER_FALL_BACK:
-            return 0;
-        case MR_MAPPER_JUMP:
-            next = code + instruction->target;
-            break;
-        case MR_MAPPER_IF_TRUE:
-            if (is_true(A))
-                next = code + instruction->target;
-            break;
-        case MR_MAPPER_IF_FALSE:
-            if (!is_true(A))
-                next = code + instruction->target;
-            break;
-        case MR_MAPPER_NEXT: {
-            value *rest = REGISTER(a);
-            machine->work_left -= WORK_PER_ITERATION;
-            is_usual = rest->type == MR_MAPPER_LIST && machine->work_left >= 0;
-            if (is_usual && rest->size) {
-                const value *first = rest->items++;
-                rest->size--;
-                *REGISTER(b) = *first;
-                next = code + instruction->target;
-            }
-            break;
-        }
-        case MR_MAPPER_EMIT:
-            is_usual = emit(machine, A, B, plain_type);
-            break;
-        case MR_MAPPER_EMIT_EACH:
-            is_usual = emit_each(machine, A, B, plain_type);
-            break;
-        case MR_MAPPER_MOVE:
-            is_usual = set_value(RESULT, A);
-            break;
-        case MR_MAPPER_PACK:
-            is_usual = pack(machine, RESULT, REGISTER(a), REGISTER(b));
-            break;
-        case MR_MAPPER_AS_TUPLE:
-            is_usual = REGISTER(a)->type == MR_MAPPER_TUPLE && set_value(RESULT, A);
-            break;
-        case MR_MAPPER_UNPACK:
-            is_usual = unpack(RESULT, A, REGISTER(b)->integer, REGISTER(c)->integer);
-            break;
-        case MR_MAPPER_ITEM:
-            is_usual = item(machine, RESULT, A, B);
-            break;
-        case MR_MAPPER_SLICE:
-            is_usual = slice(machine, RESULT, A, REGISTER(b), REGISTER(c));
-            break;
-        case MR_MAPPER_LENGTH:
-            is_usual = length(machine, RESULT, A);
-            break;
-        case MR_MAPPER_SPLIT:
-            is_usual = split(machine, RESULT, scanned(machine, A), REGISTER(b), REGISTER(c));
-            break;
-        case MR_MAPPER_STRIP:
-            is_usual = strip(machine, RESULT, scanned(machine, A), *REGISTER(b), *REGISTER(c), LEFT | RIGHT);
-            break;
-        case MR_MAPPER_LSTRIP:
-            is_usual = strip(machine, RESULT, scanned(machine, A), *REGISTER(b), *REGISTER(c), LEFT);
-            break;
-        case MR_MAPPER_RSTRIP:
-            is_usual = strip(machine, RESULT, scanned(machine, A), *REGISTER(b), *REGISTER(c), RIGHT);
-            break;
-        case MR_MAPPER_LOWER:
-            is_usual = lower(machine, RESULT, A);
-            break;
-        case MR_MAPPER_STARTS_WITH:
-            is_usual = has_affix(machine, RESULT, A, B, LEFT);
-            break;
-        case MR_MAPPER_ENDS_WITH:
-            is_usual = has_affix(machine, RESULT, A, B, RIGHT);
-            break;
-        case MR_MAPPER_TO_INT:
-            is_usual = to_int(RESULT, A);
-            break;
-        case MR_MAPPER_TO_FLOAT:
-            is_usual = to_float(RESULT, A);
-            break;
-        case MR_MAPPER_ADD:
-            is_usual = calculate(RESULT, MR_MAPPER_ADD, A, B) || concatenate(machine, RESULT, A, B);
-            break;
-        case MR_MAPPER_SUBTRACT:
-            is_usual = calculate(RESULT, MR_MAPPER_SUBTRACT, A, B);
-            break;
-        case MR_MAPPER_MULTIPLY:
-            is_usual = calculate(RESULT, MR_MAPPER_MULTIPLY, A, B);
-            break;
-        case MR_MAPPER_DIVIDE:
-            is_usual = calculate(RESULT, MR_MAPPER_DIVIDE, A, B);
-            break;
-        case MR_MAPPER_QUOTIENT:
-            is_usual = calculate(RESULT, MR_MAPPER_QUOTIENT, A, B);
-            break;
-        case MR_MAPPER_REMAINDER:
-            is_usual = calculate(RESULT, MR_MAPPER_REMAINDER, A, B);
-            break;
-        case MR_MAPPER_POWER:
-            is_usual = calculate(RESULT, MR_MAPPER_POWER, A, B);
-            break;
-        case MR_MAPPER_EQUAL:
-            is_usual = equal(RESULT, scanned(machine, A), B);
-            break;
-        case MR_MAPPER_LESS:
-            is_usual = less(RESULT, scanned(machine, A), B);
-            break;
-        case MR_MAPPER_IN:
-            is_usual = is_member(RESULT, scanned(machine, A), B) || is_substring(machine, RESULT, A, B);
-            break;
-        case MR_MAPPER_NOT:
-            is_usual = set_bool(RESULT, !is_true(A));
-            break;
-        default:
-            __builtin_unreachable();
-        }
-    }
+    const mr_mapper_instruction *instruction;
+    char *const registers = (char *)machine->registers;
+    GO_TO(code);
+END:
+    return 1;
+FALL_BACK:
     return 0;
+JUMP:
+    GO_TO(code + instruction->target);
+IF_TRUE:
+    JUMP_IF(is_true(A));
+IF_FALSE:
+    JUMP_IF(!is_true(A));
+NEXT:
+    machine->work_left -= WORK_PER_ITERATION;
+    if (machine->work_left < 0 || A.type != MR_MAPPER_LIST)
+        return 0;
+    JUMP_IF(take_first(&A, &B));
+EMIT:
+    TRY(emit(machine, A, B, plain_type));
+EMIT_EACH:
+    TRY(emit_each(machine, A, B, plain_type));
+MOVE:
+    TRY(set_value(RESULT, load(&A)));
+PACK:
+    TRY(pack(machine, RESULT, &A, &B));
+AS_TUPLE:
+    TRY(A.type == MR_MAPPER_TUPLE && set_value(RESULT, load(&A)));
+UNPACK:
+    TRY(unpack(RESULT, A, B.integer, C.integer));
+ITEM:
+    TRY(item(machine, RESULT, A, B));
+SLICE:
+    TRY(slice(machine, RESULT, A, &B, &C));
+LENGTH:
+    TRY(length(machine, RESULT, A));
+SPLIT:
+    TRY(split(machine, RESULT, scanned(machine, A), &B, &C));
+STRIP:
+    TRY(strip(machine, RESULT, scanned(machine, A), B, C, LEFT | RIGHT));
+LSTRIP:
+    TRY(strip(machine, RESULT, scanned(machine, A), B, C, LEFT));
+RSTRIP:
+    TRY(strip(machine, RESULT, scanned(machine, A), B, C, RIGHT));
+LOWER:
+    TRY(lower(machine, RESULT, A));
+STARTS_WITH:
+    TRY(has_affix(machine, RESULT, A, B, LEFT));
+ENDS_WITH:
+    TRY(has_affix(machine, RESULT, A, B, RIGHT));
+TO_INT:
+    TRY(to_int(RESULT, A));
+TO_FLOAT:
+    TRY(to_float(RESULT, A));
+ADD:
+    TRY(calculate(RESULT, MR_MAPPER_ADD, A, B) || concatenate(machine, RESULT, A, B));
+SUBTRACT:
+    TRY(calculate(RESULT, MR_MAPPER_SUBTRACT, A, B));
+MULTIPLY:
+    TRY(calculate(RESULT, MR_MAPPER_MULTIPLY, A, B));
+DIVIDE:
+    TRY(calculate(RESULT, MR_MAPPER_DIVIDE, A, B));
+QUOTIENT:
+    TRY(calculate(RESULT, MR_MAPPER_QUOTIENT, A, B));
+REMAINDER:
+    TRY(calculate(RESULT, MR_MAPPER_REMAINDER, A, B));
+POWER:
+    TRY(calculate(RESULT, MR_MAPPER_POWER, A, B));
+EQUAL:
+    TRY(equal(RESULT, scanned(machine, A), B));
+LESS:
+    TRY(less(RESULT, scanned(machine, A), B));
+IN:
+    TRY(is_member(RESULT, scanned(machine, A), B) || is_substring(machine, RESULT, A, B));
+NOT:
+    TRY(set_bool(RESULT, !is_true(A)));
 }
 
 mr_mapper_stop mr_mapper_run(mr_mapper *machine, const uint8_t *input, mr_mapper_record *records, size_t count,

@@ -4,7 +4,7 @@
  * result, it drops the pairs of the record and stops, so that the caller can run the record in CPython. This dual-mode
  * execution is that of Tuplex (Spiegelberg et al., SIGMOD 2021). mrcore/engine/translation makes the programs.
  *
- * Any program that passes mr_mapper_check() is safe to run, however little sense it makes:
+ * Any program that passes mr_mapper_prepare() is safe to run, however little sense it makes:
  *   - Each value carries its type, which each instruction checks.
  *   - Text and the items of lists have separate buffers, and records are copied in. So a register that an earlier
  *     record has left still points to text, or to whole values. Such text may be invalid UTF-8.
@@ -17,6 +17,7 @@
 #include <stdint.h>
 
 #define MR_MAPPER_PADDING 80            /* readable bytes before and after all text; in `text`, also writable */
+#define MR_MAPPER_REGISTERS_MAX 4096 /* whose offsets fit an operand */
 #define MR_MAPPER_BATCH 256             /* pairs after which a run stops, so that they stay in the L1 cache */
 #define MR_MAPPER_CACHED_POINTS 0x20000 /* the two planes of Unicode that have cased letters and emoji */
 #define MR_MAPPER_UNUSUAL_CASE 1        /* in place of a lower-case letter: only CPython can tell */
@@ -153,8 +154,9 @@ typedef enum {
     MR_MAPPER_FIRST_KEY /* the same, but only because its first key decides the type of the task's keys */
 } mr_mapper_stop;
 
-/* Returns the index of the first instruction that is not safe to run, or `count` if all are. */
-size_t mr_mapper_check(const mr_mapper_instruction *code, size_t count, size_t register_count);
+/* Validates instructions, and replaces the numbers of their registers by offsets in bytes. Returns the index of the
+ * first one that is not safe to run, or `count` if all are. */
+size_t mr_mapper_prepare(mr_mapper_instruction *code, size_t count, size_t register_count);
 
 /* Adds a member to the slots of a set. Returns 0 if sets cannot have it. */
 int mr_mapper_set_add(mr_mapper_value *slots, uint32_t slot_count, const mr_mapper_value *member);

@@ -64,6 +64,8 @@ ALWAYS_INLINE value part_of(mr_mapper *machine, value whole, int64_t count, int6
 
 ALWAYS_INLINE int item(mr_mapper *machine, value *result, value whole, value index)
 {
+    if ((whole.type & MR_MAPPER_SEQUENCE) && index.type == MR_MAPPER_INT && (uint64_t)index.integer < whole.size)
+        return set_value(result, load(whole.items + index.integer)); /* the most frequent case, with fewer tests */
     const int64_t count = length_of(machine, whole);
     if (count < 0 || !(index.type & MR_MAPPER_INTEGRAL) || index.integer < -count || index.integer >= count)
         return 0;
@@ -113,6 +115,15 @@ ALWAYS_INLINE int unpack(value *result, value sequence, int64_t count_min, int64
         return 0;
     sequence.type = MR_MAPPER_LIST;
     return set_value(result, sequence);
+}
+
+/* Moves the first item out of a list. Unlike the others, it returns whether there was one. */
+ALWAYS_INLINE int take_first(value *list, value *first)
+{
+    if (!list->size)
+        return 0;
+    list->size--;
+    return set_value(first, *list->items++);
 }
 
 #endif

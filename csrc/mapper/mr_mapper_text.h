@@ -303,14 +303,14 @@ ALWAYS_INLINE int lower(mr_mapper *machine, value *result, value text)
     uint8_t *copy = text.type & MR_MAPPER_TEXT ? allocate_text(machine, text.size) : NULL;
     if (!copy)
         return 0;
-    uint64_t wide = 0;
+    vector all_bytes = {0}; /* and some past the end, which at worst cause a needless call */
     for (size_t at = 0; at < text.size; at += VECTOR) {
         vector bytes = vector_at(text.text + at);
-        wide |= mask_of(bytes) & first_bits(text.size - at);
+        all_bytes |= bytes;
         bytes |= in_range(bytes, 'A', 'Z') & 0x20;
         memcpy(copy + at, &bytes, VECTOR);
     }
-    if (text.type == MR_MAPPER_STR && wide && !lower_wide(machine, text, copy))
+    if (text.type == MR_MAPPER_STR && mask_of(all_bytes) && !lower_wide(machine, text, copy))
         return 0;
     text.text = copy;
     return set_value(result, text);

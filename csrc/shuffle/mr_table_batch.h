@@ -40,9 +40,10 @@ static inline int mr_table_batch_put_words(mr_table_batch *batch, uint64_t first
 /* Puts a key into a batch that is not full, and returns whether it is full now. Reads key[0, 16). */
 static inline int mr_table_batch_put(mr_table_batch *batch, const uint8_t *key, size_t len, int64_t value)
 {
-    uint64_t middle = 0 - (uint64_t)(len > MR_WORD_BYTES), partial = ((uint64_t)1 << 8 * (len & 7)) - 1;
-    uint64_t first = mr_load64(key) & (middle | partial);
-    return mr_table_batch_put_words(batch, first, mr_load64(key + 8) & middle & partial, len, value);
+    static const uint64_t ones_then_zeros[4] = {UINT64_MAX, UINT64_MAX};
+    const uint8_t *mask = (const uint8_t *)ones_then_zeros + 16 - len;
+    uint64_t first = mr_load64(key) & mr_load64(mask);
+    return mr_table_batch_put_words(batch, first, mr_load64(key + 8) & mr_load64(mask + 8), len, value);
 }
 
 /* The same, but reads key[-8, len): for text that is the end of an object with a header. */

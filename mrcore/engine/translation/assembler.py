@@ -6,7 +6,7 @@ from typing import Literal, TypeAlias
 
 # Later functions are inlined at each `yield` of an earlier one, so a program could grow exponentially.
 INSTRUCTIONS_MAX = 2000
-REGISTERS_MAX = 8000
+REGISTERS_MAX = 4096  # as the machine has
 
 Kind: TypeAlias = Literal["text", "list", "tuple", "none", "other"]
 Instruction: TypeAlias = tuple[str, int, int, int, int]

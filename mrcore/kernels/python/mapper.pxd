@@ -42,7 +42,7 @@ cdef extern from "mapper/mr_mapper.h":
         mr_mapper_pair *next_pair
     ctypedef enum mr_mapper_stop:
         MR_MAPPER_PAUSED, MR_MAPPER_UNUSUAL, MR_MAPPER_FIRST_KEY
-    size_t mr_mapper_check(const mr_mapper_instruction *code, size_t count, size_t register_count)
+    size_t mr_mapper_prepare(mr_mapper_instruction *code, size_t count, size_t register_count)
     bint mr_mapper_set_add(mr_mapper_value *slots, uint32_t slot_count, const mr_mapper_value *member)
     mr_mapper_stop mr_mapper_run(mr_mapper *machine, const uint8_t *input, mr_mapper_record *records, size_t count,
                                  size_t *next)

@@ -82,7 +82,7 @@ cdef class Machine:
             operation, target, a, b, c = instructions[index]
             number = OPERATIONS.index(operation) if operation in OPERATIONS else len(OPERATIONS)
             code[index] = mr_mapper_instruction(number, target, a, b, c)
-        index = mr_mapper_check(code, count, register_count)
+        index = mr_mapper_prepare(code, count, register_count)
         if index < count:
             raise ValueError(f"instruction {index} of a program is not valid: {instructions[index]}")
         self.state.code = code

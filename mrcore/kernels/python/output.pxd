@@ -13,6 +13,8 @@ cdef class Output(Sink):
     cdef list kinds
     cdef Scratch key, payload, block
     cdef readonly int64_t records, blocks, payload_bytes
+    cdef bint take_sum(self, char kind, const unsigned char *key, size_t size, int64_t total) except -1
+    cdef int end_element(self) except -1
     cdef int put_line(self, object element) except -1
     cdef int put_element(self, object element) except -1
     cdef int put_column(self, object value, int column) except -1

@@ -115,6 +115,28 @@ cdef class Output(Sink):
             self.put_line(element)
         else:
             self.codec.encode(element, self.payload)
+        return self.end_element()
+
+    cdef bint take_sum(self, char kind, const uint8_t *key, size_t size, int64_t total) except -1:
+        """Takes a pair without making its objects, if its key is text and the columns have its types.
+
+        Args:
+            kind, key: the first letter of the keys' type, and the encoded key.
+        """
+        if self.columns != 2 or self.records == self.limit or kind not in (c"s", c"b"):
+            return False
+        if self.kinds[0] != ("str" if kind == c"s" else "bytes") or self.kinds[1] != "int" or is_none_key(key, size):
+            return False
+        put_escaped(self.payload, key, size)
+        cdef uint8_t *at = room_for(self.payload, MR_INT64_CHARS + 2)
+        cdef size_t digits = mr_int64_format(total, at + 1)
+        at[0] = c"\t"
+        at[digits + 1] = c"\n"
+        self.payload.used += digits + 2
+        self.end_element()
+        return True
+
+    cdef int end_element(self) except -1:
         self.records += 1
         if self.keyed:
             if self.payload.used >= RECORD_BYTES:

@@ -67,7 +67,7 @@ cdef class Reducer:
         held_bytes_max: of a group, that are held for a second function.
         on_second_loop: called when a function's loop over a group continues an earlier one.
         counted_ones: as for :class:`mrcore.kernels.python.groups.Groups`.
-        is_sum: ``reduce`` yields the key with the sum of its values, so the kernel may add ints in its place.
+        is_sum: ``fold`` and ``reduce`` give the key with the sum of its values, so the kernel may add ints for them.
     """
 
     cdef object reads_key  # None until reduce has returned a tuple
@@ -115,6 +115,8 @@ cdef class Reducer:
     @property
     def key(self):
         """The current key."""
+        if self.current is NO_KEY:  # its sum was written without decoding it
+            return self.keys.decode(self.output.key.bytes, self.output.key.used)
         return self.current
 
     @property
@@ -129,15 +131,22 @@ cdef class Reducer:
         """
         cdef int64_t _group
         cdef int64_t total = 0
+        cdef bint is_summed
+        cdef bint writes_sums = not self.chain.steps and not self.prefix and self.chain.sink is self.output
         for _group in range(groups_max):
             self.tell(0)
             if not self.next_group():
                 return False
             if self.passes_over(self.groups.key.bytes + self.prefix, self.groups.key.used - self.prefix):
                 continue
-            self.current = self.key_of_group()
             self.output.begin(self.groups.key.bytes + self.unordered, self.groups.key.used - self.unordered)
-            if self.is_sum and self.groups.add_ints(&total):
+            is_summed = self.is_sum and self.groups.add_ints(&total)
+            if is_summed and writes_sums:
+                self.current = NO_KEY
+                if self.output.take_sum(self.keys.letters[0], self.groups.key.bytes, self.groups.key.used, total):
+                    continue
+            self.current = self.key_of_group()
+            if is_summed:
                 self.chain.run((self.current, total), 0)
             elif self.reduce is not None:
                 self.chain.drain(self.reduced(), 0, "reduce")

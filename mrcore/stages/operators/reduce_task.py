@@ -211,11 +211,17 @@ def _reducer(
         check = functools.partial(tried_again, shuffle, ctx=ctx)
     fields = grouping.order.grouping_fields
     fold: Any = None
+    fold_adds = False
     if type(aggregate) is Reduce and check is None:
-        fold = BinaryFolder(aggregate.function, values, is_addition(aggregate.function))
+        fold_adds = is_addition(aggregate.function)
+        fold = BinaryFolder(aggregate.function, values, fold_adds)
     elif aggregate is not None:
         fold = folder_of(aggregate, values) or aggregate.result
-    is_sum = fold is None and check is None and not fields and is_group_sum(unwrap(grouping.reduce))
+        fold_adds = aggregate.native == "sum"
+    if grouping.reduce is None:
+        is_sum = fold_adds
+    else:
+        is_sum = (fold is None or fold_adds) and is_group_sum(unwrap(grouping.reduce))
     make_reducer = functools.partial(GroupingReducer, fields) if fields and grouping.reduce is not None else Reducer
     return make_reducer(
         records.pairs(),
@@ -228,7 +234,7 @@ def _reducer(
         check=check,
         fold=fold,
         counted_ones=grouping.shuffles_all_values,
-        is_sum=is_sum,
+        is_sum=is_sum and check is None and not fields,
         reduce=unwrap(grouping.reduce),
         ctx=ctx,
         each=shuffle.each,
