@@ -154,7 +154,8 @@ def _without_closing_line(err: bytes) -> bytes:
     """On a busy machine any job may be long, and end with a line; ``tests/cli/jobs/test_foreground.py`` is about
     that.
     """
-    return re.sub(rb"^mrcore: .*: [0-9,]+ records?, [0-9,]+ bytes, in [0-9 .mins]+\n", b"", err, flags=re.MULTILINE)
+    closing_line = rb"^mrcore: .*: [0-9,]+ records?, [0-9,]+ bytes, in [0-9 .mins]+(; .* fell back to Python)?\n"
+    return re.sub(closing_line, b"", err, flags=re.MULTILINE)
 
 
 class Shell:

@@ -45,7 +45,9 @@ def write_log(path: Path, size_bytes: int) -> None:
         for number in range(size_bytes // REQUEST_BYTES):
             client = f"10.0.{draw.getrandbits(8)}.{draw.getrandbits(8)} - - [01/Jan/2026:10:00:{number % 60:02} +0000]"
             status = 200 if draw.random() < 0.8 else 404
-            file.write(f'{client} "GET /page/{int(10_000 ** draw.random())} HTTP/1.1" {status} {draw.getrandbits(16)}\n')
+            file.write(
+                f'{client} "GET /page/{int(10_000 ** draw.random())} HTTP/1.1" {status} {draw.getrandbits(16)}\n'
+            )
 
 
 def write_cities(path: Path, size_bytes: int) -> None:

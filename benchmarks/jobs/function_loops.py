@@ -79,7 +79,16 @@ def pagerank() -> Iterator[str]:
         yield f"{page}\t{(0.15 + 0.85 * totals[page], links_of[page])}\n"
 
 
-LOOPS = {"cleaned-words": cleaned_words, "fields": bytes_by_path, "fields-lambdas": bytes_by_path,"wordcount": wordcount, "wordcount-combiner": wordcount, "join": join, "pair-join": join, "pagerank": pagerank}
+LOOPS = {
+    "cleaned-words": cleaned_words,
+    "fields": bytes_by_path,
+    "fields-lambdas": bytes_by_path,
+    "wordcount": wordcount,
+    "wordcount-combiner": wordcount,
+    "join": join,
+    "pair-join": join,
+    "pagerank": pagerank,
+}
 
 if __name__ == "__main__":
     os.mkdir("out")

@@ -175,7 +175,8 @@ mr_mapper_stop mr_mapper_run(mr_mapper *machine, const uint8_t *input, mr_mapper
         machine->next_item = machine->items;
         machine->work_left = ((int64_t)record->size + 1) * WORK_PER_BYTE;
         machine->measured.size = 0;
-        machine->registers[0] = (value){.text = input + record->start, .size = record->size, .type = machine->record_type};
+        machine->registers[0] =
+            (value){.text = input + record->start, .size = record->size, .type = machine->record_type};
         const int is_usual = !record->is_declined && run_record(machine, plain_type);
         if (!is_usual || (!machine->key_type[0] && machine->next_pair > first_pair)) {
             machine->next_pair = first_pair;

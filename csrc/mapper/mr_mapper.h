@@ -17,47 +17,47 @@
 #include <stdint.h>
 
 #define MR_MAPPER_PADDING 80            /* readable bytes before and after all text; in `text`, also writable */
-#define MR_MAPPER_REGISTERS_MAX 4096 /* whose offsets fit an operand */
+#define MR_MAPPER_REGISTERS_MAX 4096    /* whose offsets fit an operand */
 #define MR_MAPPER_BATCH 256             /* pairs after which a run stops, so that they stay in the L1 cache */
 #define MR_MAPPER_CACHED_POINTS 0x20000 /* the two planes of Unicode that have cased letters and emoji */
 #define MR_MAPPER_UNUSUAL_CASE 1        /* in place of a lower-case letter: only CPython can tell */
 
 /* Each operation with what its first operand is. The other operands are the registers a, b and c. */
-#define MR_MAPPER_OPERATIONS(X)                                                                                     \
-    X(END, REGISTER)         /* the record is done */                                                               \
-    X(FALL_BACK, REGISTER)   /* CPython must run the record */                                                      \
-    X(JUMP, FORWARD)         /* always */                                                                           \
-    X(IF_TRUE, FORWARD)      /* jumps if a */                                                                       \
-    X(IF_FALSE, FORWARD)     /* jumps if not a */                                                                   \
-    X(NEXT, ANYWHERE)        /* unless the list a is empty: moves its first item to b, and jumps */                 \
-    X(EMIT, REGISTER)        /* yield a, b */                                                                       \
-    X(EMIT_EACH, REGISTER)   /* for item in a: yield item, b */                                                     \
-    X(MOVE, REGISTER)        /* a */                                                                                \
-    X(PACK, REGISTER)        /* the tuple of the registers from a to b */                                           \
-    X(AS_TUPLE, REGISTER)    /* a, which must be a tuple */                                                         \
-    X(UNPACK, REGISTER)      /* list(a) of a list or tuple, which must have at least b and at most c items */       \
-    X(ITEM, REGISTER)        /* a[b] */                                                                             \
-    X(SLICE, REGISTER)       /* a[b:c] */                                                                           \
-    X(LENGTH, REGISTER)      /* len(a) */                                                                           \
-    X(SPLIT, REGISTER)       /* a.split(b, c) */                                                                    \
-    X(STRIP, REGISTER)       /* a.strip(b); unless b is None, c is the bitmap of its characters */                  \
-    X(LSTRIP, REGISTER)      /* a.lstrip(b), with the same c */                                                     \
-    X(RSTRIP, REGISTER)      /* a.rstrip(b), with the same c */                                                     \
-    X(LOWER, REGISTER)       /* a.lower() */                                                                        \
-    X(STARTS_WITH, REGISTER) /* a.startswith(b) */                                                                  \
-    X(ENDS_WITH, REGISTER)   /* a.endswith(b) */                                                                    \
-    X(TO_INT, REGISTER)      /* int(a) */                                                                           \
-    X(TO_FLOAT, REGISTER)    /* float(a) */                                                                         \
-    X(ADD, REGISTER)         /* a + b */                                                                            \
-    X(SUBTRACT, REGISTER)    /* a - b */                                                                            \
-    X(MULTIPLY, REGISTER)    /* a * b, of numbers */                                                                \
-    X(DIVIDE, REGISTER)      /* a / b */                                                                            \
-    X(QUOTIENT, REGISTER)    /* a // b */                                                                           \
-    X(REMAINDER, REGISTER)   /* a % b, of numbers */                                                                \
-    X(POWER, REGISTER)       /* a ** b */                                                                           \
-    X(EQUAL, REGISTER)       /* a == b */                                                                           \
+#define MR_MAPPER_OPERATIONS(X)                                                                                    \
+    X(END, REGISTER)         /* the record is done */                                                              \
+    X(FALL_BACK, REGISTER)   /* CPython must run the record */                                                     \
+    X(JUMP, FORWARD)         /* always */                                                                          \
+    X(IF_TRUE, FORWARD)      /* jumps if a */                                                                      \
+    X(IF_FALSE, FORWARD)     /* jumps if not a */                                                                  \
+    X(NEXT, ANYWHERE)        /* unless the list a is empty: moves its first item to b, and jumps */                \
+    X(EMIT, REGISTER)        /* yield a, b */                                                                      \
+    X(EMIT_EACH, REGISTER)   /* for item in a: yield item, b */                                                    \
+    X(MOVE, REGISTER)        /* a */                                                                               \
+    X(PACK, REGISTER)        /* the tuple of the registers from a to b */                                          \
+    X(AS_TUPLE, REGISTER)    /* a, which must be a tuple */                                                        \
+    X(UNPACK, REGISTER)      /* list(a) of a list or tuple, which must have at least b and at most c items */      \
+    X(ITEM, REGISTER)        /* a[b] */                                                                            \
+    X(SLICE, REGISTER)       /* a[b:c] */                                                                          \
+    X(LENGTH, REGISTER)      /* len(a) */                                                                          \
+    X(SPLIT, REGISTER)       /* a.split(b, c) */                                                                   \
+    X(STRIP, REGISTER)       /* a.strip(b); unless b is None, c is the bitmap of its characters */                 \
+    X(LSTRIP, REGISTER)      /* a.lstrip(b), with the same c */                                                    \
+    X(RSTRIP, REGISTER)      /* a.rstrip(b), with the same c */                                                    \
+    X(LOWER, REGISTER)       /* a.lower() */                                                                       \
+    X(STARTS_WITH, REGISTER) /* a.startswith(b) */                                                                 \
+    X(ENDS_WITH, REGISTER)   /* a.endswith(b) */                                                                   \
+    X(TO_INT, REGISTER)      /* int(a) */                                                                          \
+    X(TO_FLOAT, REGISTER)    /* float(a) */                                                                        \
+    X(ADD, REGISTER)         /* a + b */                                                                           \
+    X(SUBTRACT, REGISTER)    /* a - b */                                                                           \
+    X(MULTIPLY, REGISTER)    /* a * b, of numbers */                                                               \
+    X(DIVIDE, REGISTER)      /* a / b */                                                                           \
+    X(QUOTIENT, REGISTER)    /* a // b */                                                                          \
+    X(REMAINDER, REGISTER)   /* a % b, of numbers */                                                               \
+    X(POWER, REGISTER)       /* a ** b */                                                                          \
+    X(EQUAL, REGISTER)       /* a == b */                                                                          \
     X(LESS, REGISTER)        /* a < b. The machine has no NaN, so NOT and these two give the other comparisons. */ \
-    X(IN, REGISTER)          /* a in b, which is a set or text */                                                   \
+    X(IN, REGISTER)          /* a in b, which is a set or text */                                                  \
     X(NOT, REGISTER)         /* not a */
 
 #define MR_MAPPER_ENUMERATE(name, target) MR_MAPPER_##name,

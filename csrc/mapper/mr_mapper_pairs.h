@@ -165,7 +165,8 @@ NEVER_INLINE int emit_each(mr_mapper *machine, value keys, value element, uint32
 {
     mr_mapper_pair *pair = machine->next_pair;
     mr_mapper_pair shared;
-    if (keys.type != MR_MAPPER_LIST || keys.size > machine->pairs_end - pair || !set_pair_value(machine, &shared, element))
+    if (keys.type != MR_MAPPER_LIST || keys.size > machine->pairs_end - pair ||
+        !set_pair_value(machine, &shared, element))
         return 0;
     for (const value *key = keys.items; key < keys.items + keys.size; key++, pair++) {
         pair->integer = shared.integer;

@@ -310,7 +310,7 @@ ALWAYS_INLINE int lower(mr_mapper *machine, value *result, value text)
         bytes |= in_range(bytes, 'A', 'Z') & 0x20;
         memcpy(copy + at, &bytes, VECTOR);
     }
-    if (text.type == MR_MAPPER_STR && mask_of(all_bytes) && !lower_wide(machine, text, copy))
+    if (text.type == MR_MAPPER_STR && (mask_of(all_bytes) & first_bits(text.size)) && !lower_wide(machine, text, copy))
         return 0;
     text.text = copy;
     return set_value(result, text);

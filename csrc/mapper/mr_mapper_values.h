@@ -95,7 +95,8 @@ ALWAYS_INLINE int equal(value *result, value left, value right)
         return set_bool(result, left.integer == right.integer);
     const uint32_t types = left.type | right.type;
     if (!(types & ~MR_MAPPER_NUMBER))
-        return to_double(left, &left_real) && to_double(right, &right_real) && set_bool(result, left_real == right_real);
+        return to_double(left, &left_real) && to_double(right, &right_real) &&
+               set_bool(result, left_real == right_real);
     if ((types & ~MR_MAPPER_SCALAR) && !(types & MR_MAPPER_NONE))
         return 0;
     return set_bool(result, types == MR_MAPPER_NONE);

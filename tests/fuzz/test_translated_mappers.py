@@ -94,4 +94,6 @@ def test_new_mappers_and_programs(check, record_property):
         counts += check(first + counts["seeds"])
         counts["seeds"] += 1
     assert counts["mappers"] + counts["programs"] > counts["seeds"] / 2
-    record_property("soak", f"from seed {first} on: " + ", ".join(f"{count:,} {name}" for name, count in counts.items()))
+    record_property(
+        "soak", f"from seed {first} on: " + ", ".join(f"{count:,} {name}" for name, count in counts.items())
+    )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import functools
+from inspect import CO_GENERATOR
 from types import FunctionType, MethodDescriptorType, MethodType
 from typing import Any, cast
 
@@ -105,10 +106,11 @@ class Translation:
         defaults = dict(zip(reversed(parameters[passed_count:]), reversed(function.__defaults__ or ()), strict=False))
         if len(parameters) != passed_count + len(defaults) or code.co_kwonlyargcount:
             raise Untranslatable("its parameters")
-        scope.hidden = list(parameters[:passed_count])
+        scope.hidden = [*parameters[:element_index], *parameters[element_index + 1 : passed_count]]
         scope.defaults = defaults
+        body = Body(definition, scope, kind, consume, is_generator=bool(code.co_flags & CO_GENERATOR))
         try:
-            Body(definition, scope, kind, consume).translate(parameters[element_index], element)
+            body.translate(parameters[element_index], element)
         except Untranslatable as error:
             error.line = error.line or (scope.line or definition.lineno) + source.line_offset
             raise

@@ -83,8 +83,9 @@ def _candidates(module: ast.Module, line: int) -> list[Definition]:
     while pending:
         node = pending.pop()
         if isinstance(node, ast.stmt | ast.expr):
-            is_decorated = isinstance(node, ast.FunctionDef | ast.ClassDef) and node.decorator_list
-            first_line = node.decorator_list[0].lineno if is_decorated else node.lineno  # type: ignore[union-attr]
+            first_line = node.lineno
+            if isinstance(node, ast.FunctionDef | ast.ClassDef) and node.decorator_list:
+                first_line = node.decorator_list[0].lineno
             if not first_line <= line <= (node.end_lineno or line):
                 continue
             if isinstance(node, Definition) and first_line == line:

@@ -30,15 +30,17 @@ class Body:
             ``filter`` the argument, if it passes.
     """
 
-    def __init__(self, definition: Definition, scope: Expressions, kind: str, consume: Consumer) -> None:
+    def __init__(
+        self, definition: Definition, scope: Expressions, kind: str, consume: Consumer, *, is_generator: bool = False
+    ) -> None:
         self._definition = definition
         self._scope = scope
         self._program = scope.program
         self._kind = kind
         self._is_flat = kind in ("flat_map", "map_record")
         self._consume = consume
-        nodes = list(ast.walk(definition))
-        self._is_generator = any(isinstance(node, ast.Yield | ast.YieldFrom) for node in nodes)
+        self._is_generator = is_generator
+        nodes = ast.walk(definition)
         self._stored = [node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)]
         self._variables: dict[str, Register] = {}
         self._loops: list[Label] = []  # where `continue` goes

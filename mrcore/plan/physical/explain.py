@@ -72,7 +72,9 @@ def fused_text(stage: Stage, sources_max: int | None, *, combiner: str = "", red
     return StageText("native", maps, reduce, stage.emit.describe())
 
 
-def show_source(stage: Stage, source: Source, scan: str, native_count: int, combiner: str, *, is_translated: bool = False) -> str:
+def show_source(
+    stage: Stage, source: Source, scan: str, native_count: int, combiner: str, *, is_translated: bool = False
+) -> str:
     """Returns the text of a source's map tasks.
 
     Args:

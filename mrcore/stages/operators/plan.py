@@ -108,6 +108,8 @@ class OperatorChain(StageKind, frozen=True):
 
     def worker_modules(self, stage: Stage) -> tuple[str, ...]:
         modules = super().worker_modules(stage)
+        if any(decide_translation(stage, source).sources for source in stage.sources):
+            modules = (*modules, "engine.translation.chain", "kernels.python.mapper_feed")
         groups_its_rows = stage.lines is not None and stage.lines.grouped is not None
         return (*modules, "stages.operators.grouped_merge") if groups_its_rows else modules
 
@@ -134,16 +136,18 @@ class OperatorChain(StageKind, frozen=True):
         from mrcore.plan.physical.explain import IN_PYTHON, StageText, marked
 
         stage = graph.stages[index]
-        maps = []
-        obstacles: list[str] = []
-        for source in stage.sources[:sources_max]:
-            decision = decide_translation(stage, source)
-            maps.append(_show_source(stage, source, is_translated=bool(decision.sources)))
-            obstacles += decision.obstacles
-        remarks = [("python", f"not translated: {obstacle}") for obstacle in dict.fromkeys(obstacles)]
+        decisions = [decide_translation(stage, source) for source in stage.sources[:sources_max]]
+        maps = [
+            _show_source(stage, source, is_translated=bool(decision.sources))
+            for source, decision in zip(stage.sources, decisions, strict=False)
+        ]
+        obstacles = dict.fromkeys([obstacle for decision in decisions for obstacle in decision.obstacles])
+        remarks = [("python", f"not translated: {obstacle}") for obstacle in obstacles]
         remarks += _remarks(graph, index)
         reduce = None if stage.exchange is None or isinstance(stage.emit, Runs) else _show_reduce(stage)
         tier = _show_tier(stage)
+        if all(decision.sources for decision in decisions):
+            tier = "translated: native code runs the mapper, and Python takes unusual records"
         # If the kernels run all operators, Python only makes the objects or lines of the output.
         is_output_alone = tier.startswith("python") and not any(IN_PYTHON in text for text in (*maps, reduce or ""))
         return StageText(tier, maps, reduce, marked(stage.emit.describe(), is_output_alone), tuple(remarks))

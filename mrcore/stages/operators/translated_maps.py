@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import codecs
 import os
+import sys
 
 from mrcore.base.tuples import NamedTuple
 from mrcore.engine.operators.pairs import GroupPairs
@@ -40,7 +41,7 @@ def decide_translation(stage: Stage, source: Source) -> Decision:
     """Tries to translate the operators of a source."""
     if not isinstance(source.read, Text) or not any(operator.calls_user for operator in source.operators):
         return Decision()
-    if obstacle := _general_obstacle(stage, source, source.read):
+    if obstacle := _general_obstacle(stage, source.read):
         return Decision(obstacles=(obstacle,))
     from mrcore.engine.translation.assembler import Untranslatable
     from mrcore.engine.translation.chain import Translation, source_of
@@ -53,7 +54,7 @@ def decide_translation(stage: Stage, source: Source) -> Decision:
     return Decision(sources)
 
 
-def _general_obstacle(stage: Stage, source: Source, text: Text) -> str:
+def _general_obstacle(stage: Stage, text: Text) -> str:
     """Returns what prevents translation whatever the functions are; empty if nothing does."""
     setting = os.environ.get("MRCORE_TRANSLATE") or "1"
     if setting not in ("0", "1"):
@@ -62,7 +63,9 @@ def _general_obstacle(stage: Stage, source: Source, text: Text) -> str:
         return "MRCORE_TRANSLATE is 0"
     if is_traced():
         return "a debugger, a profiler or a coverage tool is active"
-    if not isinstance(stage.reducer, GroupPairs) or source.key is not None:
+    if sys.flags.bytes_warning:
+        return "python -b asks for warnings about comparisons of bytes"
+    if not isinstance(stage.reducer, GroupPairs) or any(source.key is not None for source in stage.sources):
         return "the functions do not end in pairs for a shuffle"
     if text.keys.delimiter:
         return "the records have a delimiter of their own"
