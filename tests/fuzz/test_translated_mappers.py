@@ -38,7 +38,7 @@ def check_mapper(seed):
 
 
 def check_program(seed):
-    """Runs a translated program after some of its parts were replaced. Under the sanitizers, that shows stray accesses."""
+    """Runs a translated program with some of its parts replaced. The sanitizers would show stray accesses."""
     draw = random.Random(seed)
     mapper = RandomMapper(draw)
     try:

@@ -68,7 +68,7 @@ def attend(
             result = work(control)
     seconds = time.monotonic() - start
     if seconds > LONG_S and arguments.output is not None and not arguments.quiet:
-        write_note(closing_line(arguments.output, result.counters, seconds) + fallback_remark(result))
+        write_note(closing_line(arguments.output, result.counters, seconds) + fallback_remark(result.used))
     if (skipped := result.counters.get("records_skipped", 0)) and not arguments.quiet:
         what = "1 record was" if skipped == 1 else f"{skipped:,} records were"
         write_note(f"mrcore: {what} skipped: {_list_of(arguments)}")
@@ -98,9 +98,9 @@ def closing_line(output: str, counters: Mapping[str, int], seconds: float) -> st
     return f"mrcore: {shown(output)}: {records:,} {'record' if records == 1 else 'records'}, {size:,} bytes, in {took}"
 
 
-def fallback_remark(result: JobResult) -> str:
+def fallback_remark(used: Mapping[str, int]) -> str:
     """Returns the end of a summary, which says how translated functions fared; empty if the job had none."""
-    if "records_fallback" not in result.used:
+    if "records_fallback" not in used:
         return ""
-    fallback = result.used["records_fallback"]
-    return f"; {fallback:,} of {fallback + result.used['records_translated']:,} input records fell back to Python"
+    fallback = used["records_fallback"]
+    return f"; {fallback:,} of {fallback + used['records_translated']:,} input records fell back to Python"

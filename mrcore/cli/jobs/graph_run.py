@@ -333,5 +333,5 @@ def _say(result: JobResult, tokens: str) -> None:
     write_note(
         f"mrcore: {what}, {counters['records_out']:,} lines; {counters['bytes_in']:,} bytes in "
         f"{seconds['total']:.3f} s ({rate:,.1f} MB/s): {times}; {counters['spills']:,} spills, "
-        f"{result.used['tmp_peak']:,} bytes of intermediate files{network}{fallback_remark(result)}"
+        f"{result.used['tmp_peak']:,} bytes of intermediate files{network}{fallback_remark(result.used)}"
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from types import ModuleType
 
 from mrcore.engine.translation.assembler import Untranslatable
@@ -9,7 +10,7 @@ from mrcore.engine.translation.assembler import Untranslatable
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
-    from types import FunctionType
+    from types import CellType, FunctionType
 
 # Each task copies the constants of its program, which must stay small compared with its work and its memory.
 VALUES_MAX = 50_000
@@ -35,9 +36,13 @@ class Constants:
         """
         if name in variables:
             raise Untranslatable(f"{name}, which a function declares global or nonlocal")
-        if type(function.__globals__) is not dict or type(function.__builtins__) is not dict:
+        cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
+        if name in cells:
+            return self._bind(name, lambda: _contents_of(cells[name]))
+        builtins = function.__builtins__  # type: ignore[attr-defined]
+        if type(function.__globals__) is not dict or type(builtins) is not dict:
             raise Untranslatable(f"{name}, whose namespace is not a plain dict")
-        return self._bind(name, lambda: _meaning(function, name))
+        return self._bind(name, lambda: function.__globals__.get(name, builtins.get(name, _UNDEFINED)))
 
     def attribute(self, owner: object, name: str) -> object:
         """Returns a global of a module, such as ``string.punctuation``."""
@@ -70,12 +75,9 @@ class Constants:
         return value
 
 
-def _meaning(function: FunctionType, name: str) -> object:
-    free_names = function.__code__.co_freevars
-    if function.__closure__ is None or name not in free_names:
-        return function.__globals__.get(name, function.__builtins__.get(name, _UNDEFINED))
+def _contents_of(cell: CellType) -> object:
     try:
-        return function.__closure__[free_names.index(name)].cell_contents
+        return cell.cell_contents
     except ValueError:  # the cell is empty
         return _UNDEFINED
 
@@ -88,7 +90,7 @@ def _fault_of(value: object) -> str:
     if type(value) is int:
         return "" if -(2**63) <= value < 2**63 else "an int of more than 64 bits"
     if type(value) is float:
-        return "" if value == value else "NaN"  # noqa: PLR0124
+        return "NaN" if math.isnan(value) else ""
     if type(value) is set or type(value) is list:
         return f"a mutable {type(value).__name__}: use a {'frozenset' if type(value) is set else 'tuple'}"
     is_scalar = value is None or type(value) is bool or type(value) is bytes

@@ -1,7 +1,7 @@
 """Translates the expressions of one function.
 
-No expression of the subset has a side effect, and any error makes the whole record fall back. So the order of evaluation
-is free, as long as the program evaluates all that CPython would.
+No expression of the subset has a side effect, and any error makes the whole record fall back. So the order of
+evaluation is free, as long as the program evaluates all that CPython would.
 """
 
 from __future__ import annotations

@@ -142,7 +142,7 @@ cdef class PairWriter(Sink):
         return self.wait(text, size, self.last_number) if is_for_table else self.add_value(text, size, value)
 
     cdef int take_int(self, const uint8_t *key, size_t size, int64_t number) except -1:
-        """Does what :meth:`take` does, with a key that is encoded in the type of ``keys``, and has 16 readable bytes."""
+        """Does :meth:`take` with a key that is encoded in the type of ``keys``, and has 16 readable bytes."""
         cdef bint suits_table = number == 1 or not self.counts_ones
         self.pairs += 1
         if suits_table and self.table is not None:

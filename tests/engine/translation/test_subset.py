@@ -87,7 +87,7 @@ def test_lambdas_of_one_line_closures_and_defaults_are_told_apart():
     def shifted(offset):
         return lambda line, factor=3: (line, len(line) * factor + offset)
 
-    for function in ("é" and (lambda x: (x, 1)), lambda x: (x, 1.0), lambda x: (x, True), shifted(1), shifted(2)):  # noqa: SIM222
+    for function in ("é" and (lambda x: (x, 1)), lambda x: (x, 1.0), lambda x: (x, True), shifted(1), shifted(2)):
         check_translated([("map", function)])
 
 
