@@ -4,6 +4,12 @@
 
 #include "mapper/mr_mapper_text.h"
 
+/* CPython knows the length of a str and the place of each character. So the work of finding them weighs more than other
+ * work, and a loop that does it for a long text in each round soon falls back. */
+#define WORK_PER_COUNTED_BYTE 16
+#define WORK_PER_SKIPPED_CHARACTER 256
+#define FREE_CHARACTERS 32 /* to skip so many takes about as long as an instruction of CPython */
+
 ALWAYS_INLINE uint32_t count_characters(value text)
 {
     uint32_t count = text.size;
@@ -27,7 +33,7 @@ ALWAYS_INLINE int64_t length_of(mr_mapper *machine, value sized)
     if (machine->measured.text != sized.text || machine->measured.size != sized.size) {
         machine->measured = sized;
         machine->measured_length = count_characters(sized);
-        machine->work_left -= sized.size;
+        machine->work_left -= (int64_t)sized.size * WORK_PER_COUNTED_BYTE;
     }
     return machine->measured_length;
 }
@@ -38,14 +44,18 @@ ALWAYS_INLINE int length(mr_mapper *machine, value *result, value sized)
     return count >= 0 && set_int(result, count);
 }
 
-/* Returns the offset that is so many characters after `at`. */
-ALWAYS_INLINE size_t skip_characters(value text, size_t at, int64_t count)
+/* Returns the offset of the character at a position of a str with `count` characters. Walks from the nearer end. */
+ALWAYS_INLINE size_t offset_of(mr_mapper *machine, value text, int64_t count, int64_t position)
 {
-    for (; count > 0 && at < text.size; count--) {
-        do
-            at++;
-        while (at < text.size && is_continuation(text.text[at]));
-    }
+    const int is_forward = position <= count / 2;
+    int64_t steps = is_forward ? position : count - position;
+    size_t at = is_forward ? 0 : text.size;
+    if (steps > FREE_CHARACTERS)
+        machine->work_left -= steps * WORK_PER_SKIPPED_CHARACTER;
+    while (is_forward && steps && at < text.size)
+        steps -= !is_continuation(text.text[++at]);
+    while (!is_forward && steps && at)
+        steps -= !is_continuation(text.text[--at]);
     return at;
 }
 
@@ -56,10 +66,8 @@ ALWAYS_INLINE value part_of(mr_mapper *machine, value whole, int64_t count, int6
         return (value){.items = whole.items + start, .size = (uint32_t)(stop - start), .type = whole.type};
     if (count == whole.size)
         return text_between(whole, (size_t)start, (size_t)stop);
-    const size_t first = skip_characters(whole, 0, start);
-    const size_t end = stop == count ? whole.size : skip_characters(whole, first, stop - start);
-    machine->work_left -= (int64_t)end;
-    return text_between(whole, first, end);
+    const value rest = text_between(whole, offset_of(machine, whole, count, start), whole.size);
+    return text_between(rest, 0, offset_of(machine, rest, count - start, stop - start));
 }
 
 ALWAYS_INLINE int item(mr_mapper *machine, value *result, value whole, value index)

@@ -71,6 +71,8 @@ class Sink(NamedTuple):
 
 def explain_end(end: End, executor: Executor | None) -> str:
     """Returns a plan as text: the logical plan, the stages, the workers and the budgets."""
+    from msgspec.structs import replace
+
     from mrcore.base.terminal import escape_controls
     from mrcore.dataflow.executors import options_of
     from mrcore.plan.explain import show_tree
@@ -80,7 +82,7 @@ def explain_end(end: End, executor: Executor | None) -> str:
     from mrcore.plan.physical.sizing import size_graph
 
     options = options_of(executor)
-    graph = job_graph(end, options)
+    graph = replace(job_graph(end, options), is_stream=not end.is_bounded)
     how = show_sizing(graph, size_graph(graph, options), is_elsewhere=options.cluster is not None)
     return escape_controls(f"{show_tree(end)}\n\n{show_stages(graph)}\n\n{how}")
 

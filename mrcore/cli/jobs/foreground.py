@@ -24,6 +24,9 @@ if TYPE_CHECKING:
         @property
         def counters(self) -> Mapping[str, int]: ...
 
+        @property
+        def used(self) -> Mapping[str, int]: ...
+
     R = TypeVar("R", bound=Ended)
 
 LONG_S = 2.0  # a job that takes longer ends with a closing line

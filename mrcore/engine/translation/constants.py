@@ -21,10 +21,15 @@ _UNDEFINED = object()
 
 
 class Constants:
-    """The constants of one program. It remembers where it found them, so that a task can notice a change."""
+    """The constants of one program. It remembers where it found them, so that a task can notice a change.
+
+    Attributes:
+        names: of the globals and closure variables that the program reads.
+    """
 
     def __init__(self) -> None:
         self._bindings: list[tuple[Callable[[], object], object]] = []
+        self.names: list[str] = []
         self._value_count = 0
         self._text_length = 0
 
@@ -71,6 +76,8 @@ class Constants:
         value = read()
         if value is _UNDEFINED:
             raise Untranslatable(f"{name}, which is not defined")
+        if not callable(value):
+            self.names.append(name)
         self._bindings.append((read, value))
         return value
 

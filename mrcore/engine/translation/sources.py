@@ -7,6 +7,7 @@ made a small module, and compiled. It counts only if that gives the function's o
 from __future__ import annotations
 
 import ast
+import contextlib
 import functools
 import linecache
 import os
@@ -30,8 +31,9 @@ def find_source(function: FunctionType) -> FunctionSource:
     path = function.__code__.co_filename
     lines: list[str] = []
     if os.path.isfile(path) or not os.path.exists(path):  # reading a pipe again could block
-        linecache.checkcache(path)
-        lines = linecache.getlines(path, function.__globals__)
+        with contextlib.suppress(Exception):  # from the loader of the user's module, which may be any code
+            linecache.checkcache(path)
+            lines = linecache.getlines(path, function.__globals__)
     if not lines:
         raise Untranslatable("it has no source")
     source = _source_in("".join(lines), function.__code__)
@@ -50,6 +52,7 @@ def verified_definition(source: FunctionSource, code: CodeType) -> Definition:
 
 @functools.lru_cache(maxsize=64)
 def _source_in(text: str, code: CodeType) -> FunctionSource | None:
+    text = text.replace("\r\n", "\n").replace("\r", "\n")  # as the parser does
     module = _parse(text)
     if module is None:
         return None

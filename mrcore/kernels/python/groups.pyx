@@ -191,6 +191,8 @@ cdef class Groups:
         cdef int64_t number = 0
         cdef int64_t larger = 0
         cdef bint has_ints = False
+        if self.repeats:  # an earlier call has left its sum
+            return False
         total[0] = 0
         while self.has_value():
             start = self.value

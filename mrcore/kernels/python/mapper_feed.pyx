@@ -35,8 +35,9 @@ cdef enum:
     # If more than half of the records of a trial fall back, the machine pauses. It is tried again, because a task may
     # come to a file in another language. The pause doubles while the trials fail.
     TRIAL_RECORDS = 1024
-    PAUSE_RECORDS_MIN = 8 * TRIAL_RECORDS
-    PAUSE_RECORDS_MAX = 256 * TRIAL_RECORDS
+    TRIAL_BYTES = 256 << 10  # which end a trial of long records earlier
+    PAUSE_TRIALS_MIN = 8
+    PAUSE_TRIALS_MAX = 256
 
 cdef uint8_t FLOAT = TAG_FLOAT
 
@@ -63,7 +64,9 @@ cdef class MapperFeed(RecordFeed):
     cdef const uint8_t *queue_text  # the first queued record, and
     cdef size_t queue_at            # its offset in the data that is being fed
     cdef bint is_outdated
-    cdef int64_t paused_until, next_pause, trial_start, trial_fallbacks  # in records
+    cdef int64_t paused_until, trial_start, trial_fallbacks  # in records
+    cdef size_t trial_bytes
+    cdef int64_t next_pause  # as a multiple of the trial
     cdef readonly int64_t translated
 
     def __init__(self, Chain chain not None, str tokenizer="lines", bint lower=False, str encoding=None, *,
@@ -73,7 +76,7 @@ cdef class MapperFeed(RecordFeed):
             raise ValueError(f"the machine reads bytes and UTF-8, got {encoding}")
         self.machine = machine
         self.is_current = is_current
-        self.next_pause = PAUSE_RECORDS_MIN
+        self.next_pause = PAUSE_TRIALS_MIN
         if isinstance(chain.sink, FloatAdder):
             self.adder = chain.sink
         self.writer = chain.sink if self.adder is None else self.adder.writer
@@ -137,7 +140,7 @@ cdef class MapperFeed(RecordFeed):
                     self.trial_fallbacks += 1
         self.locate(&self.queue[self.queued - 1])
         self.queued = 0
-        if self.records - self.trial_start >= TRIAL_RECORDS:
+        if self.records - self.trial_start >= TRIAL_RECORDS or self.trial_bytes >= TRIAL_BYTES:
             self.end_trial()
         return PyErr_CheckSignals()
 
@@ -147,6 +150,7 @@ cdef class MapperFeed(RecordFeed):
         cdef size_t size = self.queue[self.queued - 1].start + self.queue[self.queued - 1].size
         cdef const void *vector = dispatch().vector
         cdef size_t index
+        self.trial_bytes += size
         mr_copy_folded(text, self.queue_text, size, self.lower)
         if self.is_utf8 and not mr_utf8_is_valid(vector, text, size):
             for index in range(self.queued):
@@ -155,13 +159,15 @@ cdef class MapperFeed(RecordFeed):
         return 0
 
     cdef void end_trial(self) noexcept:
-        if 2 * self.trial_fallbacks > self.records - self.trial_start:
-            self.paused_until = self.records + self.next_pause
-            self.next_pause = min(2 * self.next_pause, <int64_t>PAUSE_RECORDS_MAX)
+        cdef int64_t trial_records = self.records - self.trial_start
+        if 2 * self.trial_fallbacks > trial_records:
+            self.paused_until = self.records + self.next_pause * trial_records
+            self.next_pause = min(2 * self.next_pause, <int64_t>PAUSE_TRIALS_MAX)
         else:
-            self.next_pause = PAUSE_RECORDS_MIN
+            self.next_pause = PAUSE_TRIALS_MIN
         self.trial_start = max(self.records, self.paused_until)
         self.trial_fallbacks = 0
+        self.trial_bytes = 0
 
     cdef inline int locate(self, const mr_mapper_record *record) except -1:
         """Makes a record the current one, which an error would name."""

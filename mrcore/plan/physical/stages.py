@@ -275,6 +275,7 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
     name: str = ""  # of the job, for people; a single fused stage is called by its verb instead
     writers: int = 0  # so many first stages only serve to write intermediate files; see mrcore.plan.physical.subplans
     counter_notes: tuple[str, ...] = ()  # for the user, if functions count; see mrcore.plan.physical.counter_notes
+    is_stream: bool = False  # explain() shows it for a stream, which has no map tasks to translate its functions
 
     @property
     def calls_user(self) -> bool:

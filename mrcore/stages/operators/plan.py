@@ -28,7 +28,7 @@ from mrcore.plan.physical.scans import Files, Rows, Stored
 from mrcore.stages.kind import StageIdentity, StageKind
 from mrcore.stages.operators.task_bounds import functions_see_tasks, shows_parts
 from mrcore.stages.operators.task_plans import task_plans
-from mrcore.stages.operators.translated_maps import decide_translation
+from mrcore.stages.operators.translated_maps import Decision, decide_translation
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -136,10 +136,11 @@ class OperatorChain(StageKind, frozen=True):
         from mrcore.plan.physical.explain import IN_PYTHON, StageText, marked
 
         stage = graph.stages[index]
-        decisions = [decide_translation(stage, source) for source in stage.sources[:sources_max]]
+        sources = stage.sources[:sources_max]
+        decisions = [Decision() if graph.is_stream else decide_translation(stage, source) for source in sources]
         maps = [
             _show_source(stage, source, is_translated=bool(decision.sources))
-            for source, decision in zip(stage.sources, decisions, strict=False)
+            for source, decision in zip(sources, decisions, strict=True)
         ]
         obstacles = dict.fromkeys([obstacle for decision in decisions for obstacle in decision.obstacles])
         remarks = [("python", f"not translated: {obstacle}") for obstacle in obstacles]

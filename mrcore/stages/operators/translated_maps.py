@@ -48,9 +48,11 @@ def decide_translation(stage: Stage, source: Source) -> Decision:
 
     try:
         sources = tuple(map(source_of, source.operators))
-        Translation(source.operators, sources)
+        outside_names = Translation(source.operators, sources).constants.names
     except Untranslatable as error:
         return Decision(obstacles=_own_obstacles(source.operators) or (_describe(error),))
+    if outside_names and stage.exchange is not None and stage.exchange.partitioner is not None:
+        return Decision(obstacles=(f"{outside_names[0]}, which the partitioner could change between two pairs",))
     return Decision(sources)
 
 

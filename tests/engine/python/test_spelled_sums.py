@@ -129,3 +129,22 @@ def test_a_task_that_does_not_spill_folds_in_one_go_with_any_memory(tmp_path, me
 def test_stop_iteration_in_a_fold_names_the_line_of_the_user():
     with pytest.raises(mr.UserCodeError, match=r"StopIteration at .*test_spelled_sums\.py"):
         mr.from_items([("a", 1), ("a", 2)]).reduce_by_key(lambda a, b: next(iter([]))).collect(mr.Inline())
+
+
+class SummedTwice(mr.MapReduce):
+    combine = mr.Sum()
+
+    def map(self, pair, ctx):
+        yield pair
+
+    def reduce(self, key, values, ctx):
+        yield key, sum(values)
+
+
+@pytest.mark.parametrize("values", [[1, 2], [2**62] * 2, [2**61] * 10, [1, 2, 0.5, 3], [1, 2**70, 1], [True, 1]])
+@pytest.mark.parametrize("key", ["t\tb", None])
+def test_reduce_tasks_keep_the_ints_before_an_overflow_or_another_value(tmp_path, key, values):
+    pairs = mr.from_items([("a", 1), *[(key, value) for value in values]])
+    for sums in (pairs.reduce_by_key(operator.add), pairs.reduce_by_key(mr.Sum()), pairs.map_reduce(SummedTwice())):
+        result = sums.write_tsv(f"{tmp_path}/out/", executor=mr.Inline(), overwrite=True)
+        assert list(result.read()) == [("a", 1), (key, sum(values))]

@@ -1,9 +1,13 @@
 """Which functions are translated, where their source is found, and what is named for the others."""
 
+import contextlib
 import functools
+import importlib.util
 import linecache
 import re
 import runpy
+import zipfile
+import zipimport
 
 import pytest
 from translated_mappers import compared, defined, translation_of
@@ -131,3 +135,17 @@ def test_a_function_without_source_is_left_to_cpython():
 def test_a_chain_whose_program_would_be_huge_is_refused(length):
     with pytest.raises(Untranslatable, match=r"more than|too deeply"):
         translation_of([*[("flat_map", lambda x: [x, x])] * length, ("key_by", len)])
+
+
+def test_a_loader_that_cannot_decode_its_source_does_not_fail_the_job(tmp_path):
+    with zipfile.ZipFile(tmp_path / "job.zip", "w") as archive:
+        archive.writestr("job.py", b"# coding: latin-1\nf = lambda x: ('\xe9', 1)\n")
+    spec = zipimport.zipimporter(str(tmp_path / "job.zip")).find_spec("job")
+    module = importlib.util.module_from_spec(spec)
+    spec.loader.exec_module(module)
+    with contextlib.suppress(Untranslatable):  # unless this Python's loader honours the coding line
+        check_translated([("map", module.f)])
+
+
+def test_a_cell_may_end_its_lines_with_carriage_returns():
+    check_translated([("map", defined("a = 1\rb = 2\r\nc = 3\rf = lambda x: (x, c)")["f"])])

@@ -81,3 +81,14 @@ def test_a_pair_that_the_shuffle_refuses_has_the_error_that_names_its_yield(opti
 
     outcome, _ = compared([("flat_map", mixed)], b"a\nvalue\nkey\n\xff\n", **options)
     assert [place[2] for *_, place, _ in outcome.errors] == ["mixed"] * (2 if options else 1)
+
+
+def test_a_loop_falls_back_if_it_would_count_the_characters_of_its_line_again_and_again():
+    text = "\xe9t\xe9 ".encode() * 500
+    assert compared([("flat_map", lambda line: [(line[-1], len(line)) for _ in line.split()])], text, "utf-8")[1] == 0
+    assert compared([("flat_map", lambda line: [(line[900], 1) for _ in line.split()])], text, "utf-8")[1] == 1
+
+
+def test_a_few_long_records_are_enough_for_a_pause():
+    _, fallbacks = compared(STEPS, (b"a" * 5000 + b",1_0\n") * 60 + b"a,1\n" * 1000, "utf-8")
+    assert 400 < fallbacks < 600

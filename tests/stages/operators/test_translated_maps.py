@@ -205,3 +205,25 @@ def test_a_job_resumes_with_the_other_setting(shell, path, settings):
     resumed = json.loads(shell.run(*job, "out", "--resume").out)
     assert 0 < resumed["translation"]["records_translated"] < whole["translation"]["records_translated"]
     assert (shell.folder / "out/part-00000").read_bytes() == (shell.folder / "whole/part-00000").read_bytes()
+
+
+def test_a_stream_does_not_claim_to_be_translated(path):
+    text = mr.read_text(path.parent, follow=True).map(len).count().changes(every="1s").explain()
+    assert "map(len) [python]" in text
+
+
+def test_a_mapper_sees_at_once_what_a_partitioner_has_assigned(path):
+    source = """\
+import mrcore as mr
+PAIRS = 0
+IS_LATE = False
+class Job(mr.MapReduce):
+    combine = mr.Sum()
+    def map(self, line, ctx):
+        yield 0, int(IS_LATE)
+    def partition(self, key, partitions):
+        globals().update(PAIRS=PAIRS + 1, IS_LATE=PAIRS + 1 >= 20_000)
+        return 0
+"""
+    result = mr.run(defined(source)["Job"], path, executor=mr.Inline(), split="1MiB")
+    assert list(result.read()) == [(0, LINES - 20_000)]
