@@ -94,9 +94,11 @@ TPCH = replace(against("tpch", TABLE_ENGINES, 2, *_STARTED), is_addition=True)
 TPCH_REUSE = replace(against("tpch-reuse", TABLE_ENGINES, 1, *_STARTED), is_addition=True)
 TPCH_10 = against("tpch-10", TABLE_ENGINES, 1, "--touch", "2")
 CLICKBENCH = replace(against("clickbench", TABLE_ENGINES, 2, *_STARTED), is_addition=True)
-PYTHON_COUNT = against("python-wordcount", "multiprocessing,records", 3, "--pair-below", "1.15")
-PYTHON_COUNT_OTHERS = against("python-wordcount", "dask,pyspark", 2, "--pair-below", "100", name="python-engines")
-PYTHON_GROUPS = against("python-groupby", "records", 3)
+PYTHON_COUNT = replace(against_fastest("python-wordcount", "multiprocessing,records", 3), is_addition=True)
+PYTHON_COUNT_OTHERS = replace(
+    against("python-wordcount", "dask,pyspark", 2, "--pair-below", "100", name="python-engines"), is_addition=True
+)
+PYTHON_GROUPS = replace(against("python-groupby", "records", 3), is_addition=True)
 STARTUP = alone("startup")
 MEMORY = alone("memory")
 
@@ -116,10 +118,11 @@ TEXT_VERBS = Measurement(
 REAL_WORDS = Measurement(
     "real-words", "jobs/bench_text.py", [TRANSLATIONS / "manuals", "--cases", "words/gz=all"], is_addition=True
 )
+_FUNCTION_CASES = ("wordcount", "wordcount-combiner", "cleaned-words", "fields", "join", "pagerank")
 FUNCTIONS = Measurement(
     "functions",
     "jobs/bench_functions.py",
-    ["--text", TRANSLATIONS / "manuals/txt", "--cases", "wordcount", "wordcount-combiner", "join", "pagerank"],
+    ["--text", TRANSLATIONS / "manuals/txt", "--cases", *_FUNCTION_CASES],
     is_addition=True,
 )
 LOG = Measurement("log", "jobs/bench_log.py")
@@ -260,6 +263,8 @@ TABLES: dict[str, list[Row]] = {
     "functions": [
         Compared("the textbook word count", FUNCTIONS, "wordcount", quantity="cpu_s"),
         Compared("the same with a Python combiner", FUNCTIONS, "wordcount-combiner", quantity="cpu_s"),
+        Compared("words in lower case, without punctuation", FUNCTIONS, "cleaned-words", quantity="cpu_s"),
+        Compared("sums of a field in an access log", FUNCTIONS, "fields", quantity="cpu_s"),
         Compared("a reduce-side join", FUNCTIONS, "join", quantity="cpu_s"),
         Compared("a step of PageRank", FUNCTIONS, "pagerank", quantity="cpu_s"),
     ],

@@ -555,7 +555,8 @@ class JobScope:
             self._history.tick()  # the progress of a short job is written only here
             self._record.say("counters", at=process_clock().stamp(), counters=dict(counters))
             self._end_events(None)
-            self._record.end("succeeded", "", counters=dict(counters), **(translation or {}))
+            more = {"translation": dict(translation)} if translation else {}
+            self._record.end("succeeded", "", counters=dict(counters), **more)
 
     def _told(self, workers: int) -> dict[str, object]:
         from mrcore.runtime.progress.recorded_plan import recorded_plan

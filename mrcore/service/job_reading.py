@@ -96,6 +96,7 @@ def detail_of(record: StoredJob) -> JobDetail:
         error_type=_field(status, "error_type", str, ""),
         traceback=_field(status, "traceback", str, ""),
         counters=_field(status, "counters", dict[str, int], {}),
+        translation=_field(status, "translation", dict[str, int], {}),
         slow_records=[SlowRecord(*one) for one in slow],
         damage=[*record.damage, *([f"the record is incomplete: {unwritten}"] if unwritten else [])],
     )

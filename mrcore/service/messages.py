@@ -166,6 +166,7 @@ class JobDetail(Job, kw_only=True):
         error_type: the class of the error in Python, such as ``UserCodeError``.
         traceback: of the user's function that failed.
         counters: once it has succeeded.
+        translation: ``records_translated`` and ``records_fallback``, once a job with translated mappers has succeeded.
         damage: what could not be read of its record.
     """
 
@@ -177,6 +178,7 @@ class JobDetail(Job, kw_only=True):
     counters: dict[str, int] = {}
     slow_records: list[SlowRecord] = []
     damage: list[str] = []
+    translation: dict[str, int] = {}
 
 
 class JobPage(Struct):

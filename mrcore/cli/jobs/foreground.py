@@ -71,7 +71,8 @@ def attend(
             result = work(control)
     seconds = time.monotonic() - start
     if seconds > LONG_S and arguments.output is not None and not arguments.quiet:
-        write_note(closing_line(arguments.output, result.counters, seconds) + fallback_remark(result.used))
+        remark = fallback_remark(result.used) if result.used.get("records_fallback") else ""
+        write_note(closing_line(arguments.output, result.counters, seconds) + remark)
     if (skipped := result.counters.get("records_skipped", 0)) and not arguments.quiet:
         what = "1 record was" if skipped == 1 else f"{skipped:,} records were"
         write_note(f"mrcore: {what} skipped: {_list_of(arguments)}")
@@ -105,5 +106,4 @@ def fallback_remark(used: Mapping[str, int]) -> str:
     """Returns the end of a summary, which says how translated functions fared; empty if the job had none."""
     if "records_fallback" not in used:
         return ""
-    fallback = used["records_fallback"]
-    return f"; {fallback:,} of {fallback + used['records_translated']:,} input records fell back to Python"
+    return f"; {used['records_translated']:,} records ran translated, {used['records_fallback']:,} fell back to Python"

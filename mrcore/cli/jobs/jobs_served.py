@@ -141,6 +141,9 @@ def _lines(job: JobDetail) -> list[str]:
     lines += [f"  {name:<12}  {shown(value)}" for name, value in facts.items() if value]
     if job.counters:
         lines += ["", *table(("counter", "value"), [(shown(name), f"{n:,}") for name, n in job.counters.items()])]
+    if job.translation:
+        rows = [(shown(name), f"{count:,}") for name, count in job.translation.items()]
+        lines += ["", *table(("translation", "value"), rows)]
     return lines + (["", *map(shown, job.traceback.splitlines())] if job.traceback else [])
 
 

@@ -104,8 +104,10 @@ class Translation:
         element_index = 0 if called is function else 1
         passed_count = element_index + (2 if kind == "map_record" else 1)
         defaults = dict(zip(reversed(parameters[passed_count:]), reversed(function.__defaults__ or ()), strict=False))
-        if len(parameters) != passed_count + len(defaults) or code.co_kwonlyargcount:
-            raise Untranslatable("its parameters")
+        keyword_names = code.co_varnames[code.co_argcount :][: code.co_kwonlyargcount]
+        defaults |= {name: value for name, value in (function.__kwdefaults__ or {}).items() if name in keyword_names}
+        if len(parameters) + len(keyword_names) != passed_count + len(defaults):
+            raise Untranslatable("parameters that do not name each argument, such as *args")
         scope.hidden = [*parameters[:element_index], *parameters[element_index + 1 : passed_count]]
         scope.defaults = defaults
         body = Body(definition, scope, kind, consume, is_generator=bool(code.co_flags & CO_GENERATOR))
@@ -146,9 +148,9 @@ def source_of(operator: Operator) -> FunctionSource | None:
     if isinstance(operator, Builtin) and operator.name in _OWN_FUNCTIONS:
         return None
     if not isinstance(operator, PythonFunction) or operator.kind not in _KINDS:
-        raise Untranslatable("the machine has no such step")
+        raise Untranslatable("this kind of step always runs in Python")
     if operator.called_by not in ("", "map_values"):
-        raise Untranslatable("the machine has no such step")
+        raise Untranslatable("this kind of step always runs in Python")
     return None if _equivalent_of(operator) else find_source(_plain_function(_function_of(operator)))
 
 
@@ -160,7 +162,7 @@ def _function_of(operator: Operator) -> Any:
 def _plain_function(called: object) -> FunctionType:
     function = called.__func__ if type(called) is MethodType else called
     if type(function) is not FunctionType:
-        raise Untranslatable("it was not defined by def or lambda")
+        raise Untranslatable(f"it is a {type(function).__name__} object, and not a plain function")
     return function
 
 

@@ -65,6 +65,7 @@ class Expressions:
         assigned: the local variables that have a value on every path to the current statement.
         hidden: the parameters that the function must not use: ``self`` and ``ctx``.
         defaults: the parameters that always have their default value.
+        literals: the variables whose only assignment is of a literal, with its value.
         line: of the construct that was begun last.
     """
 
@@ -78,6 +79,7 @@ class Expressions:
         self.assigned: dict[str, Value] = {}
         self.hidden: list[str] = []
         self.defaults: dict[str, object] = {}
+        self.literals: dict[str, object] = {}
         self.line = 0
 
     def value(self, node: ast.expr) -> Value:
@@ -250,6 +252,10 @@ class Expressions:
                 match self._checked_constant(left), self._checked_constant(right):
                     case str(first), str(second):
                         return first + second
+            case ast.Tuple(items):
+                return tuple([self._constant(item) for item in items])
+            case ast.Name(name) if name in self.assigned and name in self.literals:
+                return self.literals[name]
             case ast.Attribute(owner, name):
                 return self.constants.attribute(self._constant(owner), name)
             case ast.Name(name) if name not in self.local_names:

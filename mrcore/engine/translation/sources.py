@@ -35,7 +35,7 @@ def find_source(function: FunctionType) -> FunctionSource:
             linecache.checkcache(path)
             lines = linecache.getlines(path, function.__globals__)
     if not lines:
-        raise Untranslatable("it has no source")
+        raise Untranslatable("it has no source, as under %time or python -c: define it in a plain cell or a file")
     source = _source_in("".join(lines), function.__code__)
     if source is None:
         raise Untranslatable(_CHANGED)

@@ -54,6 +54,7 @@ class Body:
         for name in self._stored:
             self._scope.defaults.pop(name, None)
         if parameter in self._stored:
+            self._stored.append(parameter)  # the call assigns it too
             self._assign(ast.Name(parameter, ast.Store()), argument)
         else:
             self._scope.assigned[parameter] = argument
@@ -106,6 +107,9 @@ class Body:
     # ---- assignments
 
     def _assignment(self, targets: Sequence[ast.expr], expression: ast.expr) -> None:
+        match targets, expression:
+            case [ast.Name(name)], ast.Constant(literal) if self._stored.count(name) == 1:
+                self._scope.literals[name] = literal
         first_new = len(self._program.initial_values)
         value = self._scope.value(expression)
         if len(targets) == 1 and isinstance(value, Register):

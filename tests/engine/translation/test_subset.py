@@ -49,6 +49,7 @@ def check_translated(steps):
         "word = ''\nfor word in line.split():\n yield word, 1\nyield word, 2",
         "if line.startswith(('#', 'The')):\n return\npair = line[:2], line[-1]\nyield pair",
         "return [(line, len(line)) for line in line.split() if 1 < len(line) <= 3]",
+        "marks = 'Tt'\nyield line.strip(marks), 1",
         "yield digits.strip('0'), 1",
     ],
 )
@@ -68,6 +69,7 @@ def test_a_mapper_of_the_subset_runs_without_cpython(body):
         ("yield len(line) in MANY, 1", "constants of more than 50,000 values or 1,000,000 characters"),
         ("yield line.strip(SUBCLASS), 1", "SUBCLASS, which is a value of type Text"),
         ("yield line, LIMIT", "LIMIT, which a function declares global or nonlocal"),
+        ("a = 'T'; a += 'h'; yield line.strip(a), 1", "a, where a constant is needed"),
         ("yield line, missing", "missing, which is not defined"),
         ("yield line, digits\ndigits = 1", "digits, which may be unassigned"),
         ("yield line, len(line)\nlen = 1", "len, which is not the built-in"),
@@ -89,7 +91,7 @@ def test_the_first_other_construct_is_named_with_its_line(body, reason):
 
 def test_lambdas_of_one_line_closures_and_defaults_are_told_apart():
     def shifted(offset):
-        return lambda line, factor=3: (line, len(line) * factor + offset)
+        return lambda line, factor=3, *, cut=2: (line[cut:], len(line) * factor + offset)
 
     for function in ("é" and (lambda x: (x, 1)), lambda x: (x, 1.0), lambda x: (x, True), shifted(1), shifted(2)):
         check_translated([("map", function)])
