@@ -175,3 +175,11 @@ def test_a_link_goes_through_jupyters_proxy(monkeypatch):
     assert public_url("https://jobs.example.org") == "https://jobs.example.org/"
     monkeypatch.setenv("MRCORE_LINK", "https://lab.example.org/p/{port}")
     assert public_url("http://127.0.0.1:7463") == "https://lab.example.org/p/7463/"
+
+
+@pytest.mark.slow
+def test_the_description_of_a_job_counts_its_translated_records(service, tmp_path):
+    (tmp_path / "job.py").write_text(LENGTHS.replace("from beside.inner import size", "").replace("size(", "len("))
+    handle = client_of(service).submit(tmp_path / "job.py", "text", "translated")
+    records = handle.wait().counters["records_in"]
+    assert handle.detail().translation == {"records_translated": records, "records_fallback": 0}

@@ -20,9 +20,14 @@ if TYPE_CHECKING:
     from mrcore.engine.translation.constants import Constants
 
 _ARITHMETIC: dict[type, str] = {
-    ast.Add: "ADD", ast.Sub: "SUBTRACT", ast.Mult: "MULTIPLY", ast.Div: "DIVIDE", ast.FloorDiv: "QUOTIENT",
-    ast.Mod: "REMAINDER", ast.Pow: "POWER",
-}  # fmt: skip
+    ast.Add: "ADD",
+    ast.Sub: "SUBTRACT",
+    ast.Mult: "MULTIPLY",
+    ast.Div: "DIVIDE",
+    ast.FloorDiv: "QUOTIENT",
+    ast.Mod: "REMAINDER",
+    ast.Pow: "POWER",
+}
 # Each comparison's operation, whether that takes the operands in reverse, and its result if the comparison holds.
 _COMPARISONS: dict[type, tuple[str, bool, bool]] = {
     ast.Eq: ("EQUAL", False, True),
@@ -38,15 +43,30 @@ _COMPARISONS: dict[type, tuple[str, bool, bool]] = {
 }
 _METHODS = ("split", "strip", "lstrip", "rstrip", "lower", "startswith", "endswith")
 _CONSTRUCTS: dict[type, str] = {
-    ast.BinOp: "a bitwise or matrix operator", ast.UnaryOp: "a bitwise operator", ast.JoinedStr: "an f-string",
-    ast.IfExp: "a conditional expression", ast.NamedExpr: "an assignment expression", ast.Lambda: "a lambda",
-    ast.List: "a list", ast.Set: "a set", ast.Dict: "a dict", ast.Starred: "a starred expression",
-    ast.ListComp: "a list comprehension that is not the result of flat_map", ast.SetComp: "a set comprehension",
-    ast.DictComp: "a dict comprehension", ast.GeneratorExp: "a generator expression", ast.YieldFrom: "yield from",
-    ast.Yield: "a yield without a value, or inside an expression", ast.For: "for with else", ast.Delete: "del",
-    ast.FunctionDef: "a nested function", ast.ClassDef: "a nested class", ast.ImportFrom: "import",
-    ast.AnnAssign: "an annotation without a value", ast.Return: "return with a value in a generator",
-}  # fmt: skip
+    ast.BinOp: "a bitwise or matrix operator",
+    ast.UnaryOp: "a bitwise operator",
+    ast.JoinedStr: "an f-string",
+    ast.IfExp: "a conditional expression",
+    ast.NamedExpr: "an assignment expression",
+    ast.Lambda: "a lambda",
+    ast.List: "a list",
+    ast.Set: "a set",
+    ast.Dict: "a dict",
+    ast.Starred: "a starred expression",
+    ast.ListComp: "a list comprehension that is not the result of flat_map",
+    ast.SetComp: "a set comprehension",
+    ast.DictComp: "a dict comprehension",
+    ast.GeneratorExp: "a generator expression",
+    ast.YieldFrom: "yield from",
+    ast.Yield: "a yield without a value, or inside an expression",
+    ast.For: "for with else",
+    ast.Delete: "del",
+    ast.FunctionDef: "a nested function",
+    ast.ClassDef: "a nested class",
+    ast.ImportFrom: "import",
+    ast.AnnAssign: "an annotation without a value",
+    ast.Return: "return with a value in a generator",
+}
 
 
 def unsupported(node: ast.AST) -> Untranslatable:

@@ -34,7 +34,9 @@ STEPS = [("flat_map", amounts)]
 def test_an_unusual_record_falls_back_alone_and_in_its_place(line, error):
     outcome, fallbacks = compared(STEPS, b"a,2\nb,3\n" + line + b"\nA, +4\r\nb,-5", "utf-8")
     assert fallbacks == 1
-    assert [(offset, text.partition("(")[0]) for offset, _, text, *_ in outcome.errors] == [(8, error)] * bool(error)
+    assert [(offset, text.partition("(")[0]) for offset, _, text, *_ in outcome.errors] == (
+        [(8, error)] if error else []
+    )
 
 
 def test_the_buffers_stay_within_their_share_of_the_least_budget():
