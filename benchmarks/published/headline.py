@@ -12,7 +12,7 @@ _SORT = Compared("sort, 1 GB of lines", batch.SORT)
 _GROUP_CSV = Compared("group 100 million rows of CSV", batch.GROUP_CSV)
 _GROUP_PARQUET = Compared("group 100 million rows of Parquet", batch.GROUP_PARQUET)
 _CRAWL = Compared("crawl to token shards, CPU time", batch.CRAWL_STEPS, "whole", quantity="cpu_s")
-_PYTHON_COUNT = Compared("word count in Python, 256 MiB", batch.PYTHON_COUNT)
+_PYTHON_COUNT = Compared("word count by a translated Python mapper, 256 MiB", batch.PYTHON_COUNT)
 _GREP = Compared("grep for a rare literal, 1 GiB", batch.GREP, "plain/rare literal")
 _GREP_RE2 = Compared("grep for a pattern that needs RE2, 1 GiB", batch.GREP, "plain/pattern, by RE2")
 

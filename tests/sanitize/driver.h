@@ -1,10 +1,11 @@
 /* What the sanitizer run shares: checks, dice, and memory that ends where its contents end.
  *
- * The driver runs all of csrc without Python, under AddressSanitizer, UndefinedBehavior-
+ * The driver runs csrc without Python, under AddressSanitizer, UndefinedBehavior-
  * Sanitizer and the leak check (tests/sanitize/run). Every buffer is a malloc block of
  * exactly its size, so that reading or writing one byte past it is seen; blocks are freed
  * as soon as the interface allows, so that a stale pointer is seen. Answers are compared
  * with naive loops. Everything is drawn from seeded dice: a failure repeats.
+ * The mapper machine needs the translator, so tests/fuzz runs it in the sanitized extensions.
  */
 #ifndef MR_SANITIZE_DRIVER_H
 #define MR_SANITIZE_DRIVER_H
