@@ -19,6 +19,7 @@ PAGES: dict[str, dict[str, How]] = {
         "import mrcore as mr": How(NOT, HOSTS),
         "mrcore cluster put": How(NOT, HOSTS),
         "sbatch": How(NOT, "needs Slurm: tests/cli/cluster/test_slurm.py has it"),
+        "PYSPARK_DRIVER_PYTHON": How(NOT, "needs a Spark cluster and a bucket"),
         "useradd": How(NOT, "changes the machine"),
         "runuser": How(NOT, "changes the machine"),
     },
