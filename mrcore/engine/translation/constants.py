@@ -45,7 +45,7 @@ class Constants:
         cells = dict(zip(function.__code__.co_freevars, function.__closure__ or (), strict=True))
         if name in cells:
             return self._bind(name, lambda: _contents_of(cells[name]))
-        builtins = cast("Any", function).__builtins__  # which older type stubs lack
+        builtins = cast("Any", function).__builtins__  # which some type stubs lack
         if type(function.__globals__) is not dict or type(builtins) is not dict:
             raise Untranslatable(f"{name}, whose namespace is not a plain dict")
         return self._bind(name, lambda: function.__globals__.get(name, builtins.get(name, _UNDEFINED)))
