@@ -125,11 +125,11 @@ class Translation:
         key, value = pair
         if self._is_counted:
             value = self.program.constant(1)
+        self.program.add("EMIT", None, key, value)  # first, because it limits the size of the tuples that are searched
         if _has_kind(key, "list") or _has_kind(value, "list"):
             raise Untranslatable("a list as a key or a value")
         if _has_kind(key, "none"):
             raise Untranslatable("None as a key")
-        self.program.add("EMIT", None, key, value)
 
     def _key_and_value(self, pair: Value) -> tuple[Value, Value]:
         if isinstance(pair, tuple) and len(pair) == 2:

@@ -1,13 +1,10 @@
 """Which functions are translated, where their source is found, and what is named for the others."""
 
-import contextlib
 import functools
-import importlib.util
 import linecache
 import re
 import runpy
-import zipfile
-import zipimport
+from importlib.machinery import ModuleSpec
 
 import pytest
 from translated_mappers import compared, defined, translation_of
@@ -139,14 +136,21 @@ def test_a_chain_whose_program_would_be_huge_is_refused(length):
         translation_of([*[("flat_map", lambda x: [x, x])] * length, ("key_by", len)])
 
 
-def test_a_loader_that_cannot_decode_its_source_does_not_fail_the_job(tmp_path):
-    with zipfile.ZipFile(tmp_path / "job.zip", "w") as archive:
-        archive.writestr("job.py", b"# coding: latin-1\nf = lambda x: ('\xe9', 1)\n")
-    spec = zipimport.zipimporter(str(tmp_path / "job.zip")).find_spec("job")
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    with contextlib.suppress(Untranslatable):  # unless this Python's loader honours the coding line
-        check_translated([("map", module.f)])
+def test_a_loader_that_cannot_decode_its_source_leaves_the_function_to_cpython(tmp_path):
+    class Loader:
+        def get_source(self, name):
+            return b"\xe9".decode()  # as zipimport does with a module in Latin-1
+
+    loader = Loader()
+    module = {"__name__": "job", "__loader__": loader, "__spec__": ModuleSpec("job", loader)}
+    exec(compile("f = lambda x: (x, 1)", str(tmp_path / "job.zip/job.py"), "exec"), module)
+    with pytest.raises(Untranslatable, match="it has no source"):
+        translation_of([("map", module["f"])])
+
+
+def test_a_tuple_that_doubles_at_each_step_is_refused():
+    with pytest.raises(Untranslatable, match="more than"):
+        translation_of([("map", lambda x: (x, x))] * 40)
 
 
 def test_a_cell_may_end_its_lines_with_carriage_returns():
