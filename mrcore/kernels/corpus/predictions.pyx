@@ -1,8 +1,10 @@
-"""Sends the predictions of a classifier to later passes, and applies the limits to them there::
+"""Sends a classifier's predictions to later passes, which filter the documents by label and probability.
 
-    prediction := millionths:u32 label         the label is a JSON string, or null if the model knows no word
+Record format::
 
-A probability is computed with 32 bits, so six decimals lose nothing.
+    prediction := millionths:u32 label      the label is a JSON string, or null if the model recognizes no word
+
+Probabilities are computed as 32-bit floats, so rounding them to six decimals loses nothing.
 """
 from libc.math cimport lrint
 from libc.stdint cimport uint8_t, uint32_t
@@ -18,11 +20,17 @@ from mrcore.kernels.values._c cimport mr_float64_format
 
 def send_predictions(Documents batch not None, BucketWriter to not None, uint32_t partition, list predictions not None,
                      list labels not None):
-    """Takes what ``Model.predict_batch`` has returned, and the labels in JSON."""
+    """Writes one prediction record per document to ``partition``, keyed by the document's position.
+
+    Args:
+        predictions: the result of ``Model.predict_batch``: a label index (-1 for no label) and a probability for each
+            document, or None to skip the document.
+        labels: the model's labels, encoded as JSON.
+    """
     cdef Scratch record = Scratch()
     cdef uint8_t[8] key
     cdef size_t index
-    cdef Py_ssize_t number
+    cdef Py_ssize_t label_index
     cdef double probability
     cdef uint32_t millionths
     cdef bytes label
@@ -31,10 +39,10 @@ def send_predictions(Documents batch not None, BucketWriter to not None, uint32_
     for index in range(batch.count):
         if predictions[index] is None:
             continue
-        number, probability = predictions[index]
-        if not -1 <= number < len(labels):
-            raise ValueError(f"label {number}")
-        label = b"null" if number < 0 else labels[number]
+        label_index, probability = predictions[index]
+        if not -1 <= label_index < len(labels):
+            raise ValueError(f"label {label_index}")
+        label = b"null" if label_index < 0 else labels[label_index]
         millionths = lrint(probability * 1e6)
         record.used = 0
         record.put(<uint8_t *>&millionths, 4)
@@ -45,13 +53,16 @@ def send_predictions(Documents batch not None, BucketWriter to not None, uint32_
 
 def apply_predictions(Documents batch not None, list received not None, set kept not None, double least,
                       bytes limit not None):
-    """Removes the documents whose label is not among the ``kept`` ones, if there are any, or is too improbable.
+    """Marks documents as removed if their label is not wanted or its probability is too low.
 
     Args:
-        limit: ends their reasons.
+        received: the prediction record of each document, or None if it was not classified.
+        kept: the labels to keep, encoded as JSON. An empty set allows every label.
+        least: the minimum probability.
+        limit: a JSON fragment to append to each removal reason.
 
     Returns:
-        The label and the probability of each document in JSON; None for those that the model has not seen.
+        Two lists with each document's label and probability as JSON, or None if it was not classified.
     """
     cdef list labels = [None] * batch.count
     cdef list scores = [None] * batch.count

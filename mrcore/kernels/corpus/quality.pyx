@@ -1,4 +1,4 @@
-"""Judges batches of documents by limits on statistics of their text (``csrc/corpus/mr_quality.h``)."""
+"""Checks batches of documents against limits on their text statistics (``csrc/corpus/mr_quality.h``)."""
 from libc.stdint cimport int32_t, int64_t, uint8_t, uint32_t
 
 from mrcore.kernels.base cimport _c
@@ -51,18 +51,19 @@ STATISTICS = (  # in the order of mr_quality_statistic
 
 
 cdef void *address(bytearray memory):
+    """Returns a pointer to the contents of ``memory``, or NULL if it is None."""
     return NULL if memory is None else <char *>memory
 
 
 cdef class QualityJudge:
-    """Applies rules to one batch at a time.
+    """Applies quality rules to documents, one batch at a time.
 
     Args:
-        rules: a statistic with its least and greatest allowed value, for each rule; in the order of ``STATISTICS``.
+        rules: a ``(statistic, minimum, maximum)`` tuple for each rule, in the order of ``STATISTICS``.
         line_rules: the fields of ``mr_quality_line_rules`` by name.
-        stop_words: as UTF-8.
-        punctuation: whether each symbol is a word of its own.
-        scratch: returns aligned memory of at least a given size, which is valid until it is called again.
+        stop_words: the stop words, encoded as UTF-8.
+        punctuation: whether each punctuation symbol counts as a separate word.
+        scratch: a function that returns aligned memory of at least the given size, valid until its next call.
     """
 
     cdef mr_quality quality
@@ -74,17 +75,19 @@ cdef class QualityJudge:
         self.rules = bytearray(len(rules) * sizeof(mr_quality_rule))
         cdef mr_quality_rule *table = <mr_quality_rule *>address(self.rules)
         cdef size_t i
-        for i, (name, least, most) in enumerate(rules):
-            table[i] = mr_quality_rule(STATISTICS.index(name), least, most)
+        for i, (name, minimum, maximum) in enumerate(rules):
+            table[i] = mr_quality_rule(STATISTICS.index(name), minimum, maximum)
             if i and table[i].statistic < table[i - 1].statistic:
-                raise ValueError(f"the rule for {name} is out of order")
+                raise ValueError(
+                    f"the rule for {name} is out of order: rules must follow the order of STATISTICS"
+                )
         self.quality.rules = table
         self.quality.rule_count = len(rules)
         self.quality.lines = line_rules
         self.quality.punctuation = punctuation
         self.rewrites = any(line_rules.values())
         self.scratch = scratch
-        self.quality.stop_slots = 4 * len(stop_words) + 512  # so that few other words meet a used slot
+        self.quality.stop_slots = 4 * len(stop_words) + 512  # sparse, so other words rarely hit a used slot
         self.stop_words = bytearray(self.quality.stop_slots * sizeof(mr_quality_stop_word))
         self.quality.stop_words = <mr_quality_stop_word *>address(self.stop_words)
         for word in stop_words:
@@ -92,10 +95,14 @@ cdef class QualityJudge:
             mr_quality_add_stop_word(&self.quality, padded, len(word))
 
     def judge(self, const uint8_t[::1] data not None, const int64_t[::1] offsets not None, bint statistics):
-        """Returns the fields of :class:`mrcore.corpus.quality_rules.Judged` for the texts between the offsets.
+        """Applies the rules to the texts in ``data``, where text i spans ``offsets[i]`` to ``offsets[i + 1]``.
+
+        Returns:
+            The fields of :class:`mrcore.corpus.quality_rules.Judged`.
 
         Raises:
-            ValueError: the offsets do not fit the data and its padding, or the scratch memory is unsuitable.
+            ValueError: the offsets do not fit the data and its padding, or the scratch memory is too small or
+                misaligned.
         """
         cdef Py_ssize_t count = offsets.shape[0] - 1
         if count < 0 or offsets[0] < 0 or not offsets[0] <= offsets[count] <= data.shape[0] - MR_QUALITY_PADDING:
@@ -118,24 +125,24 @@ cdef class QualityJudge:
         )
 
     cdef run(self, mr_quality_batch *batch):
-        """Returns the scratch memory with which the kernel succeeded."""
+        """Runs the kernel, growing the scratch memory until it is large enough, and returns that memory."""
         cdef const _c.mr_dispatch *cpu = dispatch()
         cdef uint8_t[::1] view
         cdef uint8_t *start
-        cdef size_t room = 0
-        cdef _c.mr_status status = mr_quality_judge(&self.quality, cpu, batch, NULL, &room)
+        cdef size_t capacity = 0
+        cdef _c.mr_status status = mr_quality_judge(&self.quality, cpu, batch, NULL, &capacity)
         while status == _c.MR_NEED_ROOM:
-            # Released, so that its owner can unmap it.
+            # Drop the references to the old memory, so that its owner can unmap it.
             view = None
             memory = None
-            memory = self.scratch(room)
+            memory = self.scratch(capacity)
             view = memory
-            if <size_t>view.shape[0] < room or <size_t>&view[0] % 8:
-                raise ValueError(f"the scratch memory must be aligned and have {room} bytes")
+            if <size_t>view.shape[0] < capacity or <size_t>&view[0] % 8:
+                raise ValueError(f"the scratch memory must be aligned and have {capacity} bytes")
             start = &view[0]
-            room = view.shape[0]
+            capacity = view.shape[0]
             with nogil:
-                status = mr_quality_judge(&self.quality, cpu, batch, start, &room)
+                status = mr_quality_judge(&self.quality, cpu, batch, start, &capacity)
         if status != _c.MR_OK:
             raise ValueError("the offsets must ascend, by at most 1 GiB at a time")
         return memory

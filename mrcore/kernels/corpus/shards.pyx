@@ -1,9 +1,11 @@
-"""The loops over the documents of token shards; :mod:`mrcore.corpus.tokens.shards` describes their tasks.
+"""The per-document loops that build token shards; :mod:`mrcore.corpus.tokens.shards` describes the tasks.
+
+A shard's *map* is a CSV file with one line per document: its token range, id, source file and row.
 
 Numbers in records are little-endian::
 
-    document := position:u64 id-size:u32 ids-size:u64 id ids       in pieces; the id is in JSON
-    origin   := tokens:u32 size:u32 text                           the end of the document's line in the map
+    document := position:u64 id-size:u32 ids-size:u64 id ids       sent in pieces; the id is JSON
+    origin   := tokens:u32 size:u32 text                           the text ends the document's line in the map
 """
 from libc.stdint cimport int64_t, uint8_t, uint32_t, uint64_t
 from libc.string cimport memcpy
@@ -21,8 +23,8 @@ cdef enum:
     LENGTHS_STREAM = 0
     ORIGINS_STREAM = 1
     IDS_STREAM = 2
-    BLOCK_BYTES = 256 << 10  # of ids and origins, from which a block is sent
-    NUMBER_ROOM = 32
+    BLOCK_BYTES = 256 << 10  # a block is sent once its token ids and origins reach this size
+    NUMBER_BYTES = 32
 
 cdef packed struct Document:
     uint64_t position
@@ -40,14 +42,18 @@ STREAMS = 3
 
 def send_documents(BucketWriter to not None, uint32_t first, uint32_t partitions, list reasons not None,
                    list keys not None, list positions not None, list written_ids not None, list encoded not None):
-    """Sends each document without a reason to one of some partitions from ``first`` on, in the order of the keys."""
+    """Sends each tokenized document that has no removal reason to the shuffle.
+
+    Documents are range-partitioned by their 64-bit keys over ``partitions`` partitions, starting at partition
+    ``first``. All lists have one item per document.
+    """
     cdef Scratch record = Scratch()
     cdef Document head
     cdef uint8_t[8] key_bytes
     cdef uint64_t key
     cdef bytes written_id, ids
     if not len(reasons) == len(keys) == len(positions) == len(written_ids) == len(encoded):
-        raise ValueError("lists of different lengths")
+        raise ValueError("reasons, keys, positions, written_ids and encoded have different lengths")
     for index in range(len(reasons)):
         if reasons[index] is not None or encoded[index] is None:
             continue
@@ -63,15 +69,16 @@ def send_documents(BucketWriter to not None, uint32_t first, uint32_t partitions
         send_pieces(to, first + scaled(key, partitions), mr_string(&key_bytes[0], 8), record.bytes, record.used)
 
 
-cdef int put_integer(Scratch out, int64_t number, char behind) except -1:
-    out.used += mr_int64_format(number, room_for(out, NUMBER_ROOM))
-    out.bytes[out.used] = behind
+cdef int put_integer(Scratch out, int64_t number, char separator) except -1:
+    """Appends a number in decimal, followed by ``separator``."""
+    out.used += mr_int64_format(number, room_for(out, NUMBER_BYTES))
+    out.bytes[out.used] = separator
     out.used += 1
     return 0
 
 
 cdef bint is_plain(const uint8_t *text, size_t size) noexcept:
-    """Whether a text means the same in a string of JSON and in CSV."""
+    """Returns whether the contents of a JSON string can be copied to a CSV field unchanged."""
     cdef size_t index
     for index in range(size):
         if text[index] in b',"\\':
@@ -80,13 +87,15 @@ cdef bint is_plain(const uint8_t *text, size_t size) noexcept:
 
 
 cdef class BlockWriter:
-    """Turns the documents of a partition into the blocks of the three streams.
+    """Splits the documents of a partition into three streams of blocks: lengths, origins and token ids.
 
     Args:
-        number: of the partition.
-        start, end: the packed tokens around each document.
-        files: for each run of positions, in order: the first one, its row, and its file as a cell of CSV.
-        cell_of: returns the cell for an id in JSON that is no plain string.
+        number: the partition number.
+        width: the size of a token id in bytes.
+        start, end: the packed tokens to insert before and after each document.
+        files: for each range of document positions, in ascending order: the first position, its row number, and the
+            source file's name as a CSV field.
+        cell_of: a function that converts a JSON id other than a plain string to a CSV field.
     """
 
     cdef BucketWriter to
@@ -100,7 +109,7 @@ cdef class BlockWriter:
     def __cinit__(self, BucketWriter to not None, uint64_t number, size_t width, bytes start not None,
                   bytes end not None, list files not None, cell_of):
         if width not in (2, 4):
-            raise ValueError(f"ids of {width} bytes")
+            raise ValueError(f"token ids must have 2 or 4 bytes, got ids of {width} bytes")
         self.to = to
         self.number = number
         self.width = width
@@ -114,7 +123,7 @@ cdef class BlockWriter:
         self.ids = Scratch()
 
     def write(self, Records records not None):
-        """Takes all documents, and returns their number and that of their tokens."""
+        """Writes all documents in ``records``, and returns the document count and the token count."""
         cdef uint64_t documents = 0
         cdef uint64_t tokens = 0
         while not records.is_over:
@@ -127,25 +136,27 @@ cdef class BlockWriter:
         return documents, tokens
 
     cdef int64_t add(self, Records records) except -1:
+        """Consumes the records of one document, appends it to the current block, and returns its token count."""
         cdef Document head
         cdef Origin origin = Origin(0, 0)
         cdef size_t ids_start = self.ids.used
         cdef size_t origin_start = self.origins.used
-        cdef size_t taken
+        cdef size_t header_size
         if records.value.size >= sizeof(Document):
             memcpy(&head, records.value.at, sizeof(Document))
         if records.value.size < sizeof(Document) or records.value.size - sizeof(Document) < head.id_size:
             raise CorruptionError("an intermediate file has a damaged document: run the job again")
-        self.origins.put(<uint8_t *>&origin, sizeof(Origin))  # its place
+        self.origins.put(<uint8_t *>&origin, sizeof(Origin))  # placeholder, overwritten below
         self.put_origin(head.position, records.value.at + sizeof(Document), head.id_size)
         self.ids.put(self.start, len(self.start))
-        taken = sizeof(Document) + head.id_size
+        # The token ids may span several records, of which only the first has a header.
+        header_size = sizeof(Document) + head.id_size
         while True:
-            if records.is_over or records.value.size - taken > head.ids_size:
+            if records.is_over or records.value.size - header_size > head.ids_size:
                 raise CorruptionError("an intermediate file has damaged token ids: run the job again")
-            self.ids.put(records.value.at + taken, records.value.size - taken)
-            head.ids_size -= records.value.size - taken
-            taken = 0
+            self.ids.put(records.value.at + header_size, records.value.size - header_size)
+            head.ids_size -= records.value.size - header_size
+            header_size = 0
             records.advance()
             if not head.ids_size:
                 break
@@ -156,22 +167,24 @@ cdef class BlockWriter:
         return origin.tokens
 
     cdef int put_origin(self, uint64_t position, const uint8_t *written_id, size_t size) except -1:
-        cdef bytes cell
+        """Appends the end of a document's CSV line to the origins: its id, source file and row number."""
+        cdef bytes field
         cdef int64_t first_position, first_row
         if size >= 2 and written_id[0] == ord('"') and is_plain(written_id + 1, size - 2):
             self.origins.put(written_id + 1, size - 2)
         elif size and ord("0") <= written_id[0] <= ord("9"):
             self.origins.put(written_id, size)
         elif size:
-            cell = self.cell_of(written_id[:size])
-            self.origins.put(cell, len(cell))
-        first_position, first_row, cell = self.files[max(1, bisect_right(self.first_positions, position)) - 1]
+            field = self.cell_of(written_id[:size])
+            self.origins.put(field, len(field))
+        first_position, first_row, field = self.files[max(1, bisect_right(self.first_positions, position)) - 1]
         self.origins.put(b",", 1)
-        self.origins.put(cell, len(cell))
+        self.origins.put(field, len(field))
         self.origins.put(b",", 1)
         return put_integer(self.origins, first_row + <int64_t>position - first_position, b"\n")
 
     cdef int flush(self) except -1:
+        """Sends the current block of each stream, keyed by partition and block number, and starts a new block."""
         cdef uint8_t[16] key_bytes
         cdef mr_string key = mr_string(&key_bytes[0], 16)
         put(&key_bytes[0], self.number)
@@ -188,7 +201,7 @@ cdef class BlockWriter:
 
 
 cdef class MapReader:
-    """Makes the lines of maps, given an iterator over the blocks of origins."""
+    """Builds the CSV lines that map token ranges to documents, from an iterator over blocks of origin records."""
 
     cdef object blocks
     cdef bytes block
@@ -199,27 +212,30 @@ cdef class MapReader:
         self.block = b""
 
     cdef const uint8_t *next(self, Origin *origin) except NULL:
-        """Returns the text of the next origin, which stays valid until the next call."""
-        cdef size_t rest
+        """Reads the next record's header into ``origin``, and returns its text, valid until the next call."""
+        cdef size_t remaining
         if self.at == <size_t>len(self.block):
             self.block = next(self.blocks, b"")
             self.at = 0
-        rest = len(self.block) - self.at
-        if rest >= sizeof(Origin):
+        remaining = len(self.block) - self.at
+        if remaining >= sizeof(Origin):
             memcpy(origin, <const uint8_t *>self.block + self.at, sizeof(Origin))
-        if rest < sizeof(Origin) or rest - sizeof(Origin) < origin.size:
+        if remaining < sizeof(Origin) or remaining - sizeof(Origin) < origin.size:
             raise CorruptionError("an intermediate file lacks documents: run the job again")
         self.at += sizeof(Origin) + origin.size
         return <const uint8_t *>self.block + self.at - origin.size
 
     def skip(self, uint64_t documents):
-        """Passes over so many documents."""
+        """Skips the given number of documents."""
         cdef Origin origin
         for _ in range(documents):
             self.next(&origin)
 
     def write(self, write, uint32_t[::1] lengths not None):
-        """Writes the map of as many documents as ``lengths`` has room for, fills that, and returns their tokens."""
+        """Passes the CSV lines of the next ``len(lengths)`` documents to ``write``.
+
+        Stores each document's token count in ``lengths``, and returns the total.
+        """
         cdef Scratch lines = Scratch()
         cdef Origin origin
         cdef int64_t start = 0

@@ -20,11 +20,11 @@ cdef enum:
 
 
 cdef class TokenPacker:
-    """Writes ids as little-endian integers of ``width`` bytes.
+    """Packs token ids as little-endian integers of ``width`` bytes.
 
     Args:
-        entries: all ids are below this number.
-        special_ids: that a text must not yield.
+        entries: the vocabulary size; all ids are below it.
+        special_ids: the ids of special tokens, which must not occur in tokenized text.
     """
 
     cdef size_t width
@@ -32,7 +32,9 @@ cdef class TokenPacker:
 
     def __init__(self, size_t width, size_t entries, special_ids):
         if width not in (2, 4) or entries > <uint64_t>1 << 8 * width:
-            raise ValueError(f"{entries} ids in {width} bytes")
+            raise ValueError(
+                f"cannot store {entries} ids in {width} bytes: the width must be 2 or 4, and hold every id"
+            )
         self.width = width
         self.is_special = bytearray(entries)
         for special_id in special_ids:
@@ -41,12 +43,12 @@ cdef class TokenPacker:
             self.is_special[special_id] = 1
 
     def pack(self, exporter):
-        """Returns the ids of an object with ``__dlpack__``; None if one is special.
+        """Returns the packed ids of a tensor that has ``__dlpack__``, or None if it contains a special id.
 
         Raises:
-            ValueError: they are not a vector of int64 in main memory, or one is out of range.
+            ValueError: the tensor is not a vector of int64 in main memory, or an id is out of range.
         """
-        capsule = exporter.__dlpack__()  # it is not renamed, so it frees the tensor
+        capsule = exporter.__dlpack__()  # not renamed to "used_dltensor", so its destructor frees the tensor
         cdef const DLTensor *tensor = <const DLTensor *>PyCapsule_GetPointer(capsule, "dltensor")
         if (tensor.device_type != DEVICE_CPU or tensor.ndim != 1 or tensor.type_code != TYPE_INT
                 or tensor.type_bits != 64 or tensor.type_lanes != 1):
@@ -57,7 +59,7 @@ cdef class TokenPacker:
         cdef bytes packed = PyBytes_FromStringAndSize(NULL, count * self.width)
         if not count:
             return packed
-        cdef const char *ids = <const char *>tensor.data + tensor.byte_offset  # they may be unaligned
+        cdef const char *ids = <const char *>tensor.data + tensor.byte_offset  # may be unaligned
         cdef char *out = PyBytes_AS_STRING(packed)
         cdef const uint8_t *is_special = self.is_special
         cdef uint64_t token, entries = len(self.is_special)

@@ -15,10 +15,11 @@ INCOMPLETE = 1
 
 
 def parse_header(const uint8_t[::1] record not None):
-    """Returns the header at the start of some bytes, or else the number of its ``mr_warc_fault``.
+    """Parses the WARC header at the start of ``record``.
 
-    A header is its size, the length of the content, and the record's type in lower case, id, URL, date and segment
-    number.
+    Returns:
+        ``(header size, content length, lower-case record type, id, URL, date, segment number)``, or an
+        ``mr_warc_fault`` code if the header is incomplete or malformed.
     """
     cdef mr_warc_header header
     cdef int fault = mr_warc_parse(&record[0], record.shape[0], &header) if record.shape[0] else INCOMPLETE
@@ -31,7 +32,7 @@ def parse_header(const uint8_t[::1] record not None):
 
 
 cdef bytes unfolded(mr_string value):
-    """Returns a value with one space in place of each line end and the blanks around it (WARC 1.1, section 4)."""
+    """Returns a header value with each line break and the blanks around it as one space (WARC 1.1, section 4)."""
     if not value.size:
         return b""
     cdef bytes text = value.at[:value.size]

@@ -1,4 +1,4 @@
-# What the kernels use of csrc/expr/. Those of this folder cimport it as `_c`.
+# Cython declarations for csrc/expr/. The kernels in this package cimport this file as `_c`.
 from mrcore.kernels.base._c cimport *
 
 cdef extern from "expr/mr_convert.h" nogil:

@@ -1,7 +1,9 @@
-"""The operations of expressions on cells (``csrc/expr/mr_cell_functions.h``).
+"""Expression operations on cells (``csrc/expr/mr_cell_functions.h``).
 
-A row that the kernel does not compute goes to a Python function, with only the arguments as objects. So an operation
-that has no kernel costs its own time, and leaves the rest of its stage native.
+A *cell* is a nested value, wide number or UUID encoded as bytes; see :mod:`mrcore.kernels.values.cell_types`.
+
+Rows that the kernel cannot compute fall back to a Python function, and only its arguments are converted to objects. An
+operation without a kernel is therefore slow itself, but the rest of its stage stays native.
 """
 from cpython.bytes cimport PyBytes_AS_STRING
 from libc.string cimport memcpy
@@ -43,7 +45,7 @@ cdef extern from "expr/mr_nulls.h" nogil:
     void mr_nulls_clear(mr_column *out, size_t rows)
 
 
-KERNELS = (  # by their number in mr_cell_functions.h
+KERNELS = (  # in the order of mr_cell_operation
     "python", "same", "json", "finite_json", "json_field", "uuid_text", "member", "of_members", "text", "key",
     "of_key", "limb", "of_limbs", "float", "mean", "int", "rescale", "equal", "less", "add", "subtract", "multiply",
 )
@@ -52,6 +54,7 @@ INT_MIN = -9_223_372_036_854_775_808
 
 
 cdef object object_in(const mr_column *column, size_t row, object decode):
+    """Returns a row's value as a Python object. Byte strings are passed through ``decode`` unless it is None."""
     cdef double real
     if mr_is_null(column, row):
         return None
@@ -64,8 +67,11 @@ cdef object object_in(const mr_column *column, size_t row, object decode):
     return real
 
 
-cdef bint repeats(const mr_column *column, size_t row) noexcept:
-    """Whether a row certainly has the value of the one before it, as those of a literal do."""
+cdef bint repeats_previous(const mr_column *column, size_t row) noexcept:
+    """Returns whether a row is known to have the previous row's value, as in a constant column.
+
+    Strings are compared by address, so equal strings may give False.
+    """
     if mr_is_null(column, row) != mr_is_null(column, row - 1):
         return False
     if not mr_type_is_text(column.type):
@@ -75,6 +81,7 @@ cdef bint repeats(const mr_column *column, size_t row) noexcept:
 
 
 def _decoder(str kind):
+    """Returns the function that decodes bytes of type ``kind`` to an object, or None if none is needed."""
     return decoder_of(kind) if is_cell(kind) else {"string": bytes.decode, "json": decode_text}.get(kind)
 
 
@@ -83,15 +90,16 @@ def _text_bytes(value):
 
 
 cdef class CellFunction(Function):
-    """An operation of up to three columns.
+    """An operation on up to three columns that falls back to Python for rows that its kernel cannot compute.
 
     Args:
         kernel: one of :data:`KERNELS`.
-        types: of the arguments, and then of the result.
-        compute: takes the arguments as objects, and returns one of the result's type; of text, also its bytes. An
-            ``OverflowError`` is the user's, as for :class:`mrcore.kernels.expr.function.Function`.
-        number: an option of the kernel.
-        takes_nulls: ``compute`` gets nulls; otherwise they give null.
+        types: the argument types, followed by the result type.
+        compute: the Python fallback. It takes the arguments as objects and returns a value of the result type; text may
+            be returned as bytes. An ``OverflowError`` is reported to the user, as described in
+            :class:`mrcore.kernels.expr.function.Function`.
+        number: a kernel-specific option.
+        takes_nulls: whether ``compute`` is called for null arguments. If not, they give null.
     """
 
     cdef mr_cell_call call
@@ -108,7 +116,10 @@ cdef class CellFunction(Function):
         self.call.scale_b = scale_of(arguments[min(1, len(arguments) - 1)])
         self.call.scale_out = scale_of(result)
         if (kernel == "rescale" and self.call.scale_out < self.call.scale_a) or (takes_nulls and kernel != "python"):
-            raise ValueError(f"the kernel {kernel} cannot compute this call")
+            raise ValueError(
+                f"the kernel {kernel} cannot compute this call: only 'python' accepts nulls, and 'rescale' cannot "
+                "reduce the scale"
+            )
         if kernel in ("json", "of_members"):
             self.codec = codec_of(layout_in(arguments[0] if kernel == "json" else result))
             self.call.layout = self.codec.nodes
@@ -116,14 +127,15 @@ cdef class CellFunction(Function):
         self.compute = compute
         self.encode = encoder_of(result) if is_cell(result) else _text_bytes
         self.takes_nulls = takes_nulls
-        self.is_cached = False  # a value of a dictionary that is in no row must not fail
+        self.is_cached = False  # a dictionary entry that no row uses must not cause an error
 
     cdef mr_status run(
         self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
     ) noexcept nogil:
-        cdef mr_room_left room = mr_room_left(text.at + text.used, text.at + text.room)
+        """Computes a batch into ``out``, calling the Python fallback for each row that the kernel rejects."""
+        cdef mr_room_left free_space = mr_room_left(text.at + text.used, text.at + text.room)
         cdef size_t row = 0
-        cdef size_t computed = rows  # the last row that Python has computed
+        cdef size_t last_python_row = rows  # the last row computed by the fallback; `rows` if there is none
         cdef mr_status status
         out.nulls = 0
         if not self.takes_nulls:
@@ -133,26 +145,28 @@ cdef class CellFunction(Function):
                     mr_nulls_add(out, row, rows)
         row = 0
         while True:
-            status = mr_cell_compute(&self.call, out, a, b, c, &row, rows, &room)
+            # The kernel stops with MR_CORRUPT at a row that it cannot compute, and is resumed after that row.
+            status = mr_cell_compute(&self.call, out, a, b, c, &row, rows, &free_space)
             if status != MR_CORRUPT:
                 break
             with gil:
                 try:
-                    if row == computed + 1 and repeats(a, row) and repeats(b, row) and repeats(c, row):
-                        status = self.repeat(out, row, rows)
+                    if row == last_python_row + 1 and repeats_previous(a, row) and repeats_previous(b, row) and repeats_previous(c, row):
+                        status = self.copy_previous_result(out, row, rows)
                     else:
-                        status = self.put(out, row, rows, self.value_of(a, b, c, row), &room)
+                        status = self.put(out, row, rows, self.compute_in_python(a, b, c, row), &free_space)
                 except BaseException as error:
                     self.error = error
             if status:
                 break
-            computed = row
+            last_python_row = row
             row += 1
-        text.used = text.room + 1 if status == MR_NEED_ROOM else room.at - text.at
+        text.used = text.room + 1 if status == MR_NEED_ROOM else free_space.at - text.at
         mr_nulls_clear(out, rows)
         return status
 
-    cdef object value_of(self, const mr_column *a, const mr_column *b, const mr_column *c, size_t row):
+    cdef object compute_in_python(self, const mr_column *a, const mr_column *b, const mr_column *c, size_t row):
+        """Calls the Python fallback with the arguments in ``row``, and returns its result."""
         cdef size_t count = len(self.decoders)
         values = [object_in(a, row, self.decoders[0])]
         if count > 1:
@@ -161,7 +175,7 @@ cdef class CellFunction(Function):
             values.append(object_in(c, row, self.decoders[2]))
         return self.compute(*values)
 
-    cdef mr_status repeat(self, mr_column *out, size_t row, size_t rows) noexcept:
+    cdef mr_status copy_previous_result(self, mr_column *out, size_t row, size_t rows) noexcept:
         if mr_is_null(out, row - 1):
             mr_nulls_add(out, row, rows)
         elif mr_type_is_text(out.type):
@@ -170,15 +184,16 @@ cdef class CellFunction(Function):
             out.numbers[row] = out.numbers[row - 1]
         return MR_OK
 
-    cdef mr_status put(self, mr_column *out, size_t row, size_t rows, object value, mr_room_left *room) except *:
+    cdef mr_status put(self, mr_column *out, size_t row, size_t rows, object value, mr_room_left *free_space) except *:
+        """Stores a Python value in a row of ``out``. Returns ``MR_NEED_ROOM`` if its bytes do not fit."""
         cdef double real
-        cdef bytes cell
+        cdef bytes encoded
         if value is None:
             mr_nulls_add(out, row, rows)
         elif mr_type_is_text(out.type):
-            cell = self.encode(value)
-            out.strings[row] = mr_string(room.at, len(cell))
-            return MR_OK if mr_room_put(room, PyBytes_AS_STRING(cell), len(cell)) else MR_NEED_ROOM
+            encoded = self.encode(value)
+            out.strings[row] = mr_string(free_space.at, len(encoded))
+            return MR_OK if mr_room_put(free_space, PyBytes_AS_STRING(encoded), len(encoded)) else MR_NEED_ROOM
         elif out.type == MR_TYPE_FLOAT:
             real = value
             memcpy(&out.numbers[row], &real, sizeof(real))

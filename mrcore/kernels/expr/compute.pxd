@@ -13,10 +13,10 @@ cdef class Computer:
     cdef bytearray steps, wanted
     cdef size_t read, count, columns
     cdef _c.mr_computer computer
-    cdef int make_caches(self, list steps, set fixed) except -1
-    cdef int fill_set(self, mr_column *column, values, bint as_it_is) except -1
+    cdef int make_caches(self, list steps, set constant_columns) except -1
+    cdef int fill_set(self, mr_column *column, values, bint keeps_bits) except -1
     cdef int fill(self, mr_column *column, value) except -1
     cdef int grow(self) except -1
-    cdef int watch(self, size_t step, const mr_column *given, const mr_column *made) except -1
-    cdef int compute(self, const mr_column *given, size_t rows) except -1
+    cdef int watch(self, size_t step, const mr_column *argument, const mr_column *result) except -1
+    cdef int compute(self, const mr_column *inputs, size_t rows) except -1
     cdef const mr_column *result(self, size_t index) noexcept

@@ -1,6 +1,6 @@
-"""The operations of the namespace ``dt``; ``csrc/expr/mr_times.h`` computes them.
+"""The ``dt.*`` operations of expressions (``csrc/expr/mr_times.h``).
 
-:mod:`mrcore.engine.expr.dt_operations` makes their options. Its Python functions call :meth:`TimeFunction.of`.
+:mod:`mrcore.engine.expr.dt_operations` builds their options. Its Python implementations call :meth:`TimeFunction.of`.
 """
 from libc.string cimport memcpy, memset
 
@@ -58,7 +58,7 @@ PARTS = (
     "microsecond", "nanosecond",
 )
 CHOICES = ("raise", "null", "earliest", "latest")
-"""What becomes of a time that the clocks of a zone show twice, or never."""
+"""The ways to resolve a local time that is ambiguous or does not exist in a time zone."""
 
 cdef enum Kind:
     PART, FLOOR_TO, MOVE, SCALE, TOTAL, PARSE, FORMAT, CONVERT
@@ -67,17 +67,18 @@ KINDS = ("part", "floor_to", "move", "scale", "total", "parse", "format", "conve
 
 
 cdef class TimeFunction(Function):
-    """An operation on one column.
+    """A date or time operation on one column.
 
     Args:
-        kind: one of :data:`KINDS`, which is the function ``mr_times_KIND``.
+        kind: one of :data:`KINDS`, which selects the C function ``mr_times_KIND``.
         given, made: the types of the argument and of the result.
-        numbers: the function's further arguments. Of ``parse``, whether it fails instead of giving null; of
-            ``convert``, ``to_utc`` and the indices of two :data:`CHOICES`.
-        text: the format, the pattern, or the name of the zone. With a zone, ``floor_to`` and ``move`` work on its
-            clocks, and a fourth number of ``move`` is the microseconds that pass afterwards.
-        explain: returns the message for a value that fails, given also whether a range is the cause. A time that
-            Python cannot hold is None.
+        numbers: the C function's remaining arguments. For ``parse``: whether invalid text raises instead of giving
+            null. For ``convert``: ``to_utc``, and the indexes in :data:`CHOICES` for ambiguous and for nonexistent
+            times.
+        text: the format, the pattern, or the name of a time zone. With a zone, ``floor_to`` and ``move`` work in local
+            time, and ``move`` takes a fourth number: the elapsed microseconds to add afterwards.
+        explain: a function ``(value, is_out_of_range)`` that returns the error message for a failed value. The value is
+            None if it is a time that Python cannot represent.
     """
 
     cdef Kind kind
@@ -87,7 +88,7 @@ cdef class TimeFunction(Function):
     cdef bytes text
     cdef mr_string pattern
     cdef mr_zone zone
-    cdef object explain, clocks
+    cdef object explain, zone_info
     cdef Pages days
 
     def __init__(self, str kind not None, str given not None, str made not None, numbers, bytes text not None, explain):
@@ -103,7 +104,7 @@ cdef class TimeFunction(Function):
         if self.kind == CONVERT or (text and self.kind in (FLOOR_TO, MOVE)):
             import zoneinfo
 
-            self.clocks = zoneinfo.ZoneInfo(text.decode())
+            self.zone_info = zoneinfo.ZoneInfo(text.decode())
             self.days = Pages(MR_ZONE_DAYS * sizeof(mr_zone_day))
             self.zone.days = <mr_zone_day *>self.days.address
         if self.kind == CONVERT:
@@ -112,20 +113,20 @@ cdef class TimeFunction(Function):
             self.zone.never = <mr_zone_choice>self.numbers[2]
 
     def of(self, value):
-        """Returns the result for one value of the given type.
+        """Applies the operation to a single Python value, by running it on a one-row batch, and returns the result.
 
         Raises:
-            OverflowError: it fails.
+            OverflowError: the operation fails on this value.
         """
         cdef uint64_t number = 0
         cdef uint64_t result = 0
         cdef uint8_t null = 0
         cdef double real
-        cdef mr_string string, written
+        cdef mr_string string, result_text
         cdef mr_column a, out
         cdef bytes text = b""
-        cdef bytearray room = bytearray(8 * self.pattern.size + 1 if self.kind == FORMAT else 0)
-        cdef mr_arena arena = mr_arena(room, len(room), 0)
+        cdef bytearray buffer = bytearray(8 * self.pattern.size + 1 if self.kind == FORMAT else 0)
+        cdef mr_arena arena = mr_arena(buffer, len(buffer), 0)
         if self.given == _c.MR_TYPE_STRING:
             text = value.encode(errors="replace")
         elif self.given == _c.MR_TYPE_FLOAT:
@@ -134,7 +135,7 @@ cdef class TimeFunction(Function):
         elif self.given == _c.MR_TYPE_INT:
             number = <uint64_t><int64_t>value
         elif count_of(value, <int64_t *>&number) != self.given:
-            raise TypeError(f"a value of another type: {value!r}")
+            raise TypeError(f"the value {value!r} does not have the argument type of this time operation")
         string = mr_string(<const uint8_t *><const char *>text, len(text))
         memset(&a, 0, sizeof(a))
         out = a
@@ -143,21 +144,22 @@ cdef class TimeFunction(Function):
         a.strings = &string
         out.type = self.made
         out.numbers = &result
-        out.strings = &written
+        out.strings = &result_text
         out.null = &null
         if self.run(&out, &a, &a, &a, 1, &arena):
             raise self.error
         if out.nulls:
             return None
         if self.made == _c.MR_TYPE_STRING:
-            return (<const char *>written.at)[:written.size].decode()
+            return (<const char *>result_text.at)[:result_text.size].decode()
         return value_at(&out, 0)
 
     cdef mr_status run(
         self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
     ) noexcept nogil:
+        """Computes a batch into ``out``. If a row fails, sets ``self.error`` and returns ``MR_CORRUPT``."""
         cdef size_t row = 0
-        cdef mr_status status = self.attempt(out, a, rows, text, &row)
+        cdef mr_status status = self.call_kernel(out, a, rows, text, &row)
         if status == _c.MR_OK or status == _c.MR_NEED_ROOM:
             return status
         if status == _c.MR_OVERFLOW:
@@ -171,20 +173,25 @@ cdef class TimeFunction(Function):
         return _c.MR_CORRUPT
 
     cdef size_t first_out_of_range(self, mr_column *out, const mr_column *a, size_t rows) noexcept nogil:
-        cdef mr_column one = a[0]
-        cdef mr_arena none = mr_arena(NULL, 0, 0)
+        """Returns the first row whose result overflows, found by recomputing the rows one at a time."""
+        cdef mr_column single_row = a[0]
+        cdef mr_arena empty_arena = mr_arena(NULL, 0, 0)
         cdef size_t row, ignored
-        one.nulls = 0
+        single_row.nulls = 0
         for row in range(rows):
-            one.numbers = a.numbers + row
-            if not (a.nulls and a.null[row]) and self.attempt(out, &one, 1, &none, &ignored) == _c.MR_OVERFLOW:
+            single_row.numbers = a.numbers + row
+            if not (a.nulls and a.null[row]) and self.call_kernel(out, &single_row, 1, &empty_arena,
+                                                                  &ignored) == _c.MR_OVERFLOW:
                 return row
         return 0
 
-    cdef mr_status attempt(
+    cdef mr_status call_kernel(
         self, mr_column *out, const mr_column *a, size_t rows, mr_arena *text, size_t *row
     ) noexcept nogil:
-        """Computes a batch. ``MR_CORRUPT`` sets the row, and ``MR_FAULT`` the error."""
+        """Runs this operation's C function on a batch, and returns its status.
+
+        On ``MR_CORRUPT``, ``row`` receives the failed row. On ``MR_FAULT``, ``self.error`` is set.
+        """
         cdef const int64_t *n = self.numbers
         if self.kind == CONVERT:
             return self.convert(self.zone, out, a, rows, row)
@@ -206,14 +213,14 @@ cdef class TimeFunction(Function):
         return _c.MR_CORRUPT if row[0] < rows and n[0] else _c.MR_OK
 
     cdef mr_status move_in_zone(self, mr_column *out, const mr_column *a, size_t rows, size_t *row) noexcept nogil:
-        """Converts moments to local times, truncates or moves these, and converts them back."""
+        """Converts UTC timestamps to local time, truncates or shifts them, and converts them back to UTC."""
         cdef const int64_t *n = self.numbers
         cdef uint64_t numbers[4][MR_BATCH]
         cdef uint8_t null[4][MR_BATCH]
         cdef mr_column origins = scratch_column(a, numbers[0], null[0])
         cdef mr_column local = scratch_column(a, numbers[1], null[1])
         cdef mr_column moved = scratch_column(a, numbers[2], null[2])
-        cdef mr_column moments = scratch_column(a, numbers[3], null[3])
+        cdef mr_column instants = scratch_column(a, numbers[3], null[3])
         cdef bint truncates = self.kind == FLOOR_TO
         cdef mr_zone back = self.zone
         back.to_utc = True
@@ -222,20 +229,23 @@ cdef class TimeFunction(Function):
         back.twice = MR_ZONE_BY_ORIGIN
         # With a day of the month, either side of a gap may have another date.
         back.never = MR_ZONE_GAP_END if truncates else MR_ZONE_RAISE if n[1] else MR_ZONE_KEEP_OFFSET
-        # Rounding adds half a period to the moment: on the clock, that could jump over the repeated hour.
+        # Rounding adds half a period in UTC, because in local time that could jump over the repeated hour.
         cdef mr_status status = mr_times_move(self.level, &origins, a, rows, 0, 0, n[3] if truncates else 0)
         status = status or self.convert(self.zone, &local, &origins, rows, row)
         if truncates:
             status = status or mr_times_floor_to(self.level, &moved, &local, rows, <int>n[0], n[1], n[2], 0)
             return status or self.convert(back, out, &moved, rows, row)
         status = status or mr_times_move(self.level, &moved, &local, rows, <int>n[0], <uint32_t>n[1], n[2])
-        status = status or self.convert(back, &moments, &moved, rows, row)
-        return status or mr_times_move(self.level, out, &moments, rows, 0, 0, n[3])
+        status = status or self.convert(back, &instants, &moved, rows, row)
+        return status or mr_times_move(self.level, out, &instants, rows, 0, 0, n[3])
 
     cdef mr_status convert(
         self, mr_zone zone, mr_column *out, const mr_column *a, size_t rows, size_t *row
     ) noexcept nogil:
-        """The zone is a copy: threads may share its table, but not the place in their batches."""
+        """Converts timestamps between UTC and local time, loading missing days into the zone's offset table.
+
+        ``zone`` is passed by value: threads may share its table, but each needs its own row position.
+        """
         cdef mr_status status
         while True:
             status = mr_times_convert(&zone, out, a, rows)
@@ -244,38 +254,41 @@ cdef class TimeFunction(Function):
                 return status
             with gil:
                 try:
-                    self.learn(zone.wanted)
+                    self.load_zone_day(zone.wanted)
                 except BaseException as error:
                     self.error = error
                     return _c.MR_FAULT
 
-    cdef int learn(self, int day) except -1:
-        """Puts a day into the table of the zone."""
-        cdef mr_zone_day *known = &self.zone.days[<uint32_t>(day - MR_ZONE_FIRST) % MR_ZONE_DAYS]
+    cdef int load_zone_day(self, int day) except -1:
+        """Caches the zone's UTC offsets at the start and end of ``day``, and the second at which they change."""
+        cdef mr_zone_day *entry = &self.zone.days[<uint32_t>(day - MR_ZONE_FIRST) % MR_ZONE_DAYS]
         cdef int64_t start = <int64_t>min(max(day, MR_DATE_MIN + 2), MR_DATE_MAX - 2) * 86400
         cdef int low = 0
         cdef int high = 86400
         cdef int middle
-        cdef int before = self.shift_at(start)
-        cdef int after = self.shift_at(start + high)
+        cdef int before = self.utc_offset_at(start)
+        cdef int after = self.utc_offset_at(start + high)
+        # Binary search for the transition; a day has at most one.
         while before != after and high - low > 1:
             middle = (low + high) // 2
-            if self.shift_at(start + middle) == before:
+            if self.utc_offset_at(start + middle) == before:
                 low = middle
             else:
                 high = middle
-        known.day = day - MR_ZONE_FIRST
-        known.before = before
-        known.after = after
-        known.change = high
+        entry.day = day - MR_ZONE_FIRST
+        entry.before = before
+        entry.after = after
+        entry.change = high
         return 0
 
-    cdef object shift_at(self, int64_t second):
-        at = object_of(_c.MR_TYPE_TIMESTAMP, second * 1000000).replace(tzinfo=self.clocks)
-        return int(self.clocks.fromutc(at).utcoffset().total_seconds())
+    cdef object utc_offset_at(self, int64_t second):
+        """Returns the zone's UTC offset in seconds at the given Unix time."""
+        instant = object_of(_c.MR_TYPE_TIMESTAMP, second * 1000000).replace(tzinfo=self.zone_info)
+        return int(self.zone_info.fromutc(instant).utcoffset().total_seconds())
 
 
 cdef inline mr_column scratch_column(const mr_column *like, uint64_t *numbers, uint8_t *null) noexcept nogil:
+    """Returns a copy of the column struct ``like`` that uses the given buffers."""
     cdef mr_column column = like[0]
     column.numbers = numbers
     column.null = null
@@ -283,6 +296,7 @@ cdef inline mr_column scratch_column(const mr_column *like, uint64_t *numbers, u
 
 
 cdef object value_at(const mr_column *column, size_t row):
+    """Returns a row's value as a Python object, or None for a time outside Python's range."""
     cdef double real
     if column.type == _c.MR_TYPE_STRING:
         return (<const char *>column.strings[row].at)[:column.strings[row].size].decode(errors="replace")

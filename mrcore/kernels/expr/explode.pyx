@@ -1,4 +1,4 @@
-"""Makes a row of each element of lists (``csrc/expr/mr_explode.h``)."""
+"""Expands list columns into one row per element (``csrc/expr/mr_explode.h``)."""
 from mrcore.kernels.base._c cimport MR_TYPE_BINARY, MR_TYPE_JSON, mr_column, mr_status, uint8_t, uint32_t
 from mrcore.kernels.base.memory cimport Pages, numbers_of
 from mrcore.kernels.expr.list_functions cimport error_of, mr_list_fault
@@ -26,20 +26,21 @@ cdef extern from "expr/mr_explode.h" nogil:
 
 
 cdef class Exploder:
-    """Explodes batches.
+    """Expands the list columns of each batch into one row per element.
 
     Args:
-        types: of their columns.
-        lists: for each column that explodes, its index, its name, and the type of its elements.
-        empty_as_null, keep_nulls: a row whose first list is empty, or null, gives a row of nulls; else none.
+        types: the types of the input columns.
+        lists: ``(column index, name, element type)`` for each column to explode.
+        empty_as_null: whether a row whose first list is empty gives a row with null elements, instead of no row.
+        keep_nulls: whether a row whose first list is null gives a row with null elements, instead of no row.
     """
 
     cdef mr_explode state
-    cdef Columns made
+    cdef Columns output
     cdef Pages spare
     cdef bytearray places, left
     cdef tuple lists
-    cdef dict layouts  # of the columns with cells, by index
+    cdef dict layouts  # column index -> layout, for lists stored as binary cells instead of JSON
     cdef list codecs
 
     def __init__(self, types, lists, bint empty_as_null=False, bint keep_nulls=True):
@@ -47,11 +48,11 @@ cdef class Exploder:
         kinds = {index: kind for index, _, kind in self.lists}
         if not kinds or len(kinds) < len(self.lists) or not all([0 <= index < len(types) for index in kinds]):
             raise ValueError(f"lists {self.lists} among {len(types)} columns")
-        self.made = Columns([kinds.get(index, kind) for index, kind in enumerate(types)])
+        self.output = Columns([kinds.get(index, kind) for index, kind in enumerate(types)])
         self.spare = Pages()
         self.places = numbers_of(list(kinds))
         self.left = bytearray(len(kinds) * sizeof(mr_exploded))
-        self.state.columns = self.made.count
+        self.state.columns = self.output.count
         self.state.lists = len(kinds)
         self.state.places = <const uint32_t *><uint8_t *>self.places
         self.state.left = <mr_exploded *><uint8_t *>self.left
@@ -61,9 +62,10 @@ cdef class Exploder:
         self.codecs = []
         for number, (index, _, kind) in enumerate(self.lists):
             if index in self.layouts:
-                self.take_cells(&self.state.left[<size_t>number], self.layouts[index], kind)
+                self.set_cell_layout(&self.state.left[<size_t>number], self.layouts[index], kind)
 
-    cdef int take_cells(self, mr_exploded *column, layout, str kind) except -1:
+    cdef int set_cell_layout(self, mr_exploded *column, layout, str kind) except -1:
+        """Configures ``column`` to read binary-encoded lists with the given layout and element type."""
         if layout.kind != "list" or not (is_nested(kind) or kind == layout.children[0].plain_type):
             raise ValueError(f"cells of kind {layout.kind} have no elements of type {kind}")
         cdef CellCodec codec = CellCodec(layout)
@@ -73,6 +75,7 @@ cdef class Exploder:
         return 0
 
     cdef object error_of_fault(self):
+        """Returns the exception that describes the kernel's last failure."""
         cdef const mr_list_fault *fault = &self.state.fault
         index, name, kind = self.lists[fault.number]
         if index in self.layouts:
@@ -83,35 +86,38 @@ cdef class Exploder:
         return OverflowError(f"explode({name!r}): {error}")
 
     cdef int begin(self, Columns columns) except -1:
+        """Checks the column types of a new batch, and resets the kernel to its first row."""
         cdef size_t index, row, size = 1
-        if columns.count != self.made.count:
-            raise ValueError(f"{columns.count} columns, not {self.made.count}")
-        places = [one[0] for one in self.lists]
+        if columns.count != self.output.count:
+            raise ValueError(f"the batch has {columns.count} columns, not {self.output.count} as expected")
+        list_indexes = [spec[0] for spec in self.lists]
         for index in range(columns.count):
-            is_json = index in places and index not in self.layouts
-            wanted = MR_TYPE_JSON if is_json else MR_TYPE_BINARY if index in places else self.made.column[index].type
-            if columns.column[index].type != wanted:
-                raise ValueError(f"column {index} has another type")
+            is_json = index in list_indexes and index not in self.layouts
+            expected_type = MR_TYPE_JSON if is_json else MR_TYPE_BINARY if index in list_indexes else self.output.column[index].type
+            if columns.column[index].type != expected_type:
+                raise ValueError(
+                    f"column {index} of the batch does not have the type that the Exploder was created for"
+                )
             for row in range(columns.rows if is_json else 0):
                 size += columns.column[index].strings[row].size
-        self.spare.reserve(size)  # only strings with escapes touch it
+        self.spare.reserve(size)  # only written when a string has to be unescaped
         self.state.spare = <uint8_t *>self.spare.address
         self.state.row = 0
         self.state.is_open = False
-        self.made.owner = (columns, self.spare)
-        self.made.decode = columns.decode
+        self.output.owner = (columns, self.spare)
+        self.output.decode = columns.decode
         return 0
 
     def run(self, Columns columns not None):
-        """Yields the rows of a batch in batches, each valid until the next one.
+        """Yields the exploded rows of a batch as new batches, each valid until the next is requested.
 
         Raises:
             OverflowError: see :func:`mrcore.kernels.expr.list_functions.list_error`.
         """
         self.begin(columns)
         while True:
-            if mr_explode_next(&self.state, columns.column, columns.rows, self.made.column, &self.made.rows):
+            if mr_explode_next(&self.state, columns.column, columns.rows, self.output.column, &self.output.rows):
                 raise self.error_of_fault()
-            if not self.made.rows:
+            if not self.output.rows:
                 return
-            yield self.made
+            yield self.output
