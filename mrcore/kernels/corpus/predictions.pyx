@@ -35,13 +35,13 @@ def send_predictions(Documents batch not None, BucketWriter to not None, uint32_
     cdef uint32_t millionths
     cdef bytes label
     if <size_t>len(predictions) != batch.count:
-        raise ValueError(f"{len(predictions)} predictions")
+        raise ValueError(f"expected {batch.count} predictions, one per document, got {len(predictions)}")
     for index in range(batch.count):
         if predictions[index] is None:
             continue
         label_index, probability = predictions[index]
         if not -1 <= label_index < len(labels):
-            raise ValueError(f"label {label_index}")
+            raise ValueError(f"label {label_index} is out of range: the model has {len(labels)} labels")
         label = b"null" if label_index < 0 else labels[label_index]
         millionths = lrint(probability * 1e6)
         record.used = 0
@@ -71,7 +71,7 @@ def apply_predictions(Documents batch not None, list received not None, set kept
     cdef uint32_t millionths
     cdef size_t index
     if <size_t>len(received) != batch.count:
-        raise ValueError(f"{len(received)} predictions")
+        raise ValueError(f"expected {batch.count} predictions, one per document, got {len(received)}")
     for index in range(batch.count):
         record = received[index]
         if record is None:

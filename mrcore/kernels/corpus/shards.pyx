@@ -24,7 +24,7 @@ cdef enum:
     ORIGINS_STREAM = 1
     IDS_STREAM = 2
     BLOCK_BYTES = 256 << 10  # a block is sent once its token ids and origins reach this size
-    NUMBER_BYTES = 32
+    NUMBER_BYTES = 32  # reserved for one formatted integer and its separator
 
 cdef packed struct Document:
     uint64_t position
@@ -205,7 +205,7 @@ cdef class MapReader:
 
     cdef object blocks
     cdef bytes block
-    cdef size_t at
+    cdef size_t offset  # the read position in `block`
 
     def __cinit__(self, blocks):
         self.blocks = blocks
@@ -214,16 +214,16 @@ cdef class MapReader:
     cdef const uint8_t *next(self, Origin *origin) except NULL:
         """Reads the next record's header into ``origin``, and returns its text, valid until the next call."""
         cdef size_t remaining
-        if self.at == <size_t>len(self.block):
+        if self.offset == <size_t>len(self.block):
             self.block = next(self.blocks, b"")
-            self.at = 0
-        remaining = len(self.block) - self.at
+            self.offset = 0
+        remaining = len(self.block) - self.offset
         if remaining >= sizeof(Origin):
-            memcpy(origin, <const uint8_t *>self.block + self.at, sizeof(Origin))
+            memcpy(origin, <const uint8_t *>self.block + self.offset, sizeof(Origin))
         if remaining < sizeof(Origin) or remaining - sizeof(Origin) < origin.size:
             raise CorruptionError("an intermediate file lacks documents: run the job again")
-        self.at += sizeof(Origin) + origin.size
-        return <const uint8_t *>self.block + self.at - origin.size
+        self.offset += sizeof(Origin) + origin.size
+        return <const uint8_t *>self.block + self.offset - origin.size
 
     def skip(self, uint64_t documents):
         """Skips the given number of documents."""

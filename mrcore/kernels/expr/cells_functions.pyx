@@ -151,7 +151,8 @@ cdef class CellFunction(Function):
                 break
             with gil:
                 try:
-                    if row == last_python_row + 1 and repeats_previous(a, row) and repeats_previous(b, row) and repeats_previous(c, row):
+                    if (row == last_python_row + 1 and repeats_previous(a, row) and repeats_previous(b, row)
+                            and repeats_previous(c, row)):
                         status = self.copy_previous_result(out, row, rows)
                     else:
                         status = self.put(out, row, rows, self.compute_in_python(a, b, c, row), &free_space)

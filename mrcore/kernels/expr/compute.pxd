@@ -8,10 +8,10 @@ cdef class Computer:
     cdef readonly list failures
     cdef tuple watched
     cdef Columns results
-    cdef Pages memory, made
-    cdef list texts
+    cdef Pages memory, made  # the column buffers, and the arena for computed text
+    cdef list texts  # objects that the C structures point into
     cdef bytearray steps, wanted
-    cdef size_t read, count, columns
+    cdef size_t read, count, columns  # the numbers of input columns, of steps, and of all columns
     cdef _c.mr_computer computer
     cdef int make_caches(self, list steps, set constant_columns) except -1
     cdef int fill_set(self, mr_column *column, values, bint keeps_bits) except -1

@@ -280,7 +280,10 @@ cdef class Computer:
                     real = value
                     memcpy(&bits, &real, sizeof(bits))
                     if not keeps_bits:
-                        bits = SET_NAN if real != real else 0 if real == 0 else bits
+                        if real != real:
+                            bits = SET_NAN
+                        elif real == 0:
+                            bits = 0
                 members.append(bits)
             members.sort()
         count = len(members)

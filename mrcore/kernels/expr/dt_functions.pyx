@@ -83,7 +83,7 @@ cdef class TimeFunction(Function):
 
     cdef Kind kind
     cdef mr_cpu_level level
-    cdef _c.mr_type given, made
+    cdef _c.mr_type argument_type, result_type
     cdef int64_t numbers[4]
     cdef bytes text
     cdef mr_string pattern
@@ -96,8 +96,8 @@ cdef class TimeFunction(Function):
         self.text = text
         self.explain = explain
         self.level = MR_CPU_AVX2 if active().startswith("avx") else MR_CPU_SCALAR
-        self.given = <_c.mr_type>number_of_type(given)
-        self.made = <_c.mr_type>number_of_type(made)
+        self.argument_type = <_c.mr_type>number_of_type(given)
+        self.result_type = <_c.mr_type>number_of_type(made)
         self.pattern = mr_string(<const uint8_t *><const char *>text, len(text))
         for index, number in zip(range(4), numbers):
             self.numbers[index] = number
@@ -127,22 +127,22 @@ cdef class TimeFunction(Function):
         cdef bytes text = b""
         cdef bytearray buffer = bytearray(8 * self.pattern.size + 1 if self.kind == FORMAT else 0)
         cdef mr_arena arena = mr_arena(buffer, len(buffer), 0)
-        if self.given == _c.MR_TYPE_STRING:
+        if self.argument_type == _c.MR_TYPE_STRING:
             text = value.encode(errors="replace")
-        elif self.given == _c.MR_TYPE_FLOAT:
+        elif self.argument_type == _c.MR_TYPE_FLOAT:
             real = value
             memcpy(&number, &real, sizeof(real))
-        elif self.given == _c.MR_TYPE_INT:
+        elif self.argument_type == _c.MR_TYPE_INT:
             number = <uint64_t><int64_t>value
-        elif count_of(value, <int64_t *>&number) != self.given:
+        elif count_of(value, <int64_t *>&number) != self.argument_type:
             raise TypeError(f"the value {value!r} does not have the argument type of this time operation")
         string = mr_string(<const uint8_t *><const char *>text, len(text))
         memset(&a, 0, sizeof(a))
         out = a
-        a.type = self.given
+        a.type = self.argument_type
         a.numbers = &number
         a.strings = &string
-        out.type = self.made
+        out.type = self.result_type
         out.numbers = &result
         out.strings = &result_text
         out.null = &null
@@ -150,7 +150,7 @@ cdef class TimeFunction(Function):
             raise self.error
         if out.nulls:
             return None
-        if self.made == _c.MR_TYPE_STRING:
+        if self.result_type == _c.MR_TYPE_STRING:
             return (<const char *>result_text.at)[:result_text.size].decode()
         return value_at(&out, 0)
 
@@ -180,8 +180,9 @@ cdef class TimeFunction(Function):
         single_row.nulls = 0
         for row in range(rows):
             single_row.numbers = a.numbers + row
-            if not (a.nulls and a.null[row]) and self.call_kernel(out, &single_row, 1, &empty_arena,
-                                                                  &ignored) == _c.MR_OVERFLOW:
+            if a.nulls and a.null[row]:
+                continue
+            if self.call_kernel(out, &single_row, 1, &empty_arena, &ignored) == _c.MR_OVERFLOW:
                 return row
         return 0
 
@@ -227,8 +228,13 @@ cdef class TimeFunction(Function):
         back.origins = origins.numbers
         back.origin_clocks = local.numbers
         back.twice = MR_ZONE_BY_ORIGIN
-        # With a day of the month, either side of a gap may have another date.
-        back.never = MR_ZONE_GAP_END if truncates else MR_ZONE_RAISE if n[1] else MR_ZONE_KEEP_OFFSET
+        # Choose how to resolve a result in a gap, that is, a local time that does not exist.
+        if truncates:
+            back.never = MR_ZONE_GAP_END
+        elif n[1]:  # a day of the month was requested, and either side of the gap may have another date
+            back.never = MR_ZONE_RAISE
+        else:
+            back.never = MR_ZONE_KEEP_OFFSET
         # Rounding adds half a period in UTC, because in local time that could jump over the repeated hour.
         cdef mr_status status = mr_times_move(self.level, &origins, a, rows, 0, 0, n[3] if truncates else 0)
         status = status or self.convert(self.zone, &local, &origins, rows, row)

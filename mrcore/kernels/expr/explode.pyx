@@ -47,7 +47,9 @@ cdef class Exploder:
         self.lists = tuple(lists)
         kinds = {index: kind for index, _, kind in self.lists}
         if not kinds or len(kinds) < len(self.lists) or not all([0 <= index < len(types) for index in kinds]):
-            raise ValueError(f"lists {self.lists} among {len(types)} columns")
+            raise ValueError(
+                f"expected one or more distinct lists among {len(types)} columns, got {self.lists}"
+            )
         self.output = Columns([kinds.get(index, kind) for index, kind in enumerate(types)])
         self.spare = Pages()
         self.places = numbers_of(list(kinds))
@@ -93,7 +95,12 @@ cdef class Exploder:
         list_indexes = [spec[0] for spec in self.lists]
         for index in range(columns.count):
             is_json = index in list_indexes and index not in self.layouts
-            expected_type = MR_TYPE_JSON if is_json else MR_TYPE_BINARY if index in list_indexes else self.output.column[index].type
+            if is_json:
+                expected_type = MR_TYPE_JSON
+            elif index in list_indexes:
+                expected_type = MR_TYPE_BINARY
+            else:
+                expected_type = self.output.column[index].type
             if columns.column[index].type != expected_type:
                 raise ValueError(
                     f"column {index} of the batch does not have the type that the Exploder was created for"
