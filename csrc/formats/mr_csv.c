@@ -8,19 +8,20 @@
 #include "base/mr_utf8.h"
 #include "values/mr_value.h"
 
-#define BEFORE 16 /* bytes before a number that its fast parser may read */
+#define LOOKBEHIND 16 /* bytes before a number that the fast parser may read */
 #define BOM "\xEF\xBB\xBF"
-#define NUMBER_MAX 64 /* bytes of a number with a decimal comma or thousands separators */
+#define NUMBER_MAX 64 /* maximum bytes in a number with a decimal comma or thousands separators */
 
-void mr_csv_begin(mr_csv *csv, size_t at)
+void mr_csv_begin(mr_csv *csv, size_t offset)
 {
-    csv->ends[0] = (uint32_t)at - 1;
+    csv->ends[0] = (uint32_t)offset - 1;
     csv->found = 1;
     csv->before = csv->line = csv->line_count = 0;
-    csv->next = csv->scanned = at;
+    csv->next = csv->scanned = offset;
     csv->inside = csv->closed = 0;
     csv->edge = 1;
     csv->fault = MR_CSV_SOUND;
+    /* Flag the bytes that can start a comment, a header or an empty row. */
     const mr_csv_dialect *dialect = &csv->dialect;
     memset(csv->is_suspect, dialect->leading ? 2 : 0, sizeof csv->is_suspect);
     csv->is_suspect[csv->quote] |= 1;
@@ -31,37 +32,42 @@ void mr_csv_begin(mr_csv *csv, size_t at)
 
 /* ---- separators ------------------------------------------------------------------------ */
 
-static void set_fault(mr_csv *csv, mr_csv_fault fault, size_t at)
+/* Records an error in the structure of a row. */
+static void set_fault(mr_csv *csv, mr_csv_fault fault, size_t offset)
 {
     csv->fault = fault;
-    csv->fault_at = at;
+    csv->fault_at = offset;
     csv->fault_column = MR_CSV_ROW;
 }
 
-/* Returns the separators of a lane that are not inside quotes. If a quote stands where none may be, sets the fault and
- * returns the separators before it. */
-static uint64_t check_quotes(mr_csv *csv, uint64_t separators, uint64_t quotes, const uint8_t *text, size_t at,
+/* Returns the mask of a lane's separators that are outside quotes. If a quote is misplaced, records the error and
+ * returns only the separators before it. */
+static uint64_t check_quotes(mr_csv *csv, uint64_t separators, uint64_t quotes, const uint8_t *text, size_t lane_start,
                              size_t len)
 {
     uint64_t inside = mr_mask_parity(quotes) ^ csv->inside;
     uint64_t opening = quotes & inside, closing = quotes & ~inside;
     separators &= ~inside;
-    uint64_t bare = opening & ~((separators | closing) << 1 | csv->edge | csv->closed);
-    uint64_t loose = (closing << 1 | csv->closed) & ~(separators | opening);
-    for (uint64_t left = loose; left; left &= left - 1) {
-        size_t next = at + (size_t)__builtin_ctzll(left);
+    /* An opening quote must follow a separator or a closing quote (a doubled quote closes and reopens). Likewise, a
+     * closing quote must be followed by a separator or an opening quote. */
+    uint64_t bad_opening = opening & ~((separators | closing) << 1 | csv->edge | csv->closed);
+    uint64_t bad_after_closing = (closing << 1 | csv->closed) & ~(separators | opening);
+    for (uint64_t remaining = bad_after_closing; remaining; remaining &= remaining - 1) {
+        size_t next = lane_start + (size_t)__builtin_ctzll(remaining);
         if (next >= len || (text[next] == '\r' && (next + 1 >= len || text[next + 1] == '\n')))
-            loose &= ~(left & -left); /* the line ends with CR LF */
+            bad_after_closing &= ~(remaining & -remaining); /* CR LF and the end of the text are also allowed */
     }
     csv->inside = 0 - (inside >> 63);
     csv->closed = closing >> 63;
-    if (!(bare | loose))
+    if (!(bad_opening | bad_after_closing))
         return separators;
-    uint64_t first = (bare | loose) & -(bare | loose);
-    set_fault(csv, bare & first ? MR_CSV_BARE_QUOTE : MR_CSV_AFTER_QUOTE, at + (size_t)__builtin_ctzll(first));
-    return separators & (first - 1);
+    uint64_t first_error = (bad_opening | bad_after_closing) & -(bad_opening | bad_after_closing);
+    set_fault(csv, bad_opening & first_error ? MR_CSV_BARE_QUOTE : MR_CSV_AFTER_QUOTE,
+              lane_start + (size_t)__builtin_ctzll(first_error));
+    return separators & (first_error - 1);
 }
 
+/* Returns whether quoting is enabled and the first `lanes` lanes of csv->masks contain a quote. */
 static int has_quote(const mr_csv *csv, size_t lanes)
 {
     uint64_t quotes = 0;
@@ -70,10 +76,11 @@ static int has_quote(const mr_csv *csv, size_t lanes)
     return csv->quotes && quotes;
 }
 
-/* Finds the separators of the lanes whose masks are set, up to the first fault. */
+/* Appends the separators of the lanes in csv->masks to csv->ends, stopping at the first error. */
 static void add_lanes(mr_csv *csv, size_t lanes, const uint8_t *text, size_t len)
 {
     uint64_t *masks = csv->masks;
+    /* Without quotes, every delimiter and LF is a separator, so the loop below is skipped. */
     size_t done = csv->inside || csv->closed || has_quote(csv, lanes) ? 0 : lanes;
     if (done)
         csv->edge = (masks[(done - 1) * MR_MASK_BYTES] | masks[(done - 1) * MR_MASK_BYTES + 1]) >> 63;
@@ -90,7 +97,7 @@ static void add_lanes(mr_csv *csv, size_t lanes, const uint8_t *text, size_t len
     csv->scanned += done * MR_MASK_LANE;
 }
 
-/* Adds the end of a last row that has no LF. */
+/* Handles the end of the input: reports an unclosed quote, or adds a line end for a last row without LF. */
 static void end_text(mr_csv *csv, size_t len)
 {
     uint32_t last = csv->line_count ? csv->lines[csv->line_count - 1] : 0;
@@ -104,6 +111,7 @@ static void end_text(mr_csv *csv, size_t len)
 
 /* ---- separators, byte by byte ---------------------------------------------------------- */
 
+/* Returns whether the dialect requires text with quotes to be scanned byte by byte. */
 static int is_irregular(const mr_csv_dialect *dialect)
 {
     return dialect->escape || dialect->comment || dialect->lazy_quotes || dialect->skip_spaces;
@@ -113,54 +121,63 @@ typedef struct {
     const uint8_t *at;
     size_t len;
     int final;
-} whole_text;
+} input_text;
 
-/* Results of the functions below that are no offsets. */
+/* Sentinels that the functions below return in place of an offset. */
 #define UNDECIDED SIZE_MAX        /* more text is needed */
-#define NOT_QUOTED (SIZE_MAX - 1) /* the quote is text */
+#define NOT_QUOTED (SIZE_MAX - 1) /* the quote is a literal character */
 #define FAULTY (SIZE_MAX - 2)
 
-/* Counts the delimiters from an offset to the end of its line, and returns the offset of that end. */
-static size_t count_delimiters(const mr_csv *csv, const whole_text *text, size_t at, size_t *count)
+/* Counts the delimiters from `offset` to the end of the line, and returns the offset of the line end. */
+static size_t count_delimiters(const mr_csv *csv, const input_text *text, size_t offset, size_t *count)
 {
-    for (*count = 0; at < text->len && text->at[at] != '\n'; at++)
-        *count += text->at[at] == csv->delimiter;
-    return at;
+    for (*count = 0; offset < text->len && text->at[offset] != '\n'; offset++)
+        *count += text->at[offset] == csv->delimiter;
+    return offset;
 }
 
-/* Whether the line at `row` and the next one are both complete rows if quotes are text. Then a quote in TSV that would
- * join them is a stray one. Returns NOT_QUOTED if so, UNDECIDED, or 0. */
-static size_t would_swallow_row(const mr_csv *csv, const whole_text *text, size_t row)
+/* Checks for a stray quote in TSV that would merge two rows.
+ *
+ * Returns NOT_QUOTED if, with quotes taken literally, the line at `row_start` and the next line are both complete rows;
+ * UNDECIDED if more text is needed; and 0 otherwise.
+ */
+static size_t check_stray_quote(const mr_csv *csv, const input_text *text, size_t row_start)
 {
-    size_t first, second, end = count_delimiters(csv, text, row, &first);
-    if (first + 1 != csv->fields)
+    size_t first_count, second_count, end = count_delimiters(csv, text, row_start, &first_count);
+    if (first_count + 1 != csv->fields)
         return 0;
-    if (count_delimiters(csv, text, end + 1, &second) >= text->len && (!text->final || csv->dialect.growing))
+    if (count_delimiters(csv, text, end + 1, &second_count) >= text->len && (!text->final || csv->dialect.growing))
         return UNDECIDED;
-    return second == first ? NOT_QUOTED : 0;
+    return second_count == first_count ? NOT_QUOTED : 0;
 }
 
-/* Returns the offset of the separator behind the quoted field that opens at `open`, in the row that begins at `row`. */
-static size_t quoted_end(mr_csv *csv, const whole_text *text, size_t row, size_t open)
+/* Returns the offset of the separator after the quoted field that opens at `open`, or UNDECIDED, NOT_QUOTED or FAULTY.
+ *
+ * With lazy quotes, the result is NOT_QUOTED if other bytes follow the closing quote. In TSV, it is also NOT_QUOTED if
+ * the quote is never closed or would merge two complete rows.
+ */
+static size_t quoted_end(mr_csv *csv, const input_text *text, size_t row_start, size_t open)
 {
     const mr_csv_dialect *dialect = &csv->dialect;
-    const uint8_t *at = text->at;
+    const uint8_t *bytes = text->at;
     size_t i = open + 1, len = text->len;
-    int is_tsv = dialect->lazy_quotes && csv->delimiter == '\t', checks = is_tsv && csv->fields > 1;
+    int is_tsv = dialect->lazy_quotes && csv->delimiter == '\t', may_be_stray = is_tsv && csv->fields > 1;
+    /* Find the closing quote, skipping doubled and escaped quotes. */
     for (; i < len; i++) {
-        if (at[i] == csv->quote || (at[i] == dialect->escape && dialect->escape)) {
-            if (i + 1 < len && (at[i + 1] == csv->quote || at[i + 1] == at[i]))
+        if (bytes[i] == csv->quote || (bytes[i] == dialect->escape && dialect->escape)) {
+            if (i + 1 < len && (bytes[i + 1] == csv->quote || bytes[i + 1] == bytes[i]))
                 i++;
-            else if (at[i] == csv->quote)
+            else if (bytes[i] == csv->quote)
                 break;
-        } else if (at[i] == '\n' && checks) {
-            size_t verdict = would_swallow_row(csv, text, row);
+        } else if (bytes[i] == '\n' && may_be_stray) {
+            size_t verdict = check_stray_quote(csv, text, row_start);
             if (verdict)
                 return verdict;
-            checks = 0;
+            may_be_stray = 0;
         }
     }
-    size_t end = i + 1 + (i + 1 < len && at[i + 1] == '\r');
+    /* The separator must come next, or after the CR of a CR LF. */
+    size_t end = i + 1 + (i + 1 < len && bytes[i + 1] == '\r');
     if (end >= len && !text->final)
         return UNDECIDED;
     if (i >= len) {
@@ -169,7 +186,7 @@ static size_t quoted_end(mr_csv *csv, const whole_text *text, size_t row, size_t
         set_fault(csv, MR_CSV_OPEN_QUOTE, open);
         return FAULTY;
     }
-    if (end >= len || at[end] == '\n' || (end == i + 1 && at[end] == csv->delimiter))
+    if (end >= len || bytes[end] == '\n' || (end == i + 1 && bytes[end] == csv->delimiter))
         return end;
     if (dialect->lazy_quotes)
         return NOT_QUOTED;
@@ -177,48 +194,50 @@ static size_t quoted_end(mr_csv *csv, const whole_text *text, size_t row, size_t
     return FAULTY;
 }
 
-/* Returns the offset of the separator behind the field at `at`. */
-static size_t field_end(mr_csv *csv, const whole_text *text, size_t row, size_t at)
+/* Returns the offset of the separator after the field that starts at `offset`, or UNDECIDED or FAULTY. */
+static size_t field_end(mr_csv *csv, const input_text *text, size_t row_start, size_t offset)
 {
     const mr_csv_dialect *dialect = &csv->dialect;
-    while (dialect->skip_spaces && at < text->len && text->at[at] == ' ')
-        at++;
-    if (csv->quotes && at < text->len && text->at[at] == csv->quote) {
-        size_t end = quoted_end(csv, text, row, at);
+    while (dialect->skip_spaces && offset < text->len && text->at[offset] == ' ')
+        offset++;
+    if (csv->quotes && offset < text->len && text->at[offset] == csv->quote) {
+        size_t end = quoted_end(csv, text, row_start, offset);
         if (end != NOT_QUOTED)
             return end;
     }
     int is_strict = csv->quotes && !dialect->lazy_quotes;
-    for (; at < text->len && text->at[at] != csv->delimiter && text->at[at] != '\n'; at++)
-        if (text->at[at] == csv->quote && is_strict) {
-            set_fault(csv, MR_CSV_BARE_QUOTE, at);
+    for (; offset < text->len && text->at[offset] != csv->delimiter && text->at[offset] != '\n'; offset++)
+        if (text->at[offset] == csv->quote && is_strict) {
+            set_fault(csv, MR_CSV_BARE_QUOTE, offset);
             return FAULTY;
         }
-    return at < text->len || text->final ? at : UNDECIDED;
+    return offset < text->len || text->final ? offset : UNDECIDED;
 }
 
-/* Writes the separators of the row at `row` behind the last ones found. Returns the last of them, and sets *fields. */
-static size_t find_fields(mr_csv *csv, const whole_text *text, size_t row, size_t *fields)
+/* Writes the separators of one row to csv->ends, starting at index csv->found, and stores their count in *fields.
+ * Returns the offset of the line end, or UNDECIDED or FAULTY. */
+static size_t find_fields(mr_csv *csv, const input_text *text, size_t row_start, size_t *fields)
 {
-    size_t most = csv->fields + csv->dialect.trailing, end = row - 1;
+    size_t max_fields = csv->fields + csv->dialect.trailing, end = row_start - 1;
     *fields = 0;
     do {
-        end = field_end(csv, text, row, end + 1);
-        if (*fields < most + 2) /* enough to show that a row has too many */
+        end = field_end(csv, text, row_start, end + 1);
+        if (*fields < max_fields + 2) /* count just far enough to detect too many fields */
             ++*fields;
         csv->ends[csv->found + *fields - 1] = (uint32_t)end;
     } while (end < text->len && text->at[end] != '\n');
     return end;
 }
 
-/* Does the same for a line that begins with the comment byte. A comment is one field, whatever quotes it has. */
-static size_t find_comment(mr_csv *csv, const whole_text *text, size_t row, size_t *fields)
+/* Like find_fields(), for a line that starts with the comment byte. A comment counts as a single field, and quotes in
+ * it are ignored. With dialect.keeps_rows, a line that has all fields is parsed as a row. */
+static size_t find_comment(mr_csv *csv, const input_text *text, size_t row_start, size_t *fields)
 {
-    size_t delimiters, line_end = count_delimiters(csv, text, row, &delimiters);
+    size_t delimiters, line_end = count_delimiters(csv, text, row_start, &delimiters);
     if (line_end >= text->len && !text->final)
         return UNDECIDED;
     if (csv->dialect.keeps_rows) {
-        size_t end = find_fields(csv, text, row, fields);
+        size_t end = find_fields(csv, text, row_start, fields);
         int is_faulty_row = end == FAULTY && delimiters + 1 == csv->fields;
         if (end == UNDECIDED || is_faulty_row || (end != FAULTY && *fields >= csv->fields))
             return end;
@@ -229,48 +248,51 @@ static size_t find_comment(mr_csv *csv, const whole_text *text, size_t row, size
     return line_end;
 }
 
-/* Finds the separators of whole rows, from the row behind `ends[0]` on. Returns whether there was a row or a fault. */
-static int scan_rows(mr_csv *csv, const whole_text *text)
+/* Finds the separators of complete rows byte by byte, starting after offset ends[0]. Returns whether it found a row or
+ * an error. */
+static int scan_rows(mr_csv *csv, const input_text *text)
 {
-    size_t row = (uint32_t)(csv->ends[0] + 1), until = row + MR_CSV_SCAN;
+    size_t row_start = (uint32_t)(csv->ends[0] + 1), scan_limit = row_start + MR_CSV_SCAN;
     csv->found = 1;
-    while (row < text->len && row < until) {
-        int may_be_comment = csv->dialect.comment && text->at[row] == csv->dialect.comment;
-        size_t fields, end = (may_be_comment ? find_comment : find_fields)(csv, text, row, &fields);
+    while (row_start < text->len && row_start < scan_limit) {
+        int may_be_comment = csv->dialect.comment && text->at[row_start] == csv->dialect.comment;
+        size_t fields, end = (may_be_comment ? find_comment : find_fields)(csv, text, row_start, &fields);
         if (end >= FAULTY)
             break;
         csv->found += (uint32_t)fields;
         csv->lines[csv->line_count++] = csv->found - 1;
-        row = end + 1;
+        row_start = end + 1;
     }
-    csv->scanned = row < text->len ? row : text->len;
+    csv->scanned = row_start < text->len ? row_start : text->len;
     csv->inside = csv->closed = 0;
     csv->edge = 1;
     return csv->line_count || csv->fault;
 }
 
-/* Finds the separators of the next bytes. All complete rows have been read. Returns 0 if that needs more text. */
+/* Finds the separators in the next MR_CSV_SCAN bytes. Call it only after all complete rows have been consumed. Returns
+ * 0 if more text is needed. */
 static int scan(mr_csv *csv, const uint8_t *text, size_t len, int final)
 {
-    const uint8_t wanted[MR_MASK_BYTES] = {csv->delimiter, '\n', csv->quote};
+    const uint8_t special_bytes[MR_MASK_BYTES] = {csv->delimiter, '\n', csv->quote};
+    /* Keep only the separators of the incomplete last row. */
     csv->found -= csv->before;
     memmove(csv->ends, csv->ends + csv->before, csv->found * sizeof *csv->ends);
     csv->before = csv->line = csv->line_count = 0;
-    int has_many = csv->found > csv->fields + csv->dialect.trailing; /* so many delimiters, and no line end */
-    size_t left = len - csv->scanned < MR_CSV_SCAN ? len - csv->scanned : MR_CSV_SCAN;
-    size_t lanes = left / MR_MASK_LANE, rest = left % MR_MASK_LANE;
-    csv->mask(text + csv->scanned, lanes, wanted, csv->masks);
-    if (has_many || (is_irregular(&csv->dialect) && (rest || has_quote(csv, lanes))))
-        return scan_rows(csv, &(whole_text){text, len, final});
+    int has_too_many_fields = csv->found > csv->fields + csv->dialect.trailing;
+    size_t scan_size = len - csv->scanned < MR_CSV_SCAN ? len - csv->scanned : MR_CSV_SCAN;
+    size_t lanes = scan_size / MR_MASK_LANE, tail_size = scan_size % MR_MASK_LANE;
+    csv->mask(text + csv->scanned, lanes, special_bytes, csv->masks);
+    if (has_too_many_fields || (is_irregular(&csv->dialect) && (tail_size || has_quote(csv, lanes))))
+        return scan_rows(csv, &(input_text){text, len, final});
     add_lanes(csv, lanes, text, len);
-    if (!final || csv->fault || csv->scanned + rest < len)
+    if (!final || csv->fault || csv->scanned + tail_size < len)
         return 1;
-    if (rest) { /* the page after the text may not exist */
+    if (tail_size) { /* copy the partial lane: the page after the text may be unmapped */
         uint8_t lane[MR_MASK_LANE] = {0};
-        memcpy(lane, text + csv->scanned, rest);
-        csv->mask(lane, 1, wanted, csv->masks);
+        memcpy(lane, text + csv->scanned, tail_size);
+        csv->mask(lane, 1, special_bytes, csv->masks);
         for (unsigned b = 0; b < MR_MASK_BYTES; b++)
-            csv->masks[b] &= ((uint64_t)1 << rest) - 1;
+            csv->masks[b] &= ((uint64_t)1 << tail_size) - 1;
         add_lanes(csv, 1, text, len);
         csv->scanned = len;
     }
@@ -287,16 +309,17 @@ typedef struct {
     size_t rows;
 } row_list;
 
-/* Returns the text of a field. `last`: it is the last of its row, so a CR may be behind it. */
-static inline mr_string field_at(const mr_csv *csv, const row_list *rows, size_t row, uint32_t field, int last)
+/* Returns the raw text of a field. If it is the last of its row, a trailing CR is removed. */
+static inline mr_string field_at(const mr_csv *csv, const row_list *rows, size_t row, uint32_t field, int is_last)
 {
     const uint32_t *end = csv->ends + rows->first[row] + field;
     uint32_t start = end[-1] + 1, stop = *end;
-    if (last && stop > start && rows->text[stop - 1] == '\r')
+    if (is_last && stop > start && rows->text[stop - 1] == '\r')
         stop--;
     return (mr_string){rows->text + start, stop - start};
 }
 
+/* Returns whether a field is empty or equals one of the configured null strings. */
 static int is_null(const mr_csv *csv, mr_string text)
 {
     if (!text.size)
@@ -307,6 +330,7 @@ static int is_null(const mr_csv *csv, mr_string text)
     return 0;
 }
 
+/* Marks a row as null. The first null of a batch initializes the column's null flags. */
 static void set_null(mr_column *column, size_t row, size_t rows)
 {
     if (!column->nulls++)
@@ -314,16 +338,17 @@ static void set_null(mr_column *column, size_t row, size_t rows)
     column->null[row] = 1;
 }
 
-static void add_finding(mr_csv *csv, mr_csv_finding_kind kind, const uint8_t *text, mr_string found, uint32_t column)
+/* Counts a reportable condition at `span`, and keeps the location of its earliest occurrence in `text`. */
+static void add_finding(mr_csv *csv, mr_csv_finding_kind kind, const uint8_t *text, mr_string span, uint32_t column)
 {
     mr_csv_finding *finding = &csv->finding[kind];
-    size_t at = (size_t)(found.at - text);
-    if (!finding->count++ || at < finding->at)
-        *finding = (mr_csv_finding){finding->count, at, found.size, column};
+    size_t offset = (size_t)(span.at - text);
+    if (!finding->count++ || offset < finding->at)
+        *finding = (mr_csv_finding){finding->count, offset, span.size, column};
 }
 
-/* Whether a text would lose something as a number. */
-static inline int would_lose(mr_string text)
+/* Returns whether the text has a plus sign or leading zeros, which would be lost if it were read as a number. */
+static inline int has_plus_or_leading_zeros(mr_string text)
 {
     return (text.size && *text.at == '+') || mr_has_leading_zeros(text);
 }
@@ -333,93 +358,103 @@ static int is_digit(uint8_t byte)
     return byte >= '0' && byte <= '9';
 }
 
-/* Returns the size of the thousands separator at an offset of a text, or 0 if there is none. */
-static size_t thousands_at(uint8_t separator, mr_string text, size_t at)
+/* Returns the size in bytes of the thousands separator at `offset`, or 0 if there is none. A space also matches the
+ * no-break spaces U+00A0 and U+202F. */
+static size_t thousands_at(uint8_t separator, mr_string text, size_t offset)
 {
-    size_t left = text.size - at;
-    if (separator == ' ' && left >= 2 && !memcmp(text.at + at, "\xC2\xA0", 2))
+    size_t remaining = text.size - offset;
+    if (separator == ' ' && remaining >= 2 && !memcmp(text.at + offset, "\xC2\xA0", 2))
         return 2;
-    if (separator == ' ' && left >= 3 && !memcmp(text.at + at, "\xE2\x80\xAF", 3))
+    if (separator == ' ' && remaining >= 3 && !memcmp(text.at + offset, "\xE2\x80\xAF", 3))
         return 3;
-    return separator && text.at[at] == separator;
+    return separator && text.at[offset] == separator;
 }
 
-/* Returns a number with a point and without thousands separators, in `room` if that changes it; empty if it is none. */
-static mr_string plain_number(mr_csv_separators separators, mr_string text, uint8_t room[NUMBER_MAX])
+/* Rewrites a number into `buffer` with a decimal point and without thousands separators.
+ *
+ * Returns the rewritten text, `text` itself if the column has the default format, or an empty string if the text is too
+ * long or its separators are misplaced.
+ */
+static mr_string normalize_number(mr_csv_separators separators, mr_string text, uint8_t buffer[NUMBER_MAX])
 {
-    const mr_string none = {text.at, 0};
+    const mr_string invalid = {text.at, 0};
     if (!separators.decimal && !separators.thousands)
         return text;
     if (text.size > NUMBER_MAX)
-        return none;
-    size_t size = 0, digits = 0, groups = 0, i = 0, gap;
+        return invalid;
+    size_t size = 0, digits = 0, groups = 0, i = 0, separator_size;
     if (text.size && (*text.at == '-' || *text.at == '+'))
-        room[size++] = text.at[i++];
+        buffer[size++] = text.at[i++];
+    /* Integer part: the first group has one to three digits, and every later group has exactly three. */
     for (; i < text.size; i++) {
         if (is_digit(text.at[i])) {
-            room[size++] = text.at[i];
+            buffer[size++] = text.at[i];
             digits++;
-        } else if ((gap = thousands_at(separators.thousands, text, i))) {
+        } else if ((separator_size = thousands_at(separators.thousands, text, i))) {
             if (groups++ ? digits != 3 : digits < 1 || digits > 3)
-                return none;
+                return invalid;
             digits = 0;
-            i += gap - 1;
+            i += separator_size - 1;
         } else
             break;
     }
     if (groups && digits != 3)
-        return none;
+        return invalid;
+    /* Fraction and exponent. */
     for (; i < text.size; i++) {
         if (separators.decimal && text.at[i] == '.')
-            return none;
-        room[size++] = separators.decimal && text.at[i] == separators.decimal ? '.' : text.at[i];
+            return invalid;
+        buffer[size++] = separators.decimal && text.at[i] == separators.decimal ? '.' : text.at[i];
     }
-    return (mr_string){room, size};
+    return (mr_string){buffer, size};
 }
 
 unsigned mr_csv_classify(mr_csv_separators separators, mr_string text)
 {
-    uint8_t room[NUMBER_MAX];
-    mr_string number = plain_number(separators, mr_trimmed(text), room);
-    int64_t whole;
+    uint8_t buffer[NUMBER_MAX];
+    mr_string number = normalize_number(separators, mr_trimmed(text), buffer);
+    int64_t integer;
     double real;
     if (mr_has_leading_zeros(number))
         return MR_CSV_IS_TEXT;
-    unsigned plus = number.size && *number.at == '+' ? MR_CSV_IS_CODE : 0;
-    mr_status status = mr_int64_parse(number.at, number.size, &whole);
+    unsigned flags = number.size && *number.at == '+' ? MR_CSV_IS_CODE : 0;
+    mr_status status = mr_int64_parse(number.at, number.size, &integer);
     if (status == MR_OK)
-        return MR_CSV_IS_INT | plus | (whole > (int64_t)1 << 53 || whole < -((int64_t)1 << 53) ? MR_CSV_IS_LONG : 0);
+        return MR_CSV_IS_INT | flags |
+               (integer > (int64_t)1 << 53 || integer < -((int64_t)1 << 53) ? MR_CSV_IS_LONG : 0);
     int has_point = number.size && memchr(number.at, '.', number.size);
     size_t digits = 0;
-    while (digits < number.size && (is_digit(number.at[digits]) || (!digits && (plus || *number.at == '-'))))
+    while (digits < number.size && (is_digit(number.at[digits]) || (!digits && (flags || *number.at == '-'))))
         digits++;
     if (digits == number.size || mr_float64_parse(number.at, number.size, &real) != MR_OK)
         return mr_is_missing(text) ? MR_CSV_IS_MISSING : MR_CSV_IS_TEXT;
     if (real - real != 0)
         return MR_CSV_IS_NOT_FINITE;
-    /* An exponent without a sign behind an int is more often a code, such as 12E3 or a hash, than a number. */
+    /* An integer followed by an unsigned exponent is more often an identifier (12E3, a hash) than a number. */
     if (!has_point && digits + 1 < number.size && is_digit(number.at[digits + 1]) && is_digit(*number.at) &&
         (number.at[digits] == 'E' || digits > 2))
         return MR_CSV_IS_FLOAT | MR_CSV_IS_CODE;
     size_t end = digits + 1;
     while (end < number.size && is_digit(number.at[end]))
         end++;
-    plus |= mr_float_loses_digits(number, real) ? MR_CSV_IS_LONG : 0;
-    return MR_CSV_IS_FLOAT | plus | (has_point && end > digits + 2 && number.at[end - 1] == '0' ? MR_CSV_IS_PADDED : 0);
+    flags |= mr_float_loses_digits(number, real) ? MR_CSV_IS_LONG : 0;
+    return MR_CSV_IS_FLOAT | flags |
+           (has_point && end > digits + 2 && number.at[end - 1] == '0' ? MR_CSV_IS_PADDED : 0);
 }
 
-/* Whether a copy writes other digits than a float's text has, as far as the bits of `guessed` ask for that. */
-static inline int is_respelled(unsigned guessed, mr_string plain, uint64_t bits)
+/* Returns whether writing a parsed float back would change its digits. The flags MR_CSV_EXACT and MR_CSV_SHORTEST
+ * enable the checks for lost precision and for trailing zeros. */
+static inline int changes_on_round_trip(unsigned infer_flags, mr_string text, uint64_t bits)
 {
     double value;
     memcpy(&value, &bits, sizeof value);
-    if (guessed & MR_CSV_EXACT && plain.size > MR_FLOAT_DIGITS_KEPT && mr_float_loses_digits(plain, value))
+    if (infer_flags & MR_CSV_EXACT && text.size > MR_FLOAT_DIGITS_KEPT && mr_float_loses_digits(text, value))
         return 1;
-    return guessed & MR_CSV_SHORTEST && plain.at[plain.size - 1] == '0' &&
-           mr_csv_classify((mr_csv_separators){0}, plain) & MR_CSV_IS_PADDED;
+    return infer_flags & MR_CSV_SHORTEST && text.at[text.size - 1] == '0' &&
+           mr_csv_classify((mr_csv_separators){0}, text) & MR_CSV_IS_PADDED;
 }
 
-/* The types between which loops are chosen. */
+/* The classes of non-text types that have their own parsing loop. */
 typedef enum { FLOATS, INTS, OTHERS } number_kind;
 
 static number_kind kind_of(mr_type type)
@@ -427,129 +462,140 @@ static number_kind kind_of(mr_type type)
     return type == MR_TYPE_INT ? INTS : type == MR_TYPE_FLOAT ? FLOATS : OTHERS;
 }
 
-/* Writes the bits of a number. `behind`: BEFORE bytes before the text may be read, which is faster. */
-static inline mr_status parse(mr_string text, int is_int, int behind, uint64_t *bits)
+/* Parses an int or a float and stores its bit pattern in *bits. Set `padded` to use a faster parser if the LOOKBEHIND
+ * bytes before the text are readable. */
+static inline mr_status parse(mr_string text, int is_int, int padded, uint64_t *bits)
 {
-    int64_t whole = 0;
+    int64_t integer = 0;
     double real = 0;
     mr_status status;
     if (is_int)
         status =
-            behind ? mr_int64_parse_before(text.at, text.size, &whole) : mr_int64_parse(text.at, text.size, &whole);
+            padded ? mr_int64_parse_before(text.at, text.size, &integer) : mr_int64_parse(text.at, text.size, &integer);
     else
         status =
-            behind ? mr_float64_parse_before(text.at, text.size, &real) : mr_float64_parse(text.at, text.size, &real);
+            padded ? mr_float64_parse_before(text.at, text.size, &real) : mr_float64_parse(text.at, text.size, &real);
     if (is_int)
-        memcpy(bits, &whole, sizeof *bits);
+        memcpy(bits, &integer, sizeof *bits);
     else
         memcpy(bits, &real, sizeof *bits);
     return status;
 }
 
-/* Reads a value that may be null, be quoted, or have blanks around it. */
-static mr_csv_fault read_number_apart(mr_csv *csv, const row_list *rows, uint32_t index, mr_string text, size_t row)
+/* Parses one value of a non-text column, handling nulls, quotes and surrounding whitespace. Returns the error, or
+ * MR_CSV_SOUND. */
+static mr_csv_fault read_number_slow(mr_csv *csv, const row_list *rows, uint32_t index, mr_string text, size_t row)
 {
     mr_column *column = &csv->column[index];
-    unsigned guessed = csv->guessed[index];
-    uint8_t room[NUMBER_MAX];
+    unsigned infer_flags = csv->guessed[index];
+    uint8_t buffer[NUMBER_MAX];
     column->numbers[row] = 0;
-    int is_none = is_null(csv, text);
+    int is_raw_null = is_null(csv, text);
     text = mr_trimmed(text);
     if (csv->quotes && text.size > 1 && *text.at == csv->quote && text.at[text.size - 1] == csv->quote)
         text = mr_trimmed((mr_string){text.at + 1, text.size - 2});
-    if (is_none || is_null(csv, text)) {
+    if (is_raw_null || is_null(csv, text)) {
         set_null(column, row, rows->rows);
         return MR_CSV_SOUND;
     }
     int is_number = kind_of(column->type) != OTHERS || mr_type_is_decimal(column->type);
-    mr_string plain = is_number ? plain_number(csv->separators[index], text, room) : text;
-    if (guessed && (guessed & MR_CSV_GAPS ? mr_has_leading_zeros(plain) : would_lose(plain)))
+    mr_string normalized = is_number ? normalize_number(csv->separators[index], text, buffer) : text;
+    if (infer_flags &&
+        (infer_flags & MR_CSV_GAPS ? mr_has_leading_zeros(normalized) : has_plus_or_leading_zeros(normalized)))
         return MR_CSV_ZEROS_FIRST;
     int64_t value = 0;
     mr_status status = kind_of(column->type) == OTHERS
-                           ? mr_value_read(column, plain, &value)
-                           : parse(plain, column->type == MR_TYPE_INT, 0, (uint64_t *)&value);
+                           ? mr_value_read(column, normalized, &value)
+                           : parse(normalized, column->type == MR_TYPE_INT, 0, (uint64_t *)&value);
     if (status == MR_OK) {
         column->numbers[row] = (uint64_t)value;
-        if (guessed && (*text.at == '+' || is_respelled(guessed, plain, (uint64_t)value)))
+        if (infer_flags && (*text.at == '+' || changes_on_round_trip(infer_flags, normalized, (uint64_t)value)))
             add_finding(csv, MR_CSV_RESPELLED, rows->text, text, index);
         return MR_CSV_SOUND;
     }
-    if (!(guessed & MR_CSV_GAPS) || !mr_is_missing(text))
+    /* The value does not parse. That is an error unless it is an accepted missing-value marker. */
+    if (!(infer_flags & MR_CSV_GAPS) || !mr_is_missing(text))
         return status == MR_OVERFLOW ? MR_CSV_TOO_LARGE : MR_CSV_NOT_A_NUMBER;
     add_finding(csv, MR_CSV_MARKERS, rows->text, text, index);
     set_null(column, row, rows->rows);
     return MR_CSV_SOUND;
 }
 
-/* Whether a float may have zeros at its end. */
+/* Returns whether a float's text ends in a 0 that does not directly follow the point. */
 static inline int may_be_padded(mr_string text)
 {
     const uint8_t *end = text.at + text.size;
     return (end[-1] == '0') & (end[-2] != '.');
 }
 
-/* Reads plain numbers from a row on, and returns the first row that needs more. The loop has no call, so all that it
- * needs stays in registers. The row must begin behind the first BEFORE bytes. */
-static inline __attribute__((always_inline)) size_t read_plain(const mr_csv *csv, const row_list *rows, uint32_t column,
-                                                               size_t row, number_kind kind, int last)
+/* Fast path: parses simple numbers starting at `row`, and returns the first row that needs the general parser.
+ *
+ * The loop makes no calls, so its state stays in registers. `row` must start at least LOOKBEHIND bytes into the text.
+ */
+static inline __attribute__((always_inline)) size_t read_numbers_fast(const mr_csv *csv, const row_list *rows,
+                                                                      uint32_t column, size_t row, number_kind kind,
+                                                                      int is_last)
 {
     const uint32_t *ends = csv->ends + csv->field[column], *first = rows->first;
     const uint8_t *text = rows->text;
     uint64_t *numbers = csv->column[column].numbers;
-    int guessed = csv->guessed[column];
+    int infer_flags = csv->guessed[column];
     if (csv->numbers) {
-        mr_csv_numbers short_ones = {text, ends, first, kind == FLOATS, last, guessed, guessed & MR_CSV_SHORTEST};
-        row = csv->numbers(&short_ones, row, rows->rows, numbers);
+        mr_csv_numbers simd_input = {
+            text, ends, first, kind == FLOATS, is_last, infer_flags, infer_flags & MR_CSV_SHORTEST};
+        row = csv->numbers(&simd_input, row, rows->rows, numbers);
     }
     for (size_t count = rows->rows; row < count; row++) {
         const uint32_t *end = ends + first[row];
         uint32_t start = end[-1] + 1, stop = *end;
-        mr_string field = {text + start, stop - start - (last && stop > start && text[stop - 1] == '\r')};
-        int64_t whole = 0;
+        mr_string field = {text + start, stop - start - (is_last && stop > start && text[stop - 1] == '\r')};
+        int64_t integer = 0;
         double real = 0;
-        if (kind == INTS ? !MR_INT64_READ(field.at, field.size, &whole) : !MR_FLOAT64_READ(field.at, field.size, &real))
+        if (kind == INTS ? !MR_INT64_READ(field.at, field.size, &integer)
+                         : !MR_FLOAT64_READ(field.at, field.size, &real))
             break;
-        if (guessed && field.at[*field.at == '-'] == '0' && mr_has_leading_zeros(field))
+        if (infer_flags && field.at[*field.at == '-'] == '0' && mr_has_leading_zeros(field))
             break;
-        if (kind == FLOATS && guessed & MR_CSV_SHORTEST && may_be_padded(field))
+        if (kind == FLOATS && infer_flags & MR_CSV_SHORTEST && may_be_padded(field))
             break;
-        memcpy(&numbers[row], kind == INTS ? (void *)&whole : (void *)&real, sizeof *numbers);
+        memcpy(&numbers[row], kind == INTS ? (void *)&integer : (void *)&real, sizeof *numbers);
     }
     return row;
 }
 
-/* Reads a column without text; returns the first faulty row, or the number of rows. The last two arguments are
- * constants for the compiler, so that the loop does not test them. */
+/* Parses a non-text column. Returns the first row with an invalid value, or the row count. Callers pass constants for
+ * `kind` and `is_last`, so that the compiler removes those tests from the loop. */
 static inline __attribute__((always_inline)) size_t read_typed(mr_csv *csv, const row_list *rows, uint32_t column,
-                                                               number_kind kind, int last)
+                                                               number_kind kind, int is_last)
 {
-    mr_column *into = &csv->column[column];
+    mr_column *output = &csv->column[column];
     uint32_t field = csv->field[column];
-    unsigned guessed = csv->guessed[column];
-    int is_plain = !csv->null_texts && !csv->separators[column].decimal && !csv->separators[column].thousands;
-    mr_string before = {0, 0};
+    unsigned infer_flags = csv->guessed[column];
+    int has_default_format = !csv->null_texts && !csv->separators[column].decimal && !csv->separators[column].thousands;
+    mr_string previous_text = {0, 0};
     for (size_t row = 0; row < rows->rows; row++) {
-        if (kind != OTHERS && is_plain && (uint32_t)(csv->ends[rows->first[row] - 1] + 1) >= BEFORE &&
-            (row = read_plain(csv, rows, column, row, kind, last)) == rows->rows)
+        if (kind != OTHERS && has_default_format && (uint32_t)(csv->ends[rows->first[row] - 1] + 1) >= LOOKBEHIND &&
+            (row = read_numbers_fast(csv, rows, column, row, kind, is_last)) == rows->rows)
             break;
-        mr_string text = field_at(csv, rows, row, field, last);
-        if (kind == OTHERS) { /* times often come again, and take long to read */
-            if (text.size && text.size == before.size && !memcmp(text.at, before.at, text.size) &&
-                !(into->nulls && into->null[row - 1])) {
-                into->numbers[row] = into->numbers[row - 1];
+        mr_string text = field_at(csv, rows, row, field, is_last);
+        if (kind == OTHERS) { /* dates and times often repeat and are slow to parse */
+            if (text.size && text.size == previous_text.size && !memcmp(text.at, previous_text.at, text.size) &&
+                !(output->nulls && output->null[row - 1])) {
+                output->numbers[row] = output->numbers[row - 1];
                 continue;
             }
-            before = text;
+            previous_text = text;
         }
-        if (kind != OTHERS && (size_t)(text.at - rows->text) >= BEFORE && !(guessed && would_lose(text))) {
-            if (__builtin_expect(parse(text, kind == INTS, 1, &into->numbers[row]) == MR_OK, 1) && is_plain) {
-                if (kind == FLOATS && is_respelled(guessed, text, into->numbers[row]))
+        if (kind != OTHERS && (size_t)(text.at - rows->text) >= LOOKBEHIND &&
+            !(infer_flags && has_plus_or_leading_zeros(text))) {
+            if (__builtin_expect(parse(text, kind == INTS, 1, &output->numbers[row]) == MR_OK, 1) &&
+                has_default_format) {
+                if (kind == FLOATS && changes_on_round_trip(infer_flags, text, output->numbers[row]))
                     add_finding(csv, MR_CSV_RESPELLED, rows->text, text, column);
                 continue;
             }
         }
-        mr_csv_fault fault = read_number_apart(csv, rows, column, text, row);
+        mr_csv_fault fault = read_number_slow(csv, rows, column, text, row);
         if (fault) {
             csv->fault = fault;
             csv->fault_at = (size_t)(text.at - rows->text);
@@ -560,86 +606,94 @@ static inline __attribute__((always_inline)) size_t read_typed(mr_csv *csv, cons
     return rows->rows;
 }
 
+/* Parses a non-text column with the loop for its type. Returns the first row with an invalid value, or the row count.
+ */
 static size_t read_numbers(mr_csv *csv, const row_list *rows, uint32_t column)
 {
-    int last = csv->field[column] + 1 == csv->fields;
+    int is_last = csv->field[column] + 1 == csv->fields;
     switch (kind_of(csv->column[column].type)) {
     case INTS:
-        return last ? read_typed(csv, rows, column, INTS, 1) : read_typed(csv, rows, column, INTS, 0);
+        return is_last ? read_typed(csv, rows, column, INTS, 1) : read_typed(csv, rows, column, INTS, 0);
     case FLOATS:
-        return last ? read_typed(csv, rows, column, FLOATS, 1) : read_typed(csv, rows, column, FLOATS, 0);
+        return is_last ? read_typed(csv, rows, column, FLOATS, 1) : read_typed(csv, rows, column, FLOATS, 0);
     default:
-        return read_typed(csv, rows, column, OTHERS, last);
+        return read_typed(csv, rows, column, OTHERS, is_last);
     }
 }
 
-/* Returns the value of a quoted field. If there are quotes in it, the value is in `spare`. */
-static mr_string unquoted(const mr_csv *csv, mr_string text, uint8_t **spare)
+/* Returns the content of a quoted field. If it contains doubled quotes, it is unescaped into *scratch, which is
+ * advanced. */
+static mr_string unquoted(const mr_csv *csv, mr_string text, uint8_t **scratch)
 {
-    const uint8_t *at = text.at + 1, *end = text.at + text.size - 1;
-    const uint8_t *quote = memchr(at, csv->quote, (size_t)(end - at));
+    const uint8_t *cursor = text.at + 1, *end = text.at + text.size - 1;
+    const uint8_t *quote = memchr(cursor, csv->quote, (size_t)(end - cursor));
     if (!quote)
-        return (mr_string){at, (size_t)(end - at)};
-    uint8_t *to = *spare;
-    for (; quote; quote = memchr(at, csv->quote, (size_t)(end - at))) { /* one of two quotes is left out */
-        size_t size = (size_t)(quote + 1 - at);
-        memcpy(to, at, size);
-        to += size;
-        at = quote + 2;
+        return (mr_string){cursor, (size_t)(end - cursor)};
+    uint8_t *out = *scratch;
+    for (; quote; quote = memchr(cursor, csv->quote, (size_t)(end - cursor))) { /* keep one quote of each pair */
+        size_t size = (size_t)(quote + 1 - cursor);
+        memcpy(out, cursor, size);
+        out += size;
+        cursor = quote + 2;
     }
-    memcpy(to, at, (size_t)(end - at));
-    to += end - at;
-    mr_string made = {*spare, (size_t)(to - *spare)};
-    *spare = to;
-    return made;
+    memcpy(out, cursor, (size_t)(end - cursor));
+    out += end - cursor;
+    mr_string value = {*scratch, (size_t)(out - *scratch)};
+    *scratch = out;
+    return value;
 }
 
-/* The same in a dialect with escapes or lazy quotes, where a field that is not well-formed is its own value. */
-static mr_string unescaped(const mr_csv *csv, mr_string text, uint8_t **spare)
+/* Unescapes a quoted field into *scratch, for dialects with escapes or lazy quotes. Returns the content and advances
+ * *scratch, or returns `text` unchanged if the field is not well-formed. */
+static mr_string unescaped(const mr_csv *csv, mr_string text, uint8_t **scratch)
 {
-    uint8_t *to = *spare, escape = csv->dialect.escape ? csv->dialect.escape : csv->quote;
+    uint8_t *out = *scratch, escape = csv->dialect.escape ? csv->dialect.escape : csv->quote;
     for (size_t i = 1; i < text.size; i++) {
         uint8_t byte = text.at[i];
         if (byte == csv->quote && i + 1 == text.size) {
-            mr_string made = {*spare, (size_t)(to - *spare)};
-            *spare = to;
-            return made;
+            mr_string value = {*scratch, (size_t)(out - *scratch)};
+            *scratch = out;
+            return value;
         }
         int is_special = byte == csv->quote || byte == escape;
         if (is_special && i + 1 < text.size && (text.at[i + 1] == csv->quote || text.at[i + 1] == byte))
             byte = text.at[++i];
         else if (byte == csv->quote)
             break;
-        *to++ = byte;
+        *out++ = byte;
     }
     return text;
 }
 
-/* Whether a string of 1 to 16 bytes has a byte. */
-static inline int has_byte(const uint8_t *at, size_t size, uint8_t byte)
+/* Returns whether a string of 1 to 16 bytes contains `byte`. */
+static inline int has_byte(const uint8_t *text, size_t size, uint8_t byte)
 {
     const uint64_t ones = 0x0101010101010101ull;
     uint64_t first, last;
-    mr_bytes_ends(at, size, &first, &last);
+    mr_bytes_ends(text, size, &first, &last);
+    /* The XOR turns matching bytes into zeros, and the last line tests both words for a zero byte. */
     first ^= byte * ones, last ^= byte * ones;
     return ((((first - ones) & ~first) | ((last - ones) & ~last)) & ones << 7) != 0;
 }
 
-/* Reads strings that are ASCII, not null, and either unquoted or short and without inner quotes, from a row on. Returns
- * the first row that may need more. The row must begin behind the first BEFORE bytes, because a field is checked in
- * pieces of that size, of which the first may begin before it. */
-static size_t read_plain_strings(const mr_csv *csv, const row_list *rows, uint32_t column, size_t row)
+/* Fast path: reads non-null ASCII strings that are unquoted, or short and without inner quotes. Starts at `row`, and
+ * returns the first row that may need the general path.
+ *
+ * `row` must start at least LOOKBEHIND bytes into the text: a field is checked backwards in blocks of that size, so a
+ * block may start before the field.
+ */
+static size_t read_strings_fast(const mr_csv *csv, const row_list *rows, uint32_t column, size_t row)
 {
     const uint32_t *ends = csv->ends + csv->field[column], *first = rows->first;
     const uint8_t *text = rows->text;
-    const int last = csv->field[column] + 1 == csv->fields, quote = csv->quotes ? csv->quote : -1;
+    const int is_last = csv->field[column] + 1 == csv->fields, quote = csv->quotes ? csv->quote : -1;
     mr_string *strings = csv->column[column].strings;
     for (size_t count = rows->rows; row < count; row++) {
         const uint32_t *end = ends + first[row];
-        size_t start = end[-1] + 1, stop = *end - (last && *end > start && text[*end - 1] == '\r');
+        size_t start = end[-1] + 1, stop = *end - (is_last && *end > start && text[*end - 1] == '\r');
         uint64_t bytes = 0;
-        for (size_t at = stop; at > start; at -= BEFORE)
-            bytes |= mr_bytes_load(text + at - 8, 8) | mr_bytes_load(text + at - BEFORE, 8);
+        for (size_t offset = stop; offset > start; offset -= LOOKBEHIND)
+            bytes |= mr_bytes_load(text + offset - 8, 8) | mr_bytes_load(text + offset - LOOKBEHIND, 8);
         if (stop == start || bytes & 0x8080808080808080ull)
             break;
         if (text[start] == quote) {
@@ -652,34 +706,36 @@ static size_t read_plain_strings(const mr_csv *csv, const row_list *rows, uint32
     return row;
 }
 
+/* Reads a text or binary column, unquoting its values. Returns the first row with invalid UTF-8, or the row count. */
 static inline __attribute__((always_inline)) size_t read_strings(mr_csv *csv, const row_list *rows, uint32_t column,
-                                                                 uint8_t **spare, int irregular)
+                                                                 uint8_t **scratch, int irregular)
 {
-    mr_column *into = &csv->column[column];
+    mr_column *output = &csv->column[column];
     uint32_t field = csv->field[column];
-    int last = field + 1 == csv->fields, is_binary = into->type == MR_TYPE_BINARY;
-    size_t plain_from = irregular || csv->null_texts ? SIZE_MAX : 0;
+    int is_last = field + 1 == csv->fields, is_binary = output->type == MR_TYPE_BINARY;
+    size_t next_fast_row = irregular || csv->null_texts ? SIZE_MAX : 0;
     for (size_t row = 0; row < rows->rows; row++) {
-        if (row >= plain_from && (uint32_t)(csv->ends[rows->first[row] - 1] + 1) >= BEFORE) {
-            size_t stop = read_plain_strings(csv, rows, column, row);
-            plain_from = stop == row ? row + 16 : 0; /* where plain strings are rare, trying costs more than it saves */
+        if (row >= next_fast_row && (uint32_t)(csv->ends[rows->first[row] - 1] + 1) >= LOOKBEHIND) {
+            size_t stop = read_strings_fast(csv, rows, column, row);
+            /* Back off: a fast path that rarely applies costs more than it saves. */
+            next_fast_row = stop == row ? row + 16 : 0;
             if ((row = stop) == rows->rows)
                 break;
         }
-        mr_string text = field_at(csv, rows, row, field, last);
+        mr_string text = field_at(csv, rows, row, field, is_last);
         while (irregular && csv->dialect.skip_spaces && text.size && *text.at == ' ')
             text = (mr_string){text.at + 1, text.size - 1};
-        into->strings[row] = text;
+        output->strings[row] = text;
         if (csv->quotes && text.size && *text.at == csv->quote) {
-            into->strings[row] = irregular ? unescaped(csv, text, spare) : unquoted(csv, text, spare);
+            output->strings[row] = irregular ? unescaped(csv, text, scratch) : unquoted(csv, text, scratch);
         } else if (!text.size || (csv->null_texts && is_null(csv, text))) {
-            into->strings[row].size = 0;
-            set_null(into, row, rows->rows);
+            output->strings[row].size = 0;
+            set_null(output, row, rows->rows);
         }
-        size_t valid = is_binary ? text.size : mr_utf8_valid(text.at, text.size);
-        if (valid < text.size) {
+        size_t valid_size = is_binary ? text.size : mr_utf8_valid(text.at, text.size);
+        if (valid_size < text.size) {
             csv->fault = MR_CSV_NOT_UTF8;
-            csv->fault_at = (size_t)(text.at - rows->text) + valid;
+            csv->fault_at = (size_t)(text.at - rows->text) + valid_size;
             csv->fault_column = column;
             return row;
         }
@@ -689,14 +745,14 @@ static inline __attribute__((always_inline)) size_t read_strings(mr_csv *csv, co
 
 /* ---- rows ------------------------------------------------------------------------------ */
 
-/* Whether bytes have nothing but delimiters, blanks and empty quoted fields. */
-static int is_empty(const mr_csv *csv, const uint8_t *text, size_t at, size_t stop)
+/* Returns whether text[offset, stop) contains only delimiters, spaces, CRs and empty quoted fields. */
+static int is_empty(const mr_csv *csv, const uint8_t *text, size_t offset, size_t stop)
 {
-    for (; at < stop; at++) {
-        if (csv->quotes && text[at] == csv->quote && at + 1 < stop && text[at + 1] == csv->quote &&
-            (at + 2 == stop || text[at + 2] != csv->quote))
-            at++;
-        else if (text[at] != csv->delimiter && text[at] != ' ' && text[at] != '\r')
+    for (; offset < stop; offset++) {
+        if (csv->quotes && text[offset] == csv->quote && offset + 1 < stop && text[offset + 1] == csv->quote &&
+            (offset + 2 == stop || text[offset + 2] != csv->quote))
+            offset++;
+        else if (text[offset] != csv->delimiter && text[offset] != ' ' && text[offset] != '\r')
             return 0;
     }
     return 1;
@@ -707,6 +763,7 @@ static int is_blank(mr_string line)
     return !mr_trimmed(line).size;
 }
 
+/* Returns whether a line equals the header, ignoring a byte order mark. */
 static int is_header(const mr_csv *csv, mr_string line)
 {
     mr_string header = csv->dialect.header;
@@ -715,60 +772,65 @@ static int is_header(const mr_csv *csv, mr_string line)
     return line.size == header.size && header.size && !memcmp(line.at, header.at, header.size);
 }
 
-typedef enum { ROW, LEFT_OUT, NEXT_BATCH } line_kind;
+typedef enum { ROW, SKIPPED, NEXT_BATCH } line_kind;
 
-/* Decides what the next line is. What is counted or is a fault must be the first line of a batch, because only such a
- * line is never looked at again. */
-static line_kind examine(mr_csv *csv, const uint8_t *text, int is_first)
+/* Classifies the next line as a row, a line to skip, or a line that ends the batch.
+ *
+ * Comments, headers and errors are recorded only before the first row of a batch (`is_first`), because later lines may
+ * be scanned again and would be counted twice. Elsewhere they yield NEXT_BATCH.
+ */
+static line_kind classify_line(mr_csv *csv, const uint8_t *text, int is_first)
 {
     const mr_csv_dialect *dialect = &csv->dialect;
     const uint32_t *ends = csv->ends + csv->before;
-    uint32_t start = ends[0] + 1, found = csv->lines[csv->line] - csv->before, stop = ends[found];
+    uint32_t start = ends[0] + 1, field_count = csv->lines[csv->line] - csv->before, stop = ends[field_count];
     mr_string line = {text + start, stop - start - (stop > start && text[stop - 1] == '\r')};
-    int has_all_fields = found >= csv->fields && found <= csv->fields + dialect->trailing &&
+    int has_all_fields = field_count >= csv->fields && field_count <= csv->fields + dialect->trailing &&
                          is_empty(csv, text, ends[csv->fields], stop);
     int is_comment =
         dialect->comment && line.size && *line.at == dialect->comment && !(dialect->keeps_rows && has_all_fields);
     if (is_comment || is_header(csv, line)) {
         if (is_first)
             add_finding(csv, is_comment ? MR_CSV_COMMENTS : MR_CSV_HEADERS, text, line, MR_CSV_ROW);
-        return is_first ? LEFT_OUT : NEXT_BATCH;
+        return is_first ? SKIPPED : NEXT_BATCH;
     }
-    if (found != csv->fields && is_blank(line) && (found == 1 || found > csv->fields))
-        return LEFT_OUT;
-    if (found > 1 && is_empty(csv, text, start, stop)) {
+    if (field_count != csv->fields && is_blank(line) && (field_count == 1 || field_count > csv->fields))
+        return SKIPPED;
+    if (field_count > 1 && is_empty(csv, text, start, stop)) {
         if (dialect->drop_empty)
-            return LEFT_OUT;
+            return SKIPPED;
         csv->has_empty = 1;
     }
     mr_csv_fault fault = MR_CSV_SOUND;
-    size_t at = start;
-    if (found < csv->fields)
-        fault = MR_CSV_FEW_FIELDS, at = stop;
-    else if (found > csv->fields + dialect->trailing || !is_empty(csv, text, ends[csv->fields], stop))
-        fault = MR_CSV_MANY_FIELDS, at = ends[csv->fields];
+    size_t fault_offset = start;
+    if (field_count < csv->fields)
+        fault = MR_CSV_FEW_FIELDS, fault_offset = stop;
+    else if (field_count > csv->fields + dialect->trailing || !is_empty(csv, text, ends[csv->fields], stop))
+        fault = MR_CSV_MANY_FIELDS, fault_offset = ends[csv->fields];
     else if (dialect->leading && !is_empty(csv, text, start, ends[dialect->leading]))
         fault = MR_CSV_UNNAMED;
     if (fault && is_first) {
-        set_fault(csv, fault, at);
-        csv->fault_fields = found;
+        set_fault(csv, fault, fault_offset);
+        csv->fault_fields = field_count;
     }
     return fault ? NEXT_BATCH : ROW;
 }
 
-/* Whether a line of the right number of fields may be no ordinary row, although its first byte suggests that. */
+/* Returns whether a line with the right field count and a suspect first byte needs classify_line(). The size tests
+ * match a header (plus byte order mark and CR) and a row of empty quoted fields. */
 static inline int may_be_special(const mr_csv *csv, const uint8_t *line, size_t size)
 {
     return size - csv->dialect.header.size <= 4 || size <= 3 * (size_t)csv->fields || csv->is_suspect[*line] > 1;
 }
 
-/* Writes the first separators of the next lines that are certainly rows, at most `most`. Returns how many. */
-static size_t plain_rows(const mr_csv *csv, const uint8_t *text, size_t stop, size_t most, uint32_t *restrict first)
+/* Fast path: accepts up to `max_rows` consecutive lines that are certainly ordinary rows. Stores the index of each
+ * row's first separator in `first`, and returns the row count. */
+static size_t plain_rows(const mr_csv *csv, const uint8_t *text, size_t stop, size_t max_rows, uint32_t *restrict first)
 {
     const uint32_t *ends = csv->ends, *lines = csv->lines + csv->line, fields = csv->fields;
     uint32_t before = csv->before;
     size_t rows = 0;
-    for (; rows < most; rows++, before += fields) {
+    for (; rows < max_rows; rows++, before += fields) {
         uint32_t start = ends[before] + 1;
         if (lines[rows] != before + fields || start >= stop ||
             (csv->is_suspect[text[start]] && may_be_special(csv, text + start, ends[before + fields] - start)))
@@ -778,18 +840,20 @@ static size_t plain_rows(const mr_csv *csv, const uint8_t *text, size_t stop, si
     return rows;
 }
 
-/* Finds the next rows among the complete lines, and returns how many there are. */
+/* Collects the next batch of rows from the scanned lines. Stores the index of each row's first separator in `first`,
+ * and returns the row count. */
 static size_t next_rows(mr_csv *csv, const uint8_t *text, size_t stop, uint32_t *first)
 {
     size_t rows = 0;
     csv->has_empty = 0;
     for (;; csv->before = csv->lines[csv->line++]) {
-        size_t left = csv->line_count - csv->line, most = left < MR_BATCH - rows ? left : MR_BATCH - rows;
-        size_t plain = plain_rows(csv, text, stop, most, first + rows);
-        rows += plain, csv->line += (uint32_t)plain, csv->before += (uint32_t)plain * csv->fields;
-        if (plain == most || (uint32_t)(csv->ends[csv->before] + 1) >= stop)
+        size_t lines_left = csv->line_count - csv->line,
+               max_rows = lines_left < MR_BATCH - rows ? lines_left : MR_BATCH - rows;
+        size_t accepted = plain_rows(csv, text, stop, max_rows, first + rows);
+        rows += accepted, csv->line += (uint32_t)accepted, csv->before += (uint32_t)accepted * csv->fields;
+        if (accepted == max_rows || (uint32_t)(csv->ends[csv->before] + 1) >= stop)
             break;
-        line_kind kind = examine(csv, text, !rows);
+        line_kind kind = classify_line(csv, text, !rows);
         if (kind == NEXT_BATCH)
             break;
         if (kind == ROW)
@@ -807,7 +871,7 @@ static void count_empty_rows(mr_csv *csv, const row_list *rows)
     }
 }
 
-/* Fills a column that the file lacks. */
+/* Fills a column that the file lacks with nulls. */
 static void read_absent(mr_column *column, const row_list *rows)
 {
     column->nulls = (uint32_t)rows->rows;
@@ -820,10 +884,10 @@ static void read_absent(mr_column *column, const row_list *rows)
     }
 }
 
-/* Reads the values of rows. After a faulty row, only the rows before it count. */
+/* Parses all selected columns. At an invalid value, truncates `rows` to the rows before it. */
 static void read_columns(mr_csv *csv, row_list *rows)
 {
-    uint8_t *spare = csv->spare;
+    uint8_t *scratch = csv->spare;
     int irregular = is_irregular(&csv->dialect);
     for (uint32_t c = 0; c < csv->columns; c++) {
         csv->column[c].nulls = 0;
@@ -832,12 +896,12 @@ static void read_columns(mr_csv *csv, row_list *rows)
         else if (!mr_type_is_text(csv->column[c].type))
             rows->rows = read_numbers(csv, rows, c);
         else
-            rows->rows = irregular ? read_strings(csv, rows, c, &spare, 1) : read_strings(csv, rows, c, &spare, 0);
+            rows->rows = irregular ? read_strings(csv, rows, c, &scratch, 1) : read_strings(csv, rows, c, &scratch, 0);
     }
 }
 
-/* Goes back to a row that was found. */
-static void go_back(mr_csv *csv, uint32_t first)
+/* Rewinds the reader to the scanned row whose first separator has index `first` in csv->ends. */
+static void rewind_to_row(mr_csv *csv, uint32_t first)
 {
     csv->before = first - 1;
     while (csv->line && csv->lines[csv->line - 1] >= first)
@@ -847,30 +911,32 @@ static void go_back(mr_csv *csv, uint32_t first)
 size_t mr_csv_read(mr_csv *csv, const uint8_t *text, size_t len, size_t stop, int final)
 {
     row_list rows = {text, csv->first, 0};
+    /* Scan until there is at least one complete row. */
     while (!(rows.rows = next_rows(csv, text, stop, csv->first))) {
         csv->next = (size_t)(uint32_t)(csv->ends[csv->before] + 1);
-        size_t left = len - csv->scanned;
+        size_t unscanned = len - csv->scanned;
         if (csv->next >= stop)
-            csv->fault = MR_CSV_SOUND; /* of a row that is not wanted */
-        if (csv->fault || csv->next >= stop || (final ? !left : left < MR_MASK_LANE))
+            csv->fault = MR_CSV_SOUND; /* ignore errors in rows past `stop` */
+        if (csv->fault || csv->next >= stop || (final ? !unscanned : unscanned < MR_MASK_LANE))
             return 0;
         if (!scan(csv, text, len, final))
             return 0;
     }
-    mr_csv_fault later = csv->fault; /* scan() found it, in a row behind these */
-    size_t later_at = csv->fault_at, found = rows.rows;
-    mr_csv_finding before[MR_CSV_FINDINGS];
-    memcpy(before, csv->finding, sizeof before);
+    mr_csv_fault pending_fault = csv->fault; /* found by scan() in a row after this batch */
+    size_t pending_offset = csv->fault_at, row_count = rows.rows;
+    mr_csv_finding saved_findings[MR_CSV_FINDINGS];
+    memcpy(saved_findings, csv->finding, sizeof saved_findings);
     read_columns(csv, &rows);
-    if (rows.rows < found) {
-        go_back(csv, csv->first[rows.rows]);
-        memcpy(csv->finding, before, sizeof before); /* some may be of rows behind the faulty one */
+    if (rows.rows < row_count) {
+        /* A value is invalid. Parse the rows before it again, to discard the findings of later rows. */
+        rewind_to_row(csv, csv->first[rows.rows]);
+        memcpy(csv->finding, saved_findings, sizeof saved_findings);
         read_columns(csv, &rows);
     }
     if (csv->has_empty)
         count_empty_rows(csv, &rows);
-    if (rows.rows) /* the next call finds the faulty row again, as its first */
-        set_fault(csv, later, later_at);
+    if (rows.rows) /* defer the error: the next call starts at the malformed row and finds it again */
+        set_fault(csv, pending_fault, pending_offset);
     csv->next = (size_t)(uint32_t)(csv->ends[csv->before] + 1);
     return rows.rows;
 }
@@ -880,7 +946,7 @@ size_t mr_csv_skip(mr_csv *csv, const uint8_t *text, size_t len, size_t stop, in
     for (;;) {
         while (csv->line < csv->line_count && (uint32_t)(csv->ends[csv->before] + 1) < stop)
             csv->before = csv->lines[csv->line++];
-        size_t next = (uint32_t)(csv->ends[csv->before] + 1), left = len - csv->scanned;
+        size_t next = (uint32_t)(csv->ends[csv->before] + 1), unscanned = len - csv->scanned;
         if (next >= stop || next >= len)
             return next < len ? next : len;
         if (csv->fault) {
@@ -888,7 +954,7 @@ size_t mr_csv_skip(mr_csv *csv, const uint8_t *text, size_t len, size_t stop, in
             if (!end)
                 return final ? len : next;
             mr_csv_begin(csv, (size_t)(end + 1 - text));
-        } else if ((final ? !left : left < MR_MASK_LANE) || !scan(csv, text, len, final))
+        } else if ((final ? !unscanned : unscanned < MR_MASK_LANE) || !scan(csv, text, len, final))
             return next;
     }
 }

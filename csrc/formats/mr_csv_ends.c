@@ -3,46 +3,49 @@
 #include "base/mr_cpu.h"
 
 #define INLINE static inline __attribute__((always_inline))
-#define GROUP 8 /* offsets that are written at a time */
+#define GROUP 8 /* offsets written per loop iteration */
 
-INLINE void find_ends(const uint64_t *masks, size_t lanes, uint32_t at, uint32_t *ends, uint32_t *lines,
+/* Converts separator masks to offsets: the portable implementation of mr_csv_ends_fn. */
+INLINE void find_ends(const uint64_t *masks, size_t lanes, uint32_t offset, uint32_t *ends, uint32_t *lines,
                       uint32_t counts[2])
 {
-    uint32_t found = counts[0], line_count = counts[1];
-    for (; lanes; lanes--, masks += MR_MASK_BYTES, at += MR_MASK_LANE) {
-        uint64_t separators = masks[0] | masks[1], left = masks[1];
+    uint32_t end_count = counts[0], line_count = counts[1];
+    for (; lanes; lanes--, masks += MR_MASK_BYTES, offset += MR_MASK_LANE) {
+        uint64_t separators = masks[0] | masks[1], line_ends = masks[1];
         uint32_t *out = lines + line_count;
-        line_count += (uint32_t)__builtin_popcountll(left);
+        line_count += (uint32_t)__builtin_popcountll(line_ends);
+        /* The index of a line end is the number of separators before it. */
         do {
-            for (int i = 0; i < 2; i++, left &= left - 1)
-                *out++ = found + (uint32_t)__builtin_popcountll(separators & ~left & (left - 1));
-        } while (left);
-        out = ends + found;
-        found += (uint32_t)__builtin_popcountll(separators);
+            for (int i = 0; i < 2; i++, line_ends &= line_ends - 1)
+                *out++ = end_count + (uint32_t)__builtin_popcountll(separators & ~line_ends & (line_ends - 1));
+        } while (line_ends);
+        out = ends + end_count;
+        end_count += (uint32_t)__builtin_popcountll(separators);
+        /* Setting bit 63 keeps ctz defined after the mask is exhausted. */
         do {
             for (int i = 0; i < GROUP; i++, separators &= separators - 1)
-                *out++ = at + (uint32_t)__builtin_ctzll(separators | (uint64_t)1 << 63);
+                *out++ = offset + (uint32_t)__builtin_ctzll(separators | (uint64_t)1 << 63);
         } while (separators);
     }
-    counts[0] = found, counts[1] = line_count;
+    counts[0] = end_count, counts[1] = line_count;
 }
 
-void mr_csv_ends_scalar(const uint64_t *masks, size_t lanes, uint32_t at, uint32_t *ends, uint32_t *lines,
+void mr_csv_ends_scalar(const uint64_t *masks, size_t lanes, uint32_t offset, uint32_t *ends, uint32_t *lines,
                         uint32_t counts[2])
 {
-    find_ends(masks, lanes, at, ends, lines, counts);
+    find_ends(masks, lanes, offset, ends, lines, counts);
 }
 
 #if defined(__x86_64__)
 #include <immintrin.h>
 
-MR_TARGET_AVX2 void mr_csv_ends_avx2(const uint64_t *masks, size_t lanes, uint32_t at, uint32_t *ends, uint32_t *lines,
-                                     uint32_t counts[2])
+MR_TARGET_AVX2 void mr_csv_ends_avx2(const uint64_t *masks, size_t lanes, uint32_t offset, uint32_t *ends,
+                                     uint32_t *lines, uint32_t counts[2])
 {
-    find_ends(masks, lanes, at, ends, lines, counts);
+    find_ends(masks, lanes, offset, ends, lines, counts);
 }
 
-/* Writes `base` plus the index of each set bit, and returns how many there are. */
+/* Writes `base` plus the index of each set bit to `out`, and returns the number of set bits. */
 MR_TARGET_AVX512 INLINE uint32_t put_indices(uint64_t bits, uint32_t base, uint32_t *out)
 {
     const __m512i all =
@@ -57,15 +60,15 @@ MR_TARGET_AVX512 INLINE uint32_t put_indices(uint64_t bits, uint32_t base, uint3
     return count;
 }
 
-MR_TARGET_AVX512 void mr_csv_ends_avx512(const uint64_t *masks, size_t lanes, uint32_t at, uint32_t *ends,
+MR_TARGET_AVX512 void mr_csv_ends_avx512(const uint64_t *masks, size_t lanes, uint32_t offset, uint32_t *ends,
                                          uint32_t *lines, uint32_t counts[2])
 {
-    uint32_t found = counts[0], line_count = counts[1];
-    for (; lanes; lanes--, masks += MR_MASK_BYTES, at += MR_MASK_LANE) {
+    uint32_t end_count = counts[0], line_count = counts[1];
+    for (; lanes; lanes--, masks += MR_MASK_BYTES, offset += MR_MASK_LANE) {
         uint64_t separators = masks[0] | masks[1];
-        line_count += put_indices(_pext_u64(masks[1], separators), found, lines + line_count);
-        found += put_indices(separators, at, ends + found);
+        line_count += put_indices(_pext_u64(masks[1], separators), end_count, lines + line_count);
+        end_count += put_indices(separators, offset, ends + end_count);
     }
-    counts[0] = found, counts[1] = line_count;
+    counts[0] = end_count, counts[1] = line_count;
 }
 #endif
