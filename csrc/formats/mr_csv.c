@@ -126,7 +126,7 @@ typedef struct {
 /* Sentinels that the functions below return in place of an offset. */
 #define UNDECIDED SIZE_MAX        /* more text is needed */
 #define NOT_QUOTED (SIZE_MAX - 1) /* the quote is a literal character */
-#define FAULTY (SIZE_MAX - 2)
+#define FAULTY (SIZE_MAX - 2)     /* csv->fault has been set */
 
 /* Counts the delimiters from `offset` to the end of the line, and returns the offset of the line end. */
 static size_t count_delimiters(const mr_csv *csv, const input_text *text, size_t offset, size_t *count)
@@ -423,7 +423,7 @@ unsigned mr_csv_classify(mr_csv_separators separators, mr_string text)
         return MR_CSV_IS_INT | flags |
                (integer > (int64_t)1 << 53 || integer < -((int64_t)1 << 53) ? MR_CSV_IS_LONG : 0);
     int has_point = number.size && memchr(number.at, '.', number.size);
-    size_t digits = 0;
+    size_t digits = 0; /* length of the integer part, including its sign */
     while (digits < number.size && (is_digit(number.at[digits]) || (!digits && (flags || *number.at == '-'))))
         digits++;
     if (digits == number.size || mr_float64_parse(number.at, number.size, &real) != MR_OK)
@@ -459,7 +459,9 @@ typedef enum { FLOATS, INTS, OTHERS } number_kind;
 
 static number_kind kind_of(mr_type type)
 {
-    return type == MR_TYPE_INT ? INTS : type == MR_TYPE_FLOAT ? FLOATS : OTHERS;
+    if (type == MR_TYPE_INT)
+        return INTS;
+    return type == MR_TYPE_FLOAT ? FLOATS : OTHERS;
 }
 
 /* Parses an int or a float and stores its bit pattern in *bits. Set `padded` to use a faster parser if the LOOKBEHIND

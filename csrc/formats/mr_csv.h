@@ -36,7 +36,7 @@
 
 /* The reason why a row is malformed. */
 typedef enum {
-    MR_CSV_SOUND = 0,
+    MR_CSV_SOUND = 0, /* no error */
     MR_CSV_FEW_FIELDS = 1,
     MR_CSV_MANY_FIELDS = 2,
     MR_CSV_BARE_QUOTE = 3,   /* a quote in an unquoted field */
