@@ -7,35 +7,35 @@
 #include "formats/mr_json_flat.h"
 #include "formats/mr_json_values.h"
 
-void mr_json_begin(mr_json *json, size_t at)
+void mr_json_begin(mr_json *json, size_t offset)
 {
-    mr_json_marks_begin(&json->marks, at);
+    mr_json_marks_begin(&json->marks, offset);
     json->marks.wanted = MR_JSON_SCAN_LEAST;
-    json->next = at;
+    json->next = offset;
     json->fault = MR_JSON_SOUND;
 }
 
 /* ---- objects --------------------------------------------------------------------------- */
 
-static int has_key(const mr_json_key *key, mr_string name)
+static int key_equals(const mr_json_key *key, mr_string name)
 {
     return key->size == name.size && !memcmp(key->at, name.at, name.size);
 }
 
-/* Whether the next marks are those of a key that is known, with the colon right behind it. */
-static inline int is_next(const line_walk *walk, const mr_json_key *key)
+/* Returns whether the text at the next mark is the cached `key` in quotes, directly followed by a colon. */
+static inline int next_key_matches(const line_walk *walk, const mr_json_key *key)
 {
     return walk->mark[1] == *walk->mark + key->size + 2 && walk->mark[1] < walk->end && key->size &&
            are_equal(walk->text + *walk->mark, key->at - 1, key->size + 3);
 }
 
-/* Returns the slot that has a wanted key, or the free one where it would be. */
-static uint32_t *slot_of(const mr_json_object *object, mr_string name)
+/* Returns the hash slot of the selected key `name`, or the empty slot where it would be inserted. */
+static uint32_t *find_slot(const mr_json_object *object, mr_string name)
 {
-    uint64_t at = mr_hash_xxh3(name.at, name.size, 0);
-    for (;; at++) {
-        uint32_t *slot = &object->slots[at & (object->slot_count - 1)];
-        if (!*slot || has_key(&object->wanted[*slot - 1], name))
+    uint64_t probe = mr_hash_xxh3(name.at, name.size, 0);
+    for (;; probe++) {
+        uint32_t *slot = &object->slots[probe & (object->slot_count - 1)];
+        if (!*slot || key_equals(&object->wanted[*slot - 1], name))
             return slot;
     }
 }
@@ -43,10 +43,10 @@ static uint32_t *slot_of(const mr_json_object *object, mr_string name)
 void mr_json_index(mr_json_object *object)
 {
     for (uint32_t i = 0; i < object->wanted_count; i++)
-        *slot_of(object, (mr_string){object->wanted[i].at, object->wanted[i].size}) = i + 1;
+        *find_slot(object, (mr_string){object->wanted[i].at, object->wanted[i].size}) = i + 1;
 }
 
-/* Whether the line has had this key before, if it is a wanted one. */
+/* Returns whether `key` is a selected key that has already occurred in the current line. */
 static int is_repeated(const line_walk *walk, const mr_json_key *key)
 {
     const mr_json *json = walk->json;
@@ -54,42 +54,45 @@ static int is_repeated(const line_walk *walk, const mr_json_key *key)
            (key->object != MR_JSON_NONE && json->object[key->object].line == json->line);
 }
 
-/* Looks a key up that is not the next known one, and remembers it as that. */
-static int look_up(line_walk *walk, mr_json_object *object, uint32_t index, mr_string name, mr_json_key *found)
+/* Looks up a key that missed the cache, stores the result in *key, and caches it at position `index` if it fits.
+ * Returns 0 if the key is a duplicate. */
+static int resolve_key(line_walk *walk, mr_json_object *object, uint32_t index, mr_string name, mr_json_key *key)
 {
-    size_t at = (size_t)(name.at - walk->text);
+    size_t offset = (size_t)(name.at - walk->text);
     int escaped = memchr(name.at, '\\', name.size) != 0;
-    if (escaped && !unescape(walk, &name)) { /* no column has such a name */
+    if (escaped && !unescape(walk, &name)) { /* a name with an invalid escape matches no column */
         walk->json->fault = MR_JSON_SOUND;
         escaped = -1;
     }
-    uint32_t slot = escaped < 0 ? 0 : *slot_of(object, name);
-    *found = slot ? object->wanted[slot - 1] : (mr_json_key){name.at, (uint32_t)name.size, MR_JSON_NONE, MR_JSON_NONE};
-    if (is_repeated(walk, found))
-        return fail(walk, MR_JSON_DUPLICATE, at, MR_JSON_NONE);
+    uint32_t slot = escaped < 0 ? 0 : *find_slot(object, name);
+    *key = slot ? object->wanted[slot - 1] : (mr_json_key){name.at, (uint32_t)name.size, MR_JSON_NONE, MR_JSON_NONE};
+    if (is_repeated(walk, key))
+        return fail(walk, MR_JSON_DUPLICATE, offset, MR_JSON_NONE);
     if (index > object->known_count || index == MR_JSON_KEYS)
         return 1;
-    const mr_json_key *before = index ? &object->known[index - 1] : 0;
-    uint8_t *next = object->room + (before ? (size_t)(before->at - object->room) + before->size + 2 : 0);
-    object->known_count = index; /* what was known behind it may have this key, too */
+    /* Cached keys are stored back to back as "name": so that they can be compared with the raw text. */
+    const mr_json_key *previous = index ? &object->known[index - 1] : 0;
+    uint8_t *next = object->room + (previous ? (size_t)(previous->at - object->room) + previous->size + 2 : 0);
+    object->known_count = index; /* drop the later entries, which may include this key */
     if ((size_t)(object->room_end - next) < name.size + 3)
         return 1;
-    *next++ = escaped ? 0 : '"'; /* text with escapes is another one than what it stands for */
+    *next++ = escaped ? 0 : '"'; /* an unescaped name differs from its raw text, so it must never match */
     memcpy(next, name.at, name.size);
     memcpy(next + name.size, "\":", 2);
-    object->known[object->known_count++] = (mr_json_key){next, found->size, found->column, found->object};
+    object->known[object->known_count++] = (mr_json_key){next, key->size, key->column, key->object};
     return 1;
 }
 
-/* Notes a key of the line itself that is no column, where whole lines are wanted. The walk is at its colon. */
-static int take_other(line_walk *walk, const mr_json_key *key)
+/* Records a top-level key that is not a column, when there is a `rest` column. The next mark must be the key's colon.
+ * Returns 0 if the line already had a key with the same hash. */
+static int record_extra_key(line_walk *walk, const mr_json_key *key)
 {
     mr_json *json = walk->json;
     if (walk->others++ >= MR_JSON_OTHERS)
         return 1;
     uint64_t hash = mr_hash_xxh3(key->at, key->size, 0);
-    for (uint64_t at = hash;; at++) {
-        mr_json_other *other = &json->other[at % (2 * MR_JSON_OTHERS)];
+    for (uint64_t probe = hash;; probe++) {
+        mr_json_other *other = &json->other[probe % (2 * MR_JSON_OTHERS)];
         if (other->line != json->line) {
             *other = (mr_json_other){hash, json->line};
             return 1;
@@ -99,21 +102,21 @@ static int take_other(line_walk *walk, const mr_json_key *key)
     }
 }
 
-static int take_object(line_walk *walk, uint32_t index);
+static int parse_object(line_walk *walk, uint32_t index);
 
-/* Reads an array whose bracket is the next mark; nothing in it is wanted. */
-static int take_value(line_walk *walk, size_t from, const mr_json_key *key);
+static int parse_value(line_walk *walk, size_t from, const mr_json_key *key);
 
-static int take_array(line_walk *walk)
+/* Checks and skips the array that opens at the next mark. Returns 0 on error. */
+static int parse_array(line_walk *walk)
 {
     size_t from = *walk->mark++ + 1;
     if (next_byte(walk) == ']' && all_blank(walk->text, from, *walk->mark)) {
         walk->mark++;
         return 1;
     }
-    const mr_json_key nothing = {0, 0, MR_JSON_NONE, MR_JSON_NONE};
+    const mr_json_key unselected = {0, 0, MR_JSON_NONE, MR_JSON_NONE};
     for (;;) {
-        if (!take_value(walk, from, &nothing))
+        if (!parse_value(walk, from, &unselected))
             return 0;
         uint8_t mark = next_byte(walk);
         from = *walk->mark + 1;
@@ -125,7 +128,8 @@ static int take_array(line_walk *walk)
     }
 }
 
-/* Passes over the value whose bracket is the next mark, and only counts the brackets in it. */
+/* Skips a too deeply nested value that opens at the next mark, only counting its brackets. Returns 0 if it is not
+ * closed. */
 static int skip_deep(line_walk *walk)
 {
     walk->deep_at = *walk->mark;
@@ -139,20 +143,22 @@ static int skip_deep(line_walk *walk)
     return fail(walk, MR_JSON_STRUCTURE, walk->end, MR_JSON_NONE);
 }
 
-static int take_nested(line_walk *walk, size_t from, const mr_json_key *key)
+/* Parses the object or array that opens at the next mark, and stores its text if `key` is a column. Returns 0 on error.
+ */
+static int parse_nested(line_walk *walk, size_t from, const mr_json_key *key)
 {
     size_t start = *walk->mark;
     int is_object = walk->text[start] == '{';
     if (!all_blank(walk->text, from, start))
         return fail(walk, MR_JSON_STRUCTURE, start, MR_JSON_NONE);
     int is_deep = ++walk->depth > MR_JSON_DEPTH;
-    uint32_t outer = walk->within;
+    uint32_t outer_column = walk->within;
     if (key->column != MR_JSON_NONE)
         walk->within = walk->json->column[key->column].type == MR_TYPE_JSON ? key->column : MR_JSON_NONE;
-    if (!(is_deep ? skip_deep(walk) : is_object ? take_object(walk, key->object) : take_array(walk)))
+    if (!(is_deep ? skip_deep(walk) : is_object ? parse_object(walk, key->object) : parse_array(walk)))
         return 0;
     walk->depth--;
-    walk->within = outer;
+    walk->within = outer_column;
     size_t end = walk->mark[-1] + 1;
     if (key->column != MR_JSON_NONE && walk->deep_at >= start)
         return fail(walk, MR_JSON_TOO_DEEP, walk->deep_at, MR_JSON_NONE);
@@ -161,8 +167,9 @@ static int take_nested(line_walk *walk, size_t from, const mr_json_key *key)
     return all_blank(walk->text, end, *walk->mark) || fail(walk, MR_JSON_STRUCTURE, end, MR_JSON_NONE);
 }
 
-/* Reads a value that begins behind `from`; the walk is then at the mark behind it. */
-static int take_value(line_walk *walk, size_t from, const mr_json_key *key)
+/* Parses the value at or after offset `from`, stores it if `key` is a column, and advances to the mark after it.
+ * Returns 0 on error. */
+static int parse_value(line_walk *walk, size_t from, const mr_json_key *key)
 {
     uint8_t mark = next_byte(walk);
     uint32_t column = key->column;
@@ -173,18 +180,18 @@ static int take_value(line_walk *walk, size_t from, const mr_json_key *key)
         return take_string(walk, from, &content) && (column == MR_JSON_NONE || put_string(walk, column, content));
     }
     if (mark == '{' || mark == '[')
-        return take_nested(walk, from, key);
-    mr_string plain = trimmed(walk->text, from, *walk->mark);
-    if (!plain.size)
+        return parse_nested(walk, from, key);
+    mr_string literal = trimmed(walk->text, from, *walk->mark);
+    if (!literal.size)
         return fail(walk, MR_JSON_STRUCTURE, *walk->mark, MR_JSON_NONE);
     if (column != MR_JSON_NONE)
-        return put_plain(walk, column, plain);
-    check_digits(walk, walk->within, plain);
-    return is_plain(plain) || fail(walk, MR_JSON_STRUCTURE, (size_t)(plain.at - walk->text), MR_JSON_NONE);
+        return put_plain(walk, column, literal);
+    check_digits(walk, walk->within, literal);
+    return is_plain(literal) || fail(walk, MR_JSON_STRUCTURE, (size_t)(literal.at - walk->text), MR_JSON_NONE);
 }
 
-/* Reads a value if it is a short number in a column of numbers, as most are. */
-static inline int take_short_number(line_walk *walk, size_t from, uint32_t column)
+/* Fast path for the most common value, a short number in a numeric column. Returns whether it stored the value. */
+static inline int try_parse_short_number(line_walk *walk, size_t from, uint32_t column)
 {
     mr_json *json = walk->json;
     if (column == MR_JSON_NONE || json->column[column].type > MR_TYPE_FLOAT || from >= *walk->mark || json->nulls)
@@ -195,43 +202,45 @@ static inline int take_short_number(line_walk *walk, size_t from, uint32_t colum
            put_short_number(walk, &json->column[column], (mr_string){walk->text + from, *walk->mark - from});
 }
 
-/* Reads a key that begins behind `from`; the walk is then at its colon. */
-static int take_key(line_walk *walk, mr_json_object *object, uint32_t number, size_t from, mr_json_key *key)
+/* Parses the key at or after offset `from`, resolves it into *key, and advances to its colon. Returns 0 on error. */
+static int parse_key(line_walk *walk, mr_json_object *object, uint32_t key_index, size_t from, mr_json_key *key)
 {
     mr_string name;
     if (next_byte(walk) != '"')
         return fail(walk, MR_JSON_STRUCTURE, *walk->mark, MR_JSON_NONE);
-    if (!take_string(walk, from, &name) || (object && !look_up(walk, object, number, name, key)))
+    if (!take_string(walk, from, &name) || (object && !resolve_key(walk, object, key_index, name, key)))
         return 0;
     return next_byte(walk) == ':' || fail(walk, MR_JSON_STRUCTURE, *walk->mark, MR_JSON_NONE);
 }
 
-/* Reads the object whose brace is the next mark. `index`: its place in the tree, if something in it is wanted. */
-static int take_object(line_walk *walk, uint32_t index)
+/* Parses the object that opens at the next mark. `index` is its node in the tree of selected paths, or MR_JSON_NONE if
+ * it contains no column. Returns 0 on error. */
+static int parse_object(line_walk *walk, uint32_t index)
 {
     mr_json_object *object = index == MR_JSON_NONE ? 0 : &walk->json->object[index];
     const uint8_t *text = walk->text;
     size_t from = *walk->mark++ + 1;
-    int is_whole = !index && walk->json->rest != MR_JSON_NONE;
+    int tracks_extra_keys = !index && walk->json->rest != MR_JSON_NONE;
     if (next_byte(walk) == '}' && all_blank(text, from, *walk->mark)) {
         walk->mark++;
         return 1;
     }
-    for (uint32_t number = 0;; number++) {
+    for (uint32_t key_index = 0;; key_index++) {
         mr_json_key key = {0, 0, MR_JSON_NONE, MR_JSON_NONE};
-        if (object && number < object->known_count && is_next(walk, &object->known[number]) &&
+        /* First try the key that the previous line had at this position. */
+        if (object && key_index < object->known_count && next_key_matches(walk, &object->known[key_index]) &&
             all_blank(text, from, *walk->mark)) {
-            key = object->known[number];
+            key = object->known[key_index];
             walk->mark++;
-        } else if (!take_key(walk, object, number, from, &key)) {
+        } else if (!parse_key(walk, object, key_index, from, &key)) {
             return 0;
         }
         if (key.object != MR_JSON_NONE)
             walk->json->object[key.object].line = walk->json->line;
-        else if (is_whole && key.column == MR_JSON_NONE && !take_other(walk, &key))
+        else if (tracks_extra_keys && key.column == MR_JSON_NONE && !record_extra_key(walk, &key))
             return 0;
         from = *walk->mark++ + 1;
-        if (!take_short_number(walk, from, key.column) && !take_value(walk, from, &key))
+        if (!try_parse_short_number(walk, from, key.column) && !parse_value(walk, from, &key))
             return 0;
         uint8_t mark = next_byte(walk);
         from = *walk->mark + 1;
@@ -243,7 +252,7 @@ static int take_object(line_walk *walk, uint32_t index)
     }
 }
 
-/* Reads the line at [start, end), whose first mark is the next one. Returns 0 if it is faulty. */
+/* Parses the line at [start, end) into row walk->row. The next mark must be its first. Returns 0 if it is malformed. */
 static int read_line(line_walk *walk, size_t start, size_t end)
 {
     mr_json *json = walk->json;
@@ -254,10 +263,11 @@ static int read_line(line_walk *walk, size_t start, size_t end)
     walk->end = end;
     if (next_byte(walk) != '{' || *walk->mark == end || !all_blank(walk->text, start, *walk->mark))
         return fail(walk, MR_JSON_STRUCTURE, start, MR_JSON_NONE);
-    if (!take_object(walk, 0))
+    if (!parse_object(walk, 0))
         return 0;
     if (*walk->mark != end || !all_blank(walk->text, walk->mark[-1] + 1, end))
         return fail(walk, MR_JSON_STRUCTURE, walk->mark[-1] + 1, MR_JSON_NONE);
+    /* A line with unselected keys is also stored whole in the `rest` column. */
     if (walk->others) {
         if (walk->deep_at)
             return fail(walk, MR_JSON_TOO_DEEP, walk->deep_at, MR_JSON_NONE);
@@ -265,13 +275,14 @@ static int read_line(line_walk *walk, size_t start, size_t end)
             return 0;
         json->seen[json->rest] = (uint32_t)walk->row + 1;
     }
+    /* Columns whose key is missing are null. */
     for (uint32_t c = 0; c < json->columns; c++)
         if (json->seen[c] != walk->row + 1)
             set_null(&json->column[c], walk->row);
     return 1;
 }
 
-/* Strings are decoded on the CPU path that the caller chose for the marks. */
+/* Returns the SIMD implementation for decoding strings that matches the caller's choice of marks->mask. */
 static const mr_vector *vector_of(const mr_json_marks *marks)
 {
 #if defined(__x86_64__)
@@ -292,8 +303,9 @@ mr_status mr_json_read(mr_json *json, const uint8_t *text, size_t len, size_t st
     }
     mr_json_marks *marks = &json->marks;
     line_walk walk = {.json = json, .vector = vector_of(marks), .text = text, .len = len, .spare = json->spare};
-    size_t tried = SIZE_MAX; /* a long line takes many scans, but is tried as a flat one only once */
+    size_t fast_path_offset = SIZE_MAX; /* a long line needs many scans; try the fast path on it only once */
     for (;;) {
+        /* Parse the lines whose marks have been found. */
         for (; marks->line < marks->line_count && *rows < MR_BATCH; marks->before = marks->lines[marks->line++]) {
             size_t start = mr_json_behind(marks, marks->before), end = marks->at[marks->lines[marks->line]];
             json->next = start;
@@ -306,19 +318,20 @@ mr_status mr_json_read(mr_json *json, const uint8_t *text, size_t len, size_t st
             size_t rounded_before = json->rounded.count;
             if (!read_line(&walk, start, end)) {
                 json->rounded.count = rounded_before;
-                if (*rows) /* the next call finds the fault again */
+                if (*rows) /* return the valid rows first; the next call finds the error again */
                     json->fault = MR_JSON_SOUND;
                 return MR_OK;
             }
             json->start[(*rows)++] = start;
         }
         json->next = mr_json_behind(marks, marks->before);
-        if (marks->line == marks->line_count && json->next != tried) {
-            tried = json->next;
+        /* Try the fast path, which needs no marks, before scanning for more. */
+        if (marks->line == marks->line_count && json->next != fast_path_offset) {
+            fast_path_offset = json->next;
             take_flat_lines(&walk, len, stop, rows);
         }
-        size_t left = len - marks->scanned;
-        if (*rows || json->next >= stop || (final ? !left : left < MR_MASK_LANE))
+        size_t unscanned = len - marks->scanned;
+        if (*rows || json->next >= stop || (final ? !unscanned : unscanned < MR_MASK_LANE))
             return MR_OK;
         mr_status status = mr_json_marks_scan(marks, text, len, final);
         if (status)

@@ -1,14 +1,16 @@
-/* Reads JSON lines into columns (RFC 8259; one object a line).
+/* Parses JSON lines into columns (RFC 8259; one object per line).
  *
- * A recursive descent goes from mark to mark (mr_json_marks.h), so it skips most bytes.
+ * A recursive descent parser steps through the marks of a line, which are the offsets of its structural characters
+ * (mr_json_marks.h), so it skips most bytes.
  *
- * Wanted columns are paths of keys, such as user.name. They form a tree of objects, and each of these remembers the
- * keys of the line before. As long as a line has the same keys in the same order, one comparison a key finds its
+ * The selected columns are key paths, such as user.name, and form a tree of objects. Each object caches the keys that
+ * it had in the previous line. While a line has the same keys in the same order, one comparison per key finds its
  * column. Other keys are looked up in a hash table.
  *
- *   A missing key and the value null are null. An empty line is left out.
- *   NaN, Infinity and -Infinity are floats, as Python writes them.
- *   Of keys that are not wanted, only the structure is checked: they may be there twice, and their values of any depth.
+ * - A missing key and the value null are both null. Empty lines are skipped.
+ * - NaN, Infinity and -Infinity, which Python writes, are floats.
+ * - Unselected keys are checked for structure only: they may be duplicated, and their values may be nested to any
+ *   depth.
  */
 #ifndef MR_JSON_H
 #define MR_JSON_H
@@ -17,44 +19,45 @@
 #include "formats/mr_json_documents.h"
 #include "formats/mr_json_marks.h"
 
-#define MR_JSON_DEPTH 200   /* most objects and arrays inside each other */
-#define MR_JSON_KEYS 128    /* most keys that an object remembers */
-#define MR_JSON_OTHERS 1024 /* most keys of a line, beside its columns, of which none may be there twice */
+#define MR_JSON_DEPTH 200   /* maximum nesting depth of objects and arrays */
+#define MR_JSON_KEYS 128    /* maximum number of keys that an object caches */
+#define MR_JSON_OTHERS 1024 /* maximum number of non-column keys per line that are checked for duplicates */
 #define MR_JSON_NONE 0xFFFFFFFFu
 
-/* What is wrong with a line. */
+/* The reason why a line is malformed. */
 typedef enum {
     MR_JSON_SOUND = 0,
-    MR_JSON_STRUCTURE = 1, /* something is missing, or too much */
-    MR_JSON_DUPLICATE = 2, /* an object has a key twice */
+    MR_JSON_STRUCTURE = 1, /* a missing or unexpected token */
+    MR_JSON_DUPLICATE = 2, /* a duplicate key in an object */
     MR_JSON_TOO_DEEP = 3,
-    MR_JSON_OTHER_TYPE = 4, /* a value of another type than its column */
+    MR_JSON_OTHER_TYPE = 4, /* a value that does not match its column's type */
     MR_JSON_TOO_LARGE = 5,  /* a number that int64 or a double cannot hold */
     MR_JSON_NOT_UTF8 = 6,
-    MR_JSON_BAD_ESCAPE = 7, /* a backslash before something else, or half of a surrogate pair */
-    MR_JSON_CONTROL = 8,    /* a character below the blank in a string, which must be escaped */
-    MR_JSON_INEXACT = 9     /* an int beyond 2^53 in a column that was guessed to have floats */
+    MR_JSON_BAD_ESCAPE = 7, /* an unknown escape sequence or an unpaired surrogate */
+    MR_JSON_CONTROL = 8,    /* an unescaped control character in a string */
+    MR_JSON_INEXACT = 9     /* an int beyond 2^53 in a column inferred as float */
 } mr_json_fault;
 
 /* A key of an object. */
 typedef struct {
     const uint8_t *at;
     uint32_t size;
-    uint32_t column; /* that has its value; MR_JSON_NONE: it is not wanted */
-    uint32_t object; /* of the tree, if columns are inside its value; else MR_JSON_NONE */
+    uint32_t column; /* column that receives the value, or MR_JSON_NONE if the key is not selected */
+    uint32_t object; /* index in mr_json.object if the value contains columns, else MR_JSON_NONE */
 } mr_json_key;
 
+/* A node in the tree of selected paths: its selected keys (`wanted`) and a cache of recent keys (`known`). */
 typedef struct {
     const mr_json_key *wanted;
     uint32_t wanted_count, known_count;
-    uint32_t *slots;                 /* hash table: 1 + an index of `wanted`, or 0 */
-    uint32_t slot_count;             /* a power of two, more than `wanted_count` */
-    uint64_t line;                   /* the last one that has this object */
-    uint8_t *room, *room_end;        /* for the bytes of known keys */
-    mr_json_key known[MR_JSON_KEYS]; /* of the last line; wanted ones are all different */
+    uint32_t *slots;                 /* hash table: 1 + an index into `wanted`, or 0 if empty */
+    uint32_t slot_count;             /* a power of two greater than `wanted_count` */
+    uint64_t line;                   /* number of the last line that contained this object */
+    uint8_t *room, *room_end;        /* buffer for the text of the cached keys */
+    mr_json_key known[MR_JSON_KEYS]; /* the previous line's keys in order; no selected key occurs twice */
 } mr_json_object;
 
-/* What stands before a value in the last line, from the end of the value before it: such as `, "name": `. */
+/* The text between a value and the preceding value in the previous line, such as `, "name": `. */
 typedef struct {
     uint8_t text[16];
     uint32_t size;
@@ -63,66 +66,71 @@ typedef struct {
 
 #define MR_JSON_GAPS 64
 
-/* A string, number or word that stands for null. */
+/* A string, number or literal that is read as null. */
 typedef struct {
     mr_string text;
 } mr_json_null;
 
-/* What a column takes beside the values of its type. */
+/* The coercions that a column allows for values of another type. */
 typedef enum {
-    MR_JSON_STATED = 0,  /* strings take all values as they are written, and floats numbers in quotes */
-    MR_JSON_GUESSED = 1, /* nothing, and floats take no int that they would round */
-    MR_JSON_PARSED = 2   /* ints and floats take numbers in quotes, and markers (mr_missing.h), which are null */
+    MR_JSON_STATED = 0,  /* declared type: strings accept any value verbatim, and floats accept quoted numbers */
+    MR_JSON_GUESSED = 1, /* inferred type: no coercion, and floats reject ints that would be rounded */
+    MR_JSON_PARSED = 2   /* ints and floats accept quoted numbers, and missing-value markers (mr_missing.h) as null */
 } mr_json_taking;
 
-/* The hash of a key that is no column, and the line that has it. */
+/* The hash of a non-column key and the number of the line that contains it, for detecting duplicates. */
 typedef struct {
     uint64_t hash, line;
 } mr_json_other;
 
-/* The numbers that lose digits as floats: in columns that were guessed to have floats, and in values of type JSON. */
+/* Counts the numbers that lose digits as floats, in columns inferred as float and inside values of type JSON. */
 typedef struct {
     size_t count;
-    size_t at, size; /* of the first one in the text */
+    size_t at, size; /* offset and size of the first such number in the text */
     uint32_t column;
 } mr_json_rounded;
 
+/* A JSON lines reader: its settings and caller-allocated buffers, its scan state, and the results of the last call. */
 typedef struct {
-    mr_json_object *object; /* the tree; the first one is the line itself */
+    mr_json_object *object; /* tree of selected paths; object[0] is the line's top-level object */
     uint32_t columns;
-    uint32_t rest;          /* a column of JSON that has the whole line if it has a key that is not wanted, and else
-                             * null; MR_JSON_NONE: there is none */
+    /* A JSON column that receives the whole line if the line has an unselected key, and null otherwise. MR_JSON_NONE if
+     * there is no such column. */
+    uint32_t rest;
     const uint8_t *guessed; /* for each column, an mr_json_taking */
-    mr_column *column;      /* with room for MR_BATCH rows; types are set */
+    mr_column *column;      /* output columns for MR_BATCH rows; the caller sets their types */
     uint32_t *seen;         /* for each column, 1 + the last row that has a value for it */
-    uint8_t *spare;         /* room for strings with escapes in them, as large as the text */
+    uint8_t *spare;         /* scratch buffer for unescaped strings, as large as the text */
     const mr_json_null *null;
     uint32_t nulls;
-    mr_json_other *other; /* a hash table of 2 * MR_JSON_OTHERS, all zero at first, if there is a `rest` */
-    uint64_t line;        /* counts the lines that were walked through */
+    mr_json_other *other; /* zero-initialized hash table of 2 * MR_JSON_OTHERS entries; needed only with `rest` */
+    uint64_t line;        /* number of lines that the general parser has visited */
     mr_json_marks marks;
-    uint32_t gaps; /* number of them, or 0 if one is longer than it can be */
+    uint32_t gaps; /* number of entries in `gap`, or 0 if any gap is too long to store */
     mr_json_gap gap[MR_JSON_GAPS];
 
     mr_json_fault fault;
     size_t fault_at;
-    uint32_t fault_column;   /* MR_JSON_NONE: the line itself is faulty */
-    mr_json_rounded rounded; /* grows with each call; the caller clears it */
-    size_t next;             /* offset of the first line that was not read */
+    uint32_t fault_column;   /* column with the invalid value, or MR_JSON_NONE for the whole line */
+    mr_json_rounded rounded; /* accumulated across calls; the caller clears it */
+    size_t next;             /* offset of the first unread line */
     size_t start[MR_BATCH];  /* offsets of the rows that were read */
 } mr_json;
 
-/* Enters the wanted keys of an object into its slots, which are all zero. */
+/* Builds the hash table of an object's selected keys. Its slots must be zeroed. */
 void mr_json_index(mr_json_object *object);
 
-/* Begins at the line at offset `at` of a text. */
-void mr_json_begin(mr_json *json, size_t at);
+/* Resets the reader to the line that starts at `offset` in the text. */
+void mr_json_begin(mr_json *json, size_t offset);
 
-/* Reads the next lines, as mr_csv_read() does. MR_NEED_ROOM: a line has more marks than there is room for; give the
- * marks more room, with their content, and call again. */
+/* Reads the next batch of lines into the columns, as mr_csv_read() does, and stores the row count in *rows.
+ *
+ * Returns MR_NEED_ROOM if a line has more marks than json->marks.at can hold. Grow that array, preserving its content,
+ * and call again.
+ */
 mr_status mr_json_read(mr_json *json, const uint8_t *text, size_t len, size_t stop, int final, size_t *rows);
 
-/* Returns the offset behind the line at json->next, or 0 if its end is not known. */
+/* Returns the offset after the line at json->next, or 0 if its end is unknown. */
 static inline size_t mr_json_row_end(const mr_json *json)
 {
     const mr_json_marks *marks = &json->marks;

@@ -9,107 +9,112 @@ static inline int is_blank(uint8_t byte)
 {
     return byte == ' ' || byte == '\t' || byte == '\r' || byte == '\n';
 }
-static inline int opens(uint8_t byte)
+static inline int is_open_bracket(uint8_t byte)
 {
     return byte == '{' || byte == '[';
 }
-static inline int closes(uint8_t byte)
+static inline int is_close_bracket(uint8_t byte)
 {
     return byte == '}' || byte == ']';
 }
 
-static inline void pass_in_string(mr_json_place *place, uint8_t byte)
+/* Updates the quote and escape state for one byte inside a string. */
+static inline void advance_in_string(mr_json_place *state, uint8_t byte)
 {
-    place->in_string = place->is_escaped || byte != '"';
-    place->is_escaped = !place->is_escaped && byte == '\\';
+    state->in_string = state->is_escaped || byte != '"';
+    state->is_escaped = !state->is_escaped && byte == '\\';
 }
 
-/* Writes what a byte becomes that is in no row's brackets. */
-static uint8_t *put_between(mr_json_place *place, uint8_t byte, uint8_t *out)
+/* Converts a byte outside any row's brackets: punctuation between rows becomes a newline or a space, and other bytes
+ * are copied. Returns the advanced `out`. */
+static uint8_t *convert_top_level_byte(mr_json_place *state, uint8_t byte, uint8_t *out)
 {
-    int is_bracket = byte == (place->in_array ? ']' : '[');
+    int is_bracket = byte == (state->in_array ? ']' : '[');
     if (is_bracket || byte == ',' || is_blank(byte)) {
-        int ends_row = place->has_row && (!place->in_array || !is_blank(byte));
-        place->has_row &= !ends_row;
-        place->in_array ^= is_bracket;
+        int ends_row = state->has_row && (!state->in_array || !is_blank(byte));
+        state->has_row &= !ends_row;
+        state->in_array ^= is_bracket;
         *out++ = ends_row ? '\n' : ' ';
         return out;
     }
-    if (byte == '{' && place->has_row && !place->in_array)
+    if (byte == '{' && state->has_row && !state->in_array)
         *out++ = '\n';
-    place->has_row = 1;
-    place->in_string = byte == '"';
-    place->depth = opens(byte);
+    state->has_row = 1;
+    state->in_string = byte == '"';
+    state->depth = is_open_bracket(byte);
     *out++ = byte;
     return out;
 }
 
-size_t mr_json_to_lines(mr_json_place *kept, const uint8_t *text, size_t len, uint8_t *out)
+size_t mr_json_to_lines(mr_json_place *saved_state, const uint8_t *text, size_t len, uint8_t *out)
 {
-    static const uint8_t matters[256] = {['"'] = 1, ['\\'] = 1, ['\n'] = 1, ['{'] = 1, ['}'] = 1, ['['] = 1, [']'] = 1};
-    mr_json_place place = *kept;
+    static const uint8_t is_special[256] = {['"'] = 1, ['\\'] = 1, ['\n'] = 1, ['{'] = 1,
+                                            ['}'] = 1, ['['] = 1,  [']'] = 1};
+    mr_json_place state = *saved_state;
     uint8_t *begin = out;
     for (const uint8_t *end = text + len; text < end;) {
-        if (place.depth && !place.is_escaped)
-            while (text < end - 1 && !matters[*text])
+        if (state.depth && !state.is_escaped)
+            while (text < end - 1 && !is_special[*text])
                 *out++ = *text++;
         uint8_t byte = *text++;
-        if (place.in_string) {
-            pass_in_string(&place, byte);
-            *out++ = byte == '\n' ? '\r' : byte; /* which a string must not have either */
-        } else if (place.depth) {
-            place.in_string = byte == '"';
-            place.depth += (uint64_t)(opens(byte) - closes(byte));
+        if (state.in_string) {
+            advance_in_string(&state, byte);
+            /* A raw CR is just as invalid in a string, but does not split the line. */
+            *out++ = byte == '\n' ? '\r' : byte;
+        } else if (state.depth) {
+            state.in_string = byte == '"';
+            state.depth += (uint64_t)(is_open_bracket(byte) - is_close_bracket(byte));
             *out++ = byte == '\n' ? ' ' : byte;
         } else {
-            out = put_between(&place, byte, out);
+            out = convert_top_level_byte(&state, byte, out);
         }
     }
-    *kept = place;
+    *saved_state = state;
     return (size_t)(out - begin);
 }
 
-size_t mr_json_outline(mr_json_place *kept, const uint8_t *text, size_t len, uint64_t depth_max, uint8_t *out)
+size_t mr_json_outline(mr_json_place *saved_state, const uint8_t *text, size_t len, uint64_t depth_max, uint8_t *out)
 {
-    mr_json_place place = *kept;
+    mr_json_place state = *saved_state;
     uint8_t *begin = out;
     for (size_t i = 0; i < len; i++) {
         uint8_t byte = text[i];
-        int is_kept = !place.left_depth;
-        if (place.in_string) {
-            if (!place.is_escaped) /* a backslash and the byte behind it stay together */
-                place.string++;
-            pass_in_string(&place, byte);
-            is_kept &= !place.in_string || place.string <= MR_JSON_OUTLINE_STRING;
+        int is_kept = !state.left_depth;
+        if (state.in_string) {
+            if (!state.is_escaped) /* never truncate between a backslash and the next byte */
+                state.string++;
+            advance_in_string(&state, byte);
+            is_kept &= !state.in_string || state.string <= MR_JSON_OUTLINE_STRING;
         } else if (byte == '"') {
-            place.in_string = 1;
-            place.string = 0;
-        } else if (opens(byte)) {
-            place.depth++;
-            if (is_kept && (byte == '[' || place.depth > depth_max))
-                place.left_depth = place.depth;
-        } else if (closes(byte) && place.depth) {
-            if (place.depth-- == place.left_depth)
-                place.left_depth = 0;
-            is_kept = !place.left_depth;
+            state.in_string = 1;
+            state.string = 0;
+        } else if (is_open_bracket(byte)) {
+            state.depth++;
+            if (is_kept && (byte == '[' || state.depth > depth_max))
+                state.left_depth = state.depth;
+        } else if (is_close_bracket(byte) && state.depth) {
+            if (state.depth-- == state.left_depth)
+                state.left_depth = 0;
+            is_kept = !state.left_depth;
         } else if (is_blank(byte)) {
             is_kept = 0;
         }
         if (is_kept)
             *out++ = byte;
     }
-    *kept = place;
+    *saved_state = state;
     return (size_t)(out - begin);
 }
 
-/* Returns the end of the string whose quote is at `at`: its closing quote, or the end of its line or of the text. */
-static const uint8_t *string_end(const uint8_t *at, const uint8_t *end)
+/* Returns the closing quote of the string that opens at `cursor`, or the end of the line or text if it is not closed.
+ */
+static const uint8_t *string_end(const uint8_t *cursor, const uint8_t *end)
 {
-    enum { SEARCHED = 1024 }; /* bytes at a time: the next quote may be many lines away */
-    for (at++; at < end;) {
-        const size_t most = end - at < SEARCHED ? (size_t)(end - at) : SEARCHED;
-        const uint8_t *quote = memchr(at, '"', most);
-        const uint8_t *line_end = memchr(at, '\n', quote ? (size_t)(quote - at) : most);
+    enum { SEARCH_BYTES = 1024 }; /* limits each search, because the next quote may be many lines away */
+    for (cursor++; cursor < end;) {
+        const size_t window = end - cursor < SEARCH_BYTES ? (size_t)(end - cursor) : SEARCH_BYTES;
+        const uint8_t *quote = memchr(cursor, '"', window);
+        const uint8_t *line_end = memchr(cursor, '\n', quote ? (size_t)(quote - cursor) : window);
         if (line_end)
             return line_end;
         size_t backslashes = 0;
@@ -117,46 +122,48 @@ static const uint8_t *string_end(const uint8_t *at, const uint8_t *end)
             backslashes++;
         if (quote && backslashes % 2 == 0)
             return quote;
-        at = quote ? quote + 1 : at + most;
+        cursor = quote ? quote + 1 : cursor + window;
     }
     return end;
 }
 
-/* Does the same for an array. */
-static const uint8_t *array_end(const uint8_t *at, const uint8_t *end)
+/* Returns the closing bracket of the array that opens at `cursor`, or the end of the line or text if it is not closed.
+ */
+static const uint8_t *array_end(const uint8_t *cursor, const uint8_t *end)
 {
-    for (size_t depth = 0; at < end && *at != '\n'; at++) {
-        if (*at == '"' && ((at = string_end(at, end)) == end || *at == '\n'))
+    for (size_t depth = 0; cursor < end && *cursor != '\n'; cursor++) {
+        if (*cursor == '"' && ((cursor = string_end(cursor, end)) == end || *cursor == '\n'))
             break;
-        depth += (size_t)((*at == '[') - (*at == ']'));
+        depth += (size_t)((*cursor == '[') - (*cursor == ']'));
         if (!depth)
             break;
     }
-    return at;
+    return cursor;
 }
 
-/* Returns what stands for the value or key that begins at `at`, and sets *behind. */
-static mr_string shape_of(const uint8_t *at, const uint8_t *end, const uint8_t **behind)
+/* Returns the placeholder ([], "x", 1 or 1.5) for the token at `start`, and sets *token_end. Returns the token itself
+ * for keys, possible missing-value markers, long ints and malformed tokens. */
+static mr_string shape_of(const uint8_t *start, const uint8_t *end, const uint8_t **token_end)
 {
-    const uint8_t *last = at;
-    if (*at == '"' || *at == '[') {
-        last = *at == '"' ? string_end(at, end) : array_end(at, end);
+    const uint8_t *last = start;
+    if (*start == '"' || *start == '[') {
+        last = *start == '"' ? string_end(start, end) : array_end(start, end);
         int is_closed = last < end && *last != '\n';
-        const uint8_t *next = *behind = last + is_closed;
-        if (is_closed && *at == '[')
+        const uint8_t *next = *token_end = last + is_closed;
+        if (is_closed && *start == '[')
             return (mr_string){(const uint8_t *)"[]", 2};
         while (next < end && *next != '\n' && is_blank(*next))
             next++;
-        mr_string content = {at + 1, (size_t)(last - at - 1)};
+        mr_string content = {start + 1, (size_t)(last - start - 1)};
         if (is_closed && next < end && *next != ':' && !mr_is_missing(content) &&
             (content.size > 16 || !memchr(content.at, '\\', content.size)))
             return (mr_string){(const uint8_t *)"\"x\"", 3};
-        return (mr_string){at, (size_t)(*behind - at)};
+        return (mr_string){start, (size_t)(*token_end - start)};
     }
     int is_int = 1;
     for (; last < end && *last > ' ' && *last != ',' && *last != '}' && *last != '"'; last++)
         is_int &= *last <= '9' && *last != '.';
-    mr_string text = {at, (size_t)((*behind = last) - at)};
+    mr_string text = {start, (size_t)((*token_end = last) - start)};
     if (!mr_json_is_number(text) || (is_int && text.size >= 16))
         return text;
     return (mr_string){(const uint8_t *)"1.5", is_int ? 1 : 3};

@@ -11,19 +11,21 @@ struct mr_vector;
 
 typedef struct {
     size_t read, written; /* in bytes */
-    int is_ascii;         /* if set, the bytes that were read need no check for UTF-8 */
+    int is_ascii;         /* if set, the input that was read needs no UTF-8 validation */
 } mr_json_decoded;
 
-/* Decodes a text up to its first quote, control character, invalid escape or half of a surrogate pair.
+/* Unescapes `text` into `out`, stopping at the first quote, control character, invalid escape or unpaired surrogate.
  *
- * `out` has room for `size` bytes. A text that is sure to stop so may have the size SIZE_MAX: at most 72 bytes behind
- * the stop are read, and as many behind the result are overwritten. */
+ * `out` must hold `size` bytes. If the text is known to contain such a stop, `size` may be SIZE_MAX. Up to 72 bytes are
+ * then read past the stop, and up to 72 are overwritten past the result.
+ */
 mr_json_decoded mr_json_decode(const struct mr_vector *vector, const uint8_t *text, size_t size, uint8_t *out);
 
-/* Returns the code unit of six bytes if they are an escape with four hexadecimal digits; else a negative number. */
-int32_t mr_json_code_unit(const uint8_t *at);
+/* Returns the UTF-16 code unit of the six-byte \uXXXX escape at `text`, or a negative number if it is not one. */
+int32_t mr_json_code_unit(const uint8_t *text);
 
-/* Writes a text with escapes, in at most 6 * size bytes, and returns their number. Touches 64 bytes behind both. */
+/* Escapes `text` into `out` and returns the bytes written, at most 6 * size. May access 64 bytes past the end of both
+ * the input and the output. */
 size_t mr_json_escape(const struct mr_vector *vector, const uint8_t *text, size_t size, uint8_t *out);
 
 #endif

@@ -3,39 +3,39 @@
 #include "expr/mr_vector.h"
 #include "formats/mr_json_string.h"
 
-static const uint8_t *skip_digits(const uint8_t *at, const uint8_t *end)
+static const uint8_t *skip_digits(const uint8_t *cursor, const uint8_t *end)
 {
-    while (at < end && *at >= '0' && *at <= '9')
-        at++;
-    return at;
+    while (cursor < end && *cursor >= '0' && *cursor <= '9')
+        cursor++;
+    return cursor;
 }
 
 int mr_json_is_number(mr_string text)
 {
-    const uint8_t *end = text.at + text.size, *at = text.at + (text.size && *text.at == '-'), *behind;
-    behind = skip_digits(at, end);
-    if (behind == at || (*at == '0' && behind > at + 1))
+    const uint8_t *end = text.at + text.size, *digits = text.at + (text.size && *text.at == '-'), *digits_end;
+    digits_end = skip_digits(digits, end);
+    if (digits_end == digits || (*digits == '0' && digits_end > digits + 1))
         return 0;
-    if (behind < end && *behind == '.') {
-        at = behind + 1;
-        behind = skip_digits(at, end);
-        if (behind == at)
+    if (digits_end < end && *digits_end == '.') {
+        digits = digits_end + 1;
+        digits_end = skip_digits(digits, end);
+        if (digits_end == digits)
             return 0;
     }
-    if (behind < end && (*behind | 0x20) == 'e') {
-        at = behind + 1;
-        at += at < end && (*at == '+' || *at == '-');
-        behind = skip_digits(at, end);
-        if (behind == at)
+    if (digits_end < end && (*digits_end | 0x20) == 'e') {
+        digits = digits_end + 1;
+        digits += digits < end && (*digits == '+' || *digits == '-');
+        digits_end = skip_digits(digits, end);
+        if (digits_end == digits)
             return 0;
     }
-    return behind == end;
+    return digits_end == end;
 }
 
 int mr_json_has_control(mr_string text)
 {
     int found = 0;
-    for (size_t i = 0; i < text.size; i++) /* no early end, so that the compiler makes it SIMD */
+    for (size_t i = 0; i < text.size; i++) /* no early exit, so that the compiler can vectorize the loop */
         found |= text.at[i] < ' ';
     return found;
 }
@@ -54,6 +54,6 @@ size_t mr_json_unescape(const uint8_t *text, size_t len, uint8_t *out, const uin
             *bad = text + read;
             return 0;
         }
-        out[written++] = text[read++]; /* the caller decides about quotes and control characters */
+        out[written++] = text[read++]; /* copy quotes and control characters; the caller checks for them */
     }
 }

@@ -1,4 +1,4 @@
-/* Puts the values of a line of JSON into columns; a part of mr_json.c. */
+/* Stores the values of a JSON line in columns. Part of mr_json.c. */
 #ifndef MR_JSON_VALUES_H
 #define MR_JSON_VALUES_H
 
@@ -15,22 +15,22 @@
 #include "base/mr_utf8.h"
 #include "values/mr_value.h"
 
-#define BEFORE 16 /* bytes before a number that its fast parser may read */
+#define BEFORE 16 /* bytes before a number that the fast parser may read */
 
-/* A walk through the marks of a line. */
+/* The parser's state as it steps through the marks (offsets of structural characters) of a line. */
 typedef struct {
     mr_json *json;
     const struct mr_vector *vector;
     const uint8_t *text;
     size_t len;
-    const uint32_t *mark; /* the next one; the last one is the line's end */
+    const uint32_t *mark; /* the next mark; a line's last mark is its line end */
     size_t row;
-    uint8_t *spare; /* never further from its start than the walk is from that of the text */
+    uint8_t *spare; /* next free byte of json->spare; the bytes used never exceed the input consumed */
     unsigned depth;
-    size_t others;   /* keys of the line that are no columns, if whole lines are wanted */
-    size_t deep_at;  /* the last value of the line that is too deep to be read, or 0 */
-    uint32_t within; /* the column of JSON whose value the walk is in, or MR_JSON_NONE */
-    size_t end;      /* of the line; the text may end there */
+    size_t others;   /* number of non-column keys in the line; counted only if there is a `rest` column */
+    size_t deep_at;  /* offset of the line's last value that exceeds MR_JSON_DEPTH, or 0 */
+    uint32_t within; /* the JSON column whose value is being parsed, or MR_JSON_NONE */
+    size_t end;      /* offset of the line end, which may be the end of the text */
 } line_walk;
 
 /* Returns the byte at the next mark. */
@@ -39,10 +39,11 @@ static inline uint8_t next_byte(const line_walk *walk)
     return *walk->mark < walk->end ? walk->text[*walk->mark] : '\n';
 }
 
-static int fail(line_walk *walk, mr_json_fault fault, size_t at, uint32_t column)
+/* Records a parse error and returns 0. */
+static int fail(line_walk *walk, mr_json_fault fault, size_t offset, uint32_t column)
 {
     walk->json->fault = fault;
-    walk->json->fault_at = at;
+    walk->json->fault_at = offset;
     walk->json->fault_column = column;
     return 0;
 }
@@ -52,7 +53,7 @@ static int is_blank(uint8_t byte)
     return byte == ' ' || byte == '\t' || byte == '\r';
 }
 
-/* Compares 4 bytes or more. */
+/* Returns whether two byte strings are equal. `size` must be at least 4. */
 static inline int are_equal(const uint8_t *a, const uint8_t *b, size_t size)
 {
     uint32_t first[2], last[2];
@@ -65,7 +66,7 @@ static inline int are_equal(const uint8_t *a, const uint8_t *b, size_t size)
     return !((first[0] ^ first[1]) | (last[0] ^ last[1]));
 }
 
-/* Whether only blanks are in [from, to). */
+/* Returns whether text[from, to) contains only whitespace. */
 static int all_blank(const uint8_t *text, size_t from, size_t to)
 {
     while (from < to && is_blank(text[from]))
@@ -73,7 +74,7 @@ static int all_blank(const uint8_t *text, size_t from, size_t to)
     return from >= to;
 }
 
-/* Returns the text between two offsets without the blanks around it. */
+/* Returns text[from, to) without leading and trailing whitespace. */
 static mr_string trimmed(const uint8_t *text, size_t from, size_t to)
 {
     while (from < to && is_blank(text[from]))
@@ -83,20 +84,20 @@ static mr_string trimmed(const uint8_t *text, size_t from, size_t to)
     return (mr_string){text + from, to - from};
 }
 
-/* Reads the string whose opening quote is the next mark. *content is what is between its quotes, and the walk is at the
- * mark behind it. */
+/* Consumes the string that opens at the next mark, and sets *content to the raw text between its quotes. Only
+ * whitespace may lie between `from` and the string. Returns 0 on error. */
 static int take_string(line_walk *walk, size_t from, mr_string *content)
 {
     size_t start = *walk->mark;
-    mr_string whole = trimmed(walk->text, start, walk->mark[1]);
-    if ((start != from && !all_blank(walk->text, from, start)) || whole.size < 2 || whole.at[whole.size - 1] != '"')
+    mr_string quoted = trimmed(walk->text, start, walk->mark[1]);
+    if ((start != from && !all_blank(walk->text, from, start)) || quoted.size < 2 || quoted.at[quoted.size - 1] != '"')
         return fail(walk, MR_JSON_STRUCTURE, start, MR_JSON_NONE);
-    *content = (mr_string){whole.at + 1, whole.size - 2};
+    *content = (mr_string){quoted.at + 1, quoted.size - 2};
     walk->mark++;
     return 1;
 }
 
-/* Replaces a string that has escapes in it by what they stand for, in `spare`. */
+/* Unescapes *text into the scratch buffer and points *text at the result. Returns 0 on an invalid escape. */
 static int unescape(line_walk *walk, mr_string *text)
 {
     const uint8_t *bad;
@@ -118,18 +119,18 @@ static void set_null(mr_column *column, size_t row)
         column->numbers[row] = 0;
 }
 
-/* Puts a number of few digits and without an exponent into a column. Returns 0 if it is another one, or none. */
+/* Fast path: stores a number with few digits and no exponent in a column. Returns 0 for any other text. */
 static inline int put_short_number(line_walk *walk, mr_column *column, mr_string text)
 {
-    const uint8_t *at = text.at + (*text.at == '-'), *last = text.at + text.size - 1;
+    const uint8_t *digits = text.at + (*text.at == '-'), *last = text.at + text.size - 1;
     uint64_t *number = &column->numbers[walk->row];
-    if (at > last || (size_t)(text.at - walk->text) < BEFORE || (*at == '0' && at < last && at[1] != '.') ||
-        *at == '.' || *last == '.')
+    if (digits > last || (size_t)(text.at - walk->text) < BEFORE ||
+        (*digits == '0' && digits < last && digits[1] != '.') || *digits == '.' || *last == '.')
         return 0;
     if (column->type == MR_TYPE_INT) {
-        int64_t whole = 0;
-        int is_short = MR_INT64_READ(text.at, text.size, &whole);
-        memcpy(number, &whole, sizeof whole);
+        int64_t integer = 0;
+        int is_short = MR_INT64_READ(text.at, text.size, &integer);
+        memcpy(number, &integer, sizeof integer);
         return is_short;
     }
     double real = 0;
@@ -148,14 +149,14 @@ static int is_not_finite(mr_string text)
     return is_word(text, "NaN") || is_word(text, "Infinity") || is_word(text, "-Infinity");
 }
 
-/* Whether a text is a value without quotes or brackets. */
+/* Returns whether `text` is a valid unquoted scalar: a number, null, true, false, NaN or an infinity. */
 static int is_plain(mr_string text)
 {
     return mr_json_is_number(text) || is_word(text, "null") || is_word(text, "true") || is_word(text, "false") ||
            is_not_finite(text);
 }
 
-/* Makes a value null if its text stands for that; returns whether it does. */
+/* Stores null in column `c` if `text` is one of the configured null strings. Returns whether it did. */
 static int put_null(line_walk *walk, uint32_t c, mr_string text)
 {
     for (const mr_json_null *null = walk->json->null, *end = null + walk->json->nulls; null < end; null++)
@@ -166,19 +167,20 @@ static int put_null(line_walk *walk, uint32_t c, mr_string text)
     return 0;
 }
 
-/* Whether a number is written as an int, and is beyond 2^53, from where on floats do not have all ints. */
+/* Returns whether `text` is an integer of magnitude above 2^53, where doubles cannot represent every integer. */
 static int is_long_int(mr_string text)
 {
-    int64_t whole;
-    mr_status status = text.size < 16 ? MR_CORRUPT : mr_int64_parse(text.at, text.size, &whole);
+    int64_t integer;
+    mr_status status = text.size < 16 ? MR_CORRUPT : mr_int64_parse(text.at, text.size, &integer);
     if (status == MR_OK)
-        return whole > INT64_C(1) << 53 || whole < -(INT64_C(1) << 53);
+        return integer > INT64_C(1) << 53 || integer < -(INT64_C(1) << 53);
     for (size_t i = 1; status == MR_OVERFLOW && i < text.size; i++)
         if (text.at[i] < '0' || text.at[i] > '9')
             return 0;
     return status == MR_OVERFLOW;
 }
 
+/* Counts a number that loses digits as a float, and records the location of the first one. */
 static void count_rounded(line_walk *walk, uint32_t c, mr_string text)
 {
     mr_json_rounded *rounded = &walk->json->rounded;
@@ -186,7 +188,7 @@ static void count_rounded(line_walk *walk, uint32_t c, mr_string text)
         *rounded = (mr_json_rounded){1, (size_t)(text.at - walk->text), text.size, c};
 }
 
-/* Counts a number in a value of type JSON if it loses digits when that value is decoded. Ints lose none. */
+/* Counts a number inside a value of JSON column `c` if decoding that value would round it. Ints are never rounded. */
 static void check_digits(line_walk *walk, uint32_t c, mr_string text)
 {
     double real;
@@ -195,22 +197,24 @@ static void check_digits(line_walk *walk, uint32_t c, mr_string text)
         count_rounded(walk, c, text);
 }
 
+/* Parses a number into the int or float column `c`. Returns 0 on error. */
 static int put_number(line_walk *walk, uint32_t c, mr_string text)
 {
     mr_column *column = &walk->json->column[c];
     if (put_short_number(walk, column, text))
         return 1;
     int fast = (size_t)(text.at - walk->text) >= BEFORE;
-    int64_t whole = 0;
+    int64_t integer = 0;
     double real = 0;
     mr_status status = MR_CORRUPT;
     if (mr_json_is_number(text) && column->type == MR_TYPE_INT)
-        status = fast ? mr_int64_parse_before(text.at, text.size, &whole) : mr_int64_parse(text.at, text.size, &whole);
+        status =
+            fast ? mr_int64_parse_before(text.at, text.size, &integer) : mr_int64_parse(text.at, text.size, &integer);
     else if (column->type == MR_TYPE_FLOAT && (mr_json_is_number(text) || is_not_finite(text)))
         status =
             fast ? mr_float64_parse_before(text.at, text.size, &real) : mr_float64_parse(text.at, text.size, &real);
     if (column->type == MR_TYPE_INT)
-        memcpy(&column->numbers[walk->row], &whole, sizeof whole);
+        memcpy(&column->numbers[walk->row], &integer, sizeof integer);
     else
         memcpy(&column->numbers[walk->row], &real, sizeof real);
     if ((real >= 0x1p53 || real <= -0x1p53) && walk->json->guessed[c] == MR_JSON_GUESSED && is_long_int(text))
@@ -223,6 +227,7 @@ static int put_number(line_walk *walk, uint32_t c, mr_string text)
                 c);
 }
 
+/* Stores `text` verbatim in column `c`. Returns 0 if it is not valid UTF-8. */
 static int put_text(line_walk *walk, uint32_t c, mr_string text)
 {
     if (!mr_bytes_are_plain(text.at, text.size) && !mr_utf8_is_valid(walk->vector, text.at, text.size))
@@ -231,7 +236,7 @@ static int put_text(line_walk *walk, uint32_t c, mr_string text)
     return 1;
 }
 
-/* Puts a date, timestamp or decimal into a column. */
+/* Parses a date, timestamp or decimal into column `c`. Returns 0 on error. */
 static int put_value(line_walk *walk, uint32_t c, mr_string text)
 {
     mr_column *column = &walk->json->column[c];
@@ -244,21 +249,21 @@ static int put_value(line_walk *walk, uint32_t c, mr_string text)
                 c);
 }
 
-/* Puts the bytes that a text of base64 stands for into a column. Some programs write an escape for each slash in it. */
+/* Decodes base64 text into column `c`, after unescaping it: some programs escape every slash. Returns 0 on error. */
 static int put_binary(line_walk *walk, uint32_t c, mr_string text)
 {
     size_t start = (size_t)(text.at - walk->text), size;
-    uint8_t *to = walk->spare; /* also of the text without escapes, which is longer than the bytes */
+    uint8_t *out = walk->spare; /* unescape() also writes here; the longer text is then decoded in place */
     if (memchr(text.at, '\\', text.size) && !unescape(walk, &text))
         return 0;
-    if (mr_base64_get(text, to, &size) != MR_OK)
+    if (mr_base64_get(text, out, &size) != MR_OK)
         return fail(walk, MR_JSON_OTHER_TYPE, start, c);
-    walk->spare = to + size;
-    walk->json->column[c].strings[walk->row] = (mr_string){to, size};
+    walk->spare = out + size;
+    walk->json->column[c].strings[walk->row] = (mr_string){out, size};
     return 1;
 }
 
-/* Puts a number or a word into a column. */
+/* Stores an unquoted scalar (a number, boolean or null) in column `c`. Returns 0 on error. */
 static int put_plain(line_walk *walk, uint32_t c, mr_string text)
 {
     mr_column *column = &walk->json->column[c];
@@ -283,11 +288,11 @@ static int put_plain(line_walk *walk, uint32_t c, mr_string text)
     return fail(walk, MR_JSON_OTHER_TYPE, (size_t)(text.at - walk->text), c);
 }
 
-/* Puts a number in quotes into a column of numbers, or null for a marker. Returns 0 if the text is neither. */
+/* Stores a quoted number in numeric column `c`, or null for a missing-value marker. Returns 0 if `text` is neither. */
 static int put_parsed(line_walk *walk, uint32_t c, mr_string text)
 {
     mr_column *column = &walk->json->column[c];
-    int64_t whole = 0;
+    int64_t integer = 0;
     double real = 0;
     text = mr_trimmed(text);
     if (mr_is_missing(text)) {
@@ -296,13 +301,13 @@ static int put_parsed(line_walk *walk, uint32_t c, mr_string text)
     }
     int is_int = column->type == MR_TYPE_INT;
     mr_status status =
-        is_int ? mr_int64_parse(text.at, text.size, &whole) : mr_float64_parse(text.at, text.size, &real);
-    memcpy(&column->numbers[walk->row], is_int ? (void *)&whole : (void *)&real, sizeof whole);
+        is_int ? mr_int64_parse(text.at, text.size, &integer) : mr_float64_parse(text.at, text.size, &real);
+    memcpy(&column->numbers[walk->row], is_int ? (void *)&integer : (void *)&real, sizeof integer);
     return status == MR_OK;
 }
 
-/* Decodes the string whose content begins at an offset to `spare`, which the caller advances, and puts it into a
- * column. Returns the offset of its closing quote, or 0 if it has any fault. */
+/* Unescapes the string whose content begins at `start` into walk->spare, and stores it in column `c`. The caller
+ * advances walk->spare. Returns the offset of the closing quote, or 0 if the string is invalid. */
 static size_t put_escaped(line_walk *walk, uint32_t c, size_t start)
 {
     const mr_json_decoded decoded = mr_json_decode(walk->vector, walk->text + start, walk->len - start, walk->spare);
@@ -314,18 +319,19 @@ static size_t put_escaped(line_walk *walk, uint32_t c, size_t start)
     return end;
 }
 
-/* Puts a string into a column; `content` is what is between its quotes. */
+/* Converts a JSON string to the type of column `c` and stores it. `content` is the raw text between the quotes. Returns
+ * 0 on error. */
 static int put_string(line_walk *walk, uint32_t c, mr_string content)
 {
     mr_type type = walk->json->column[c].type;
-    int is_parsed = type <= MR_TYPE_FLOAT && walk->json->guessed[c] == MR_JSON_PARSED;
-    if (walk->json->nulls || is_parsed) {
+    int allows_quoted_numbers = type <= MR_TYPE_FLOAT && walk->json->guessed[c] == MR_JSON_PARSED;
+    if (walk->json->nulls || allows_quoted_numbers) {
         mr_string text = content;
-        uint8_t *spare = walk->spare;
+        uint8_t *saved_scratch = walk->spare;
         if (memchr(text.at, '\\', text.size) && !unescape(walk, &text))
-            walk->json->fault = MR_JSON_SOUND; /* whether that is a fault depends on the type */
-        walk->spare = spare;
-        if (put_null(walk, c, text) || (is_parsed && put_parsed(walk, c, text)))
+            walk->json->fault = MR_JSON_SOUND; /* the column's type decides below whether this is an error */
+        walk->spare = saved_scratch;
+        if (put_null(walk, c, text) || (allows_quoted_numbers && put_parsed(walk, c, text)))
             return 1;
     }
     if (type == MR_TYPE_JSON)
@@ -345,7 +351,8 @@ static int put_string(line_walk *walk, uint32_t c, mr_string content)
         walk->spare += value->size;
         return 1;
     }
-    /* A string without escapes stays where it is. Of one with escapes, these checks find the fault. */
+    /* A string without escapes is not copied. A string with escapes gets here only if it is invalid, and these checks
+     * identify the error. */
     if (!put_text(walk, c, content))
         return 0;
     if (mr_json_has_control(content))
@@ -353,7 +360,7 @@ static int put_string(line_walk *walk, uint32_t c, mr_string content)
     return !has_escapes || unescape(walk, value);
 }
 
-/* Puts an object or array into a column, as it is written. */
+/* Stores the object or array at [from, to) verbatim in column `c`. Returns 0 on error. */
 static int put_nested(line_walk *walk, uint32_t c, size_t from, size_t to)
 {
     mr_type type = walk->json->column[c].type;
