@@ -155,7 +155,14 @@ static int parse_nested(line_walk *walk, size_t from, const mr_json_key *key)
     uint32_t outer_column = walk->within;
     if (key->column != MR_JSON_NONE)
         walk->within = walk->json->column[key->column].type == MR_TYPE_JSON ? key->column : MR_JSON_NONE;
-    if (!(is_deep ? skip_deep(walk) : is_object ? parse_object(walk, key->object) : parse_array(walk)))
+    int ok;
+    if (is_deep)
+        ok = skip_deep(walk);
+    else if (is_object)
+        ok = parse_object(walk, key->object);
+    else
+        ok = parse_array(walk);
+    if (!ok)
         return 0;
     walk->depth--;
     walk->within = outer_column;

@@ -26,7 +26,7 @@
 
 /* The reason why a line is malformed. */
 typedef enum {
-    MR_JSON_SOUND = 0,
+    MR_JSON_SOUND = 0,     /* no error */
     MR_JSON_STRUCTURE = 1, /* a missing or unexpected token */
     MR_JSON_DUPLICATE = 2, /* a duplicate key in an object */
     MR_JSON_TOO_DEEP = 3,
@@ -64,7 +64,7 @@ typedef struct {
     uint32_t column;
 } mr_json_gap;
 
-#define MR_JSON_GAPS 64
+#define MR_JSON_GAPS 64 /* maximum keys per line on the fast path, which has one bit per key in its null mask */
 
 /* A string, number or literal that is read as null. */
 typedef struct {

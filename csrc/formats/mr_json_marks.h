@@ -10,9 +10,9 @@
 #include "base/mr_mask.h"
 #include "base/mr_status.h"
 
-#define MR_JSON_SCAN 32768 /* maximum bytes per scan */
-#define MR_JSON_SCAN_LEAST 1024
-#define MR_JSON_MASKS 4 /* masks per lane: quotes, backslashes, structural characters, line ends */
+#define MR_JSON_SCAN 32768      /* maximum bytes per scan */
+#define MR_JSON_SCAN_LEAST 1024 /* bytes in the first scan */
+#define MR_JSON_MASKS 4         /* masks per lane: quotes, backslashes, structural characters, line ends */
 
 typedef struct {
     mr_json_mask_fn mask;
