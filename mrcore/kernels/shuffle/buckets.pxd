@@ -22,7 +22,7 @@ cdef class BucketWriter:
 
 cdef class BucketReader:
     cdef _c.mr_buckets_reader reader
-    cdef _c.mr_bucket_sorter *sorter  # has the records of the last load
+    cdef _c.mr_bucket_sorter *sorter  # holds the sorted records of the last load
     cdef Pages data, entries, carry, state
     cdef Scratch last_key
     cdef list runs, views, names

@@ -1,4 +1,4 @@
-"""Runs of unsorted buckets, for records with any keys and values (``csrc/shuffle/mr_buckets.h``)."""
+"""Writes and reads runs of unsorted buckets, for arbitrary keys and values (``csrc/shuffle/mr_buckets.h``)."""
 from cpython.exc cimport PyErr_CheckSignals
 
 from mrcore.errors import CorruptionError
@@ -7,10 +7,10 @@ from mrcore.kernels.base.memory cimport Pages, Scratch
 from mrcore.kernels.shuffle cimport _c
 
 cdef enum:
-    ROOM_MIN = 64 << 10
-    ROOM_FIRST = 32 << 20  # fresh memory costs more than a spill
-    ROOM_MAX = 256 << 20
-    RUNS_A_ROOM = 8        # after so many runs the buffer doubles, because a reduce task holds a block of each
+    BUFFER_MIN = 64 << 10
+    BUFFER_INITIAL = 32 << 20  # fresh memory costs more than a spill
+    BUFFER_MAX = 256 << 20
+    SPILLS_PER_DOUBLING = 8        # after so many runs the buffer doubles, because a reduce task holds a block of each
     INDEX_SHARE = 48       # splitters and totals take less than this part of the buffer
     BLOCK_MIN = 64 << 10
     BLOCK_MAX = 256 << 10  # each block costs a few calls in Python, on both sides
@@ -19,29 +19,31 @@ cdef enum:
 
 cdef size_t RECORD_MAX = <size_t>1 << 31
 
-RUN_BYTES = 2 * _c.MR_BUCKETS_WEIGHT_MAX  # that a reader holds for each run, besides its block
+RUN_BYTES = 2 * _c.MR_BUCKETS_WEIGHT_MAX  # bytes that a reader needs for each run, in addition to the run's block
 
 
 cdef class BucketWriter:
-    """Writes records into run files of the kind ``buckets``: ``begin``, any number of ``add``, then ``finish``.
+    """Buffers records, and writes them to run files of the kind ``buckets``.
+
+    For each file, call ``begin``, then ``add`` for each record, then ``finish``.
 
     Args:
-        scheme: the number of partitions, and the bytes that it may hold.
+        scheme: the number of partitions, and the memory budget in bytes.
 
     Attributes:
-        records, spills, memory_peak: of the present file.
+        records, spills, memory_peak: statistics of the current file.
     """
 
     def __init__(self, tuple scheme not None):
         cdef size_t partitions = scheme[0]
         cdef size_t memory = scheme[1]
         if not 0 < partitions <= 1 << 20:
-            raise ValueError(f"{partitions} partitions")
+            raise ValueError(f"a shuffle needs between 1 and 1,048,576 partitions, got {partitions} partitions")
         self.scheme = scheme
         self.buffer.partitions = partitions
         self.block_bytes = min(max(memory // 256, <size_t>BLOCK_MIN), <size_t>BLOCK_MAX)
-        cdef size_t fixed = self.block_bytes + 2 * _c.MR_SPLITTER_TABLE + 8 * partitions + memory // INDEX_SHARE
-        self.room_max = min(max(memory - min(fixed, memory), <size_t>ROOM_MIN), <size_t>ROOM_MAX)
+        cdef size_t overhead = self.block_bytes + 2 * _c.MR_SPLITTER_TABLE + 8 * partitions + memory // INDEX_SHARE
+        self.room_max = min(max(memory - min(overhead, memory), <size_t>BUFFER_MIN), <size_t>BUFFER_MAX)
 
     def begin(self, run):
         """Begins a file. ``run`` is its :class:`mrcore.storage.intermediate.runfile.RunWriter`."""
@@ -51,64 +53,69 @@ cdef class BucketWriter:
         self.records = 0
         self.spills = 0
         self.memory_peak = 0
-        self.set_room(min(self.room_max, <size_t>ROOM_FIRST))
+        self.set_room(min(self.room_max, <size_t>BUFFER_INITIAL))
 
     def append(self, bytes key not None, bytes value not None):
-        """Does ``add`` for Python."""
+        """Adds a record to the partition that the hash of its key selects. This is the Python wrapper of ``add``."""
         self.add(key, len(key), value, len(value))
 
     def finish(self):
-        """Writes what is left."""
+        """Writes the remaining buffered records, and detaches from the file."""
         self.write()
         self.run = None
 
     cdef int add(self, const uint8_t *key, size_t key_size, const uint8_t *value, size_t value_size) except -1:
-        """Adds a record to the partition that the hash of its key names."""
+        """Adds a record to the partition that the hash of its key selects."""
         return self.add_to(_c.mr_hash_xxh3(key, key_size, 0) % self.buffer.partitions, key, key_size, value, value_size)
 
     cdef int add_to(self, uint32_t partition, const uint8_t *key, size_t key_size, const uint8_t *value,
                     size_t value_size) except -1:
-        """Copies a record into the buffer, which is written first if it is full."""
+        """Adds a record to the given partition, spilling the buffer first if it is full."""
         if partition >= self.buffer.partitions:
-            raise IndexError(f"partition {partition} of {self.buffer.partitions}")
+            raise IndexError(f"partition {partition} of {self.buffer.partitions} is out of range")
         while not _c.mr_buckets_add(&self.buffer, partition, key, key_size, value, value_size):
             self.make_room(key_size, value_size)
         return 0
 
     cdef int make_room(self, size_t key_size, size_t value_size) except -1:
-        """Writes the buffer, and lets it have room for a record.
+        """Spills the buffer, and resizes it so that a record of the given size fits.
 
         Raises:
-            RecordTooLarge: the memory is too small for the record, its copy in a block and the caller's.
+            RecordTooLarge: the memory budget cannot hold three copies of the record: the caller's, one in the buffer
+                and one in a block.
         """
         cdef size_t needed = _c.mr_buckets_room(key_size, value_size)
         if self.run is None:
-            raise ValueError("no file was begun")
-        if needed > max(<size_t>ROOM_MIN, min(<size_t>self.scheme[1] // 3, RECORD_MAX)):
+            raise ValueError("no file was begun: call begin() before adding records")
+        if needed > max(<size_t>BUFFER_MIN, min(<size_t>self.scheme[1] // 3, RECORD_MAX)):
             from mrcore.kernels.python.pairs import RecordTooLarge
 
             raise RecordTooLarge(key_size + value_size)
         self.spills += self.buffer.count > 0
         self.write()
-        return self.set_room(max(needed, min(self.room_max, <size_t>ROOM_FIRST << min(self.spills // RUNS_A_ROOM, 8))))
+        return self.set_room(max(needed, min(self.room_max,
+                                             <size_t>BUFFER_INITIAL << min(self.spills // SPILLS_PER_DOUBLING, 8))))
 
-    cdef int set_room(self, size_t room) except -1:
-        room = (room + 7) // 8 * 8
-        if room == self.buffer.room:
+    cdef int set_room(self, size_t capacity) except -1:
+        """Resizes the empty buffer to ``capacity`` bytes, rounded up to a multiple of 8, and reallocates its index."""
+        capacity = (capacity + 7) // 8 * 8
+        if capacity == self.buffer.room:
             return 0
-        cdef size_t ranges = _c.mr_buckets_ranges(room, self.buffer.partitions)
+        cdef size_t ranges = _c.mr_buckets_ranges(capacity, self.buffer.partitions)
         cdef size_t words = _c.MR_SPLITTER_LEVELS * ranges
         cdef size_t buckets = ranges * self.buffer.partitions
+        # Free the old memory before allocating the new.
         self.buffer.room = 0
         self.pages = None
         self.index = None
         self.out = bytearray()
-        self.pages = Pages(room)
+        self.pages = Pages(capacity)
         self.index = Pages(ranges * sizeof(_c.mr_splitter) + words * sizeof(_c.mr_splitter_word)
                            + (ranges + _c.MR_SPLITTER_PAD) * sizeof(uint64_t) + buckets * sizeof(_c.mr_buckets_total)
                            + _c.MR_SPLITTER_TABLE * sizeof(uint16_t))
         self.buffer.data = <uint8_t *>self.pages.address
-        self.buffer.room = room
+        self.buffer.room = capacity
+        # The five arrays of the index are consecutive in one allocation.
         self.buffer.keys = <_c.mr_splitter *>self.index.address
         self.buffer.splitters.words = <_c.mr_splitter_word *>(self.buffer.keys + ranges)
         self.buffer.splitters.top = <uint64_t *>(self.buffer.splitters.words + words)
@@ -118,7 +125,7 @@ cdef class BucketWriter:
 
     cdef int write(self) except -1:
         """Writes the records as a run, and empties the buffer."""
-        cdef size_t size, want, room, before = 0, end
+        cdef size_t size, needed, capacity, start = 0, end
         cdef uint32_t partition
         cdef uint8_t *out
         if not self.buffer.count:
@@ -126,23 +133,24 @@ cdef class BucketWriter:
         with nogil:
             _c.mr_buckets_distribute(&self.buffer)
         for partition in range(self.buffer.partitions):
+            # The partition has the records [start, end): it ends where its last bucket ends.
             end = self.buffer.totals[(partition + 1) * (self.buffer.splitters.count + 1) - 1].end
-            if end == before:
+            if end == start:
                 continue
             self.run.begin()
-            want = self.block_bytes
-            room = self.block_bytes
-            while want:
-                if <size_t>len(self.out) < room:
-                    self.out = bytearray(room)
+            needed = self.block_bytes
+            capacity = self.block_bytes
+            while needed:
+                if <size_t>len(self.out) < capacity:
+                    self.out = bytearray(capacity)
                 out = self.out
                 with nogil:
-                    size = _c.mr_buckets_block(&self.buffer, partition, out, room, &want)
-                room = max(self.block_bytes, want)
+                    size = _c.mr_buckets_block(&self.buffer, partition, out, capacity, &needed)
+                capacity = max(self.block_bytes, needed)
                 if size:
                     self.run.block(memoryview(self.out)[:size])
-            self.run.end(partition, end - before)
-            before = end
+            self.run.end(partition, end - start)
+            start = end
         size = self.buffer.used + self.buffer.count * _c.MR_BUCKETS_RECORD_ROOM + self.index.size + len(self.out)
         self.memory_peak = max(self.memory_peak, size)
         self.records += self.buffer.count
@@ -154,24 +162,25 @@ cdef class BucketWriter:
 
 
 def load_bytes(size_t runs, size_t bytes_max):
-    """Returns the memory in which a reader of so many runs sorts, if it may take ``bytes_max``."""
+    """Returns how many bytes a reader of ``runs`` runs should sort at once, up to ``bytes_max``."""
     return max(1, min(bytes_max, max(<size_t>LOAD_MIN, LOAD_CHUNKS * runs * _c.MR_BUCKETS_WEIGHT)))
 
 
 cdef class BucketReader:
     """Sorts the records of runs that a :class:`BucketWriter` wrote. Equal keys stay in the order of the runs.
 
-    Iterating yields blocks of sorted records, each a view that the next one overwrites. Kernels call ``load`` instead,
-    and read ``sorter``: the word of an entry is 0 if its key is that of the record before, also in an earlier load.
+    Iterating yields blocks of sorted records, each a view that the next block overwrites. Kernels call ``load``
+    instead, and read the entries of ``sorter``. An entry's ``word`` is 0 if its key equals the previous record's key,
+    even if that record was in an earlier load.
 
     Args:
-        runs: iterators of blocks.
-        block_max: size of the largest block.
-        sort_bytes: see :func:`load_bytes`.
-        room: size of the blocks that it yields, unless a record needs more.
-        as_chunks: these are blocks of a run of buckets.
-        start, stop: only the keys in this range are wanted; None: it has no end.
-        names: what each run is called in an error.
+        runs: an iterable of blocks for each run.
+        block_max: the size of the largest input block in bytes.
+        sort_bytes: how many bytes to sort at once, from :func:`load_bytes`.
+        room: the maximum size of a yielded block in bytes, unless a single record needs more.
+        as_chunks: whether to yield blocks in the format of a run of buckets, instead of plain records.
+        start, stop: only keys in ``[start, stop)`` are read. If ``stop`` is None, there is no upper bound.
+        names: the name of each run, for error messages.
 
     Raises:
         CorruptionError: a block does not parse.
@@ -183,9 +192,12 @@ cdef class BucketReader:
         self.runs = [iter(blocks) for blocks in runs]
         cdef size_t run
         cdef size_t count = len(self.runs)
+        # The weight of a load is the size of its records and sort entries. Each run may carry over one chunk.
         cdef size_t weight = sort_bytes + (count + 2) * (_c.MR_BUCKETS_WEIGHT_MAX + 16)
         if weight + block_max >= <size_t>3 << 30:
-            raise CorruptionError(f"a block of {block_max:,} bytes: no task writes one so large")
+            raise CorruptionError(
+                f"a run claims to have a block of {block_max:,} bytes, but no task writes one so large"
+            )
         self.names = list(names) if names is not None else [f"run {run}" for run in range(count)]
         self.views = [None] * count
         self.keys = (start, stop)
@@ -216,6 +228,7 @@ cdef class BucketReader:
             self.refill(run)
 
     cdef int refill(self, size_t run) except -1:
+        """Passes a run's next non-empty block to the C reader, if there is one."""
         cdef const uint8_t[::1] block
         self.views[run] = None
         for item in self.runs[run]:
@@ -226,10 +239,13 @@ cdef class BucketReader:
         return 0
 
     cdef int check(self, _c.mr_status status) except -1:
+        """Stops reading and raises CorruptionError if ``status`` is MR_CORRUPT."""
         if status == _c.MR_CORRUPT:
             self.is_over = True
             self.sorter.count = 0
-            raise CorruptionError(f"{self.names[self.reader.run]}: a chunk that does not parse or is out of order")
+            raise CorruptionError(
+                f"{self.names[self.reader.run]}: a chunk of records does not parse or is out of order"
+            )
         return 0
 
     cdef bint load(self) except -1:
@@ -239,6 +255,7 @@ cdef class BucketReader:
         cdef _c.mr_bucket_entry *entry
         sorter.count = 0
         sorter.next = 0
+        # A load may be empty even though more records follow.
         while not sorter.count:
             if self.is_over:
                 return False
@@ -252,6 +269,7 @@ cdef class BucketReader:
                 self.refill(self.reader.run)
             self.check(status)
             self.is_over = not self.reader.heap_count
+        # A key can span loads: mark whether the first key repeats the previous load's last key, and save the new one.
         entry = sorter.entries
         if self.records_in and entry.len == self.last_key.used:
             entry.word = not _c.mr_bytes_same(sorter.data + entry.at, self.last_key.bytes, entry.len)
@@ -264,23 +282,24 @@ cdef class BucketReader:
 
     def __iter__(self):
         cdef size_t filled = 0
-        cdef size_t want
-        cdef size_t room = self.room
-        cdef bytearray block = bytearray(room)
+        cdef size_t needed
+        cdef size_t capacity = self.room
+        cdef bytearray block = bytearray(capacity)
         cdef uint8_t *out
         while self.sorter.next < self.sorter.count or self.load():
             out = block
             if self.as_chunks:
-                filled += _c.mr_buckets_put_chunks(self.sorter, out + filled, room - filled, &want)
+                filled += _c.mr_buckets_put_chunks(self.sorter, out + filled, capacity - filled, &needed)
             else:
-                filled += _c.mr_buckets_put_records(self.sorter, out + filled, room - filled, &want)
-            if not want:
+                filled += _c.mr_buckets_put_records(self.sorter, out + filled, capacity - filled, &needed)
+            if not needed:
                 continue
+            # The next record or chunk does not fit: yield the block, and start one that is large enough.
             if filled:
                 yield memoryview(block)[:filled]
             filled = 0
-            room = max(self.room, want)
-            if <size_t>len(block) < room:
-                block = bytearray(room)
+            capacity = max(self.room, needed)
+            if <size_t>len(block) < capacity:
+                block = bytearray(capacity)
         if filled:
             yield memoryview(block)[:filled]

@@ -1,9 +1,9 @@
 """The combiner: adds up the counts of equal keys inside a map task, so that the shuffle carries fewer records.
 
 It is a hash table (``csrc/shuffle/mr_table.h``) that tokenizes the text itself: a map task feeds it a split in windows.
-When the table is full, and at the end, the partitioner (:mod:`mrcore.kernels.shuffle.distribute`) takes its keys, or
-the sort buffer (:mod:`mrcore.kernels.shuffle.sort_buffer`) if the input could not be sampled. One table is used for one
-task after the other, so that its memory is touched only once.
+When the table is full, and at the end of the task, its keys move to the partitioner
+(:mod:`mrcore.kernels.shuffle.distribute`), or to the sort buffer (:mod:`mrcore.kernels.shuffle.sort_buffer`) if the
+input could not be sampled. Successive tasks reuse one table, so that its pages are faulted in only once.
 
 These alternatives were measured, and are no faster: prefetching the slots of a whole block before probing any, a plain
 multiplication as the hash, growing the table by doubling, and prefetching the next page of mapped text.
@@ -19,13 +19,15 @@ from mrcore.kernels.shuffle cimport _c
 from mrcore.kernels.text.tokenize import TOKENIZERS
 
 cdef enum:
-    START_BITS = 13           # 512 KiB of slots, so that the start touches little memory
+    # The *_BITS constants are the log2 of the number of slots in a part of the table.
+    START_BITS = 13           # 512 KiB of slots, so that a new table touches little memory
     SMALL_BITS = 11           # 128 KiB of slots, enough for a text of 10 KiB
-    LIMITED_BITS = 15         # 768 KiB of slots for long keys, which stay in the cache with their bytes
-    ARENA_CHUNK = 1 << 20     # size of the first chunk; each further one doubles, up to
+    LIMITED_BITS = 15         # 768 KiB of slots for long keys, so that the slots and the keys stay in the cache
+    ARENA_CHUNK = 1 << 20     # size of the first arena chunk; later chunks double, up to ARENA_CHUNK_MAX
     ARENA_CHUNK_MAX = 64 << 20
+    # Bytes that align() scans in one native call.
     SKIP_STEP = 32 << 20
-    LARGER_MAX = 1 << 20      # most bytes of slots that are kept for the next text that needs them
+    CACHED_MAX = 1 << 20      # slot arrays of up to this many bytes are cached for the next text
 
 cdef struct feed_call:
     _c.mr_table *table
@@ -38,6 +40,7 @@ cdef struct feed_call:
 
 
 cdef _c.mr_status run_feed(void *context) noexcept nogil:
+    """Calls ``mr_table_feed`` with the arguments in a ``feed_call``. This is a callback for ``guard_call``."""
     cdef feed_call *call = <feed_call *>context
     return _c.mr_table_feed(call.table, call.tokenize, call.text, call.size, call.final, call.lower, &call.consumed)
 
@@ -48,38 +51,39 @@ cdef struct skip_call:
     const uint8_t *text
     size_t start
     size_t stop
-    size_t found
+    size_t boundary
 
 
 cdef _c.mr_status run_skip(void *context) noexcept nogil:
+    """Sets ``boundary`` of a ``skip_call`` to the first token boundary at or after ``start``, or else to ``stop``."""
     cdef skip_call *call = <skip_call *>context
     if call.start and not _c.mr_tokenize_is_token(call.tokenizer, call.text[call.start - 1]):
-        call.found = call.start
+        call.boundary = call.start
     else:
-        call.found = call.start + _c.mr_tokenize_skip(call.tokenize, call.text + call.start, call.stop - call.start)
-        if call.tokenizer == _c.MR_TOKENIZER_LINES and call.found < call.stop:
-            call.found += 1  # the next line begins after the separator, not at it
+        call.boundary = call.start + _c.mr_tokenize_skip(call.tokenize, call.text + call.start, call.stop - call.start)
+        if call.tokenizer == _c.MR_TOKENIZER_LINES and call.boundary < call.stop:
+            call.boundary += 1  # the next line begins after the separator, not at it
     return _c.MR_OK
 
 
 cdef class CountTable:
-    """Counts distinct tokens, exactly, in int64.
+    """Counts the occurrences of each distinct token exactly, in int64.
 
     Args:
         tokenizer: one of :data:`mrcore.kernels.text.tokenize.TOKENIZERS`.
-        lower: fold ``A-Z`` to ``a-z``.
-        bytes_max: the memory that it may hold, at least 2 MiB. If it needed more, :attr:`full` is set.
-        small: for many small texts, between which it is cleared. It has few slots at first, and again after a larger
-            text.
+        lower: whether to fold ``A-Z`` to ``a-z``.
+        bytes_max: the memory budget, at least 2 MiB. If the table needs more, :attr:`full` is set.
+        small: whether to optimize for many small texts, with a ``clear`` after each. The table starts with few slots,
+            and shrinks back after a larger text.
 
     Cost: 4-8 ns per token of ordinary text on one core; 16 bytes per slot for keys of up to seven bytes, and 24 for
-    others. At most two thirds of the slots are filled.
+    longer keys. At most two thirds of the slots are filled.
     """
 
     def __init__(self, str tokenizer="whitespace", bint lower=False, size_t bytes_max=1 << 62, *,
                  bint small=False):
         if tokenizer not in TOKENIZERS:
-            raise ValueError(f"unknown tokenizer {tokenizer!r}: one of {', '.join(TOKENIZERS)}")
+            raise ValueError(f"unknown tokenizer {tokenizer!r}: use one of {', '.join(TOKENIZERS)}")
         guard_install()
         self.tokenizer = TOKENIZERS.index(tokenizer)
         self.lower = lower
@@ -94,6 +98,7 @@ cdef class CountTable:
         self.start()
 
     cdef void start(self) except *:
+        """Allocates the initial slots of the table's three parts."""
         cdef size_t size
         self.slots = []
         for part in range(3):
@@ -116,7 +121,7 @@ cdef class CountTable:
 
     @property
     def long_ratio(self):
-        """Distinct keys per token among those of 16 bytes or more."""
+        """The ratio of distinct keys to tokens, counting only tokens of 16 bytes or more."""
         return self.table.part[<int>_c.MR_PART_LONG].used / max(1.0, <double>self.table.long_tokens)
 
     @property
@@ -137,13 +142,13 @@ cdef class CountTable:
         return total
 
     def align(self, const uint8_t[::1] data, size_t start):
-        """Returns the first offset from ``start`` on that no token crosses: where a split really begins or ends.
+        """Returns the first token boundary at or after ``start``, which is where a split effectively begins or ends.
 
         For the tokenizer ``lines``, this is where a line begins: after an LF, or at the end. A split ``[a, b)`` owns
         ``[align(a), align(b))``, so each token belongs only to the split that holds its first byte.
 
         Raises:
-            TruncatedError: ``data`` is a mapping whose file became shorter.
+            TruncatedError: ``data`` maps a file that has been truncated.
         """
         cdef skip_call call
         cdef _c.mr_status status
@@ -160,27 +165,29 @@ cdef class CountTable:
                 status = guard_call(run_skip, &call, call.text, size)
             if status == _c.MR_FAULT:
                 raise TruncatedError
-            if call.found < call.stop:
-                return call.found
+            if call.boundary < call.stop:
+                return call.boundary
             call.start = call.stop
         return size
 
     def feed(self, const uint8_t[::1] data, size_t start, size_t stop, bint final):
         """Counts the tokens of ``data[start:stop]`` that end inside it.
 
-        With ``final``, a token that reaches ``stop`` is counted, too. Returns the offset of the first byte that is
-        still to be fed: ``stop``, or the first byte of an unfinished token. The offset is earlier if the table is
-        :attr:`full`: take its keys, clear it, and feed from there. If the table was empty then, the token there needs
-        :attr:`token_bytes_wanted` bytes and will never fit.
+        With ``final``, a token that reaches ``stop`` is counted too.
+
+        Returns:
+            The offset of the first unconsumed byte, which is ``stop`` or the start of an unfinished token. If the table
+            becomes :attr:`full`, the offset is earlier: the caller must drain and clear the table, and resume from
+            there. If an empty table is full, the next token needs :attr:`token_bytes_wanted` bytes and will never fit.
 
         Raises:
-            TruncatedError: ``data`` is a mapping whose file became shorter.
+            TruncatedError: ``data`` maps a file that has been truncated.
         """
         cdef feed_call call
         cdef _c.mr_status status
         self.full = False
         if start > stop or stop > <size_t>data.shape[0]:
-            raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes")
+            raise IndexError(f"the range [{start}, {stop}) is invalid for a buffer of {data.shape[0]} bytes")
         self.table.token_words = dispatch().token_words
         call.table = &self.table
         call.tokenize = dispatch().tokenize[self.tokenizer]
@@ -205,8 +212,8 @@ cdef class CountTable:
                           size_t *next) except *:
         """Adds ``values[i]`` to the key ``text[offset[i]:offset[i + 1]]`` for ``i`` in ``[*next, n)``.
 
-        Advances ``*next``. MR_NEED_ROOM: the table is full. MR_OVERFLOW: the sum at ``*next`` would leave int64.
-        MR_TABLE_ADD_SLACK bytes after the text must be readable.
+        Advances ``*next`` past the added keys. Returns MR_OK, MR_NEED_ROOM if the table is full, or MR_OVERFLOW if the
+        sum at ``*next`` would overflow int64. MR_TABLE_ADD_SLACK bytes after the text must be readable.
         """
         cdef _c.mr_status status
         while True:
@@ -215,7 +222,7 @@ cdef class CountTable:
                 return status
 
     cdef bint grow(self) except -1:
-        """Gives more room to the part that is too small. Returns False if that would exceed the limit."""
+        """Grows the part of the table that ran out of space. Returns False if that would exceed a limit."""
         if self.table.want == _c.MR_PART_ARENA:
             return self.grow_arena()
         if self.long_limited and self.table.want == _c.MR_PART_LONG:
@@ -226,6 +233,7 @@ cdef class CountTable:
         return bits < 20 and self.grow_part(part, bits + 2) or self.grow_part(part, bits + 1)
 
     cdef bint grow_part(self, int part, unsigned bits) except -1:
+        """Rehashes a part of the table into ``2**bits`` slots. Returns False if that would exceed the budget."""
         cdef size_t size = _c.mr_table_slot_size(<_c.mr_table_part>part) << bits
         cdef Pages pages
         if self.memory_bytes + size > self.bytes_max:  # because the old slots are held until the keys have moved
@@ -237,24 +245,25 @@ cdef class CountTable:
         return True
 
     cdef bint grow_arena(self) except -1:
+        """Switches to an arena chunk that fits the pending long key. Returns False if that would exceed the budget."""
         cdef Pages pages
-        cdef size_t held = self.memory_bytes
-        cdef size_t chunk = min(ARENA_CHUNK << min(len(self.arena), 16), <size_t>ARENA_CHUNK_MAX)
+        cdef size_t mapped_bytes = self.memory_bytes
+        cdef size_t chunk_size = min(ARENA_CHUNK << min(len(self.arena), 16), <size_t>ARENA_CHUNK_MAX)
         self.token_bytes_wanted = self.table.want_bytes
-        while self.arena_used < <size_t>len(self.arena):  # chunks kept from before the table was cleared
+        while self.arena_used < <size_t>len(self.arena):  # first reuse the chunks that clear() kept
             pages = self.arena[self.arena_used]
             self.arena_used += 1
             if pages.size >= self.table.want_bytes:
                 self.table.arena = <uint8_t *>pages.address
                 self.table.arena_room = pages.size
                 return True
-        if held + chunk > self.bytes_max:
-            chunk = ARENA_CHUNK
-        # A token that is longer than the chunks is scanned again each time, so its room doubles, too.
-        chunk = max(chunk, 2 * self.table.want_bytes)
-        if held + chunk > self.bytes_max:
+        if mapped_bytes + chunk_size > self.bytes_max:
+            chunk_size = ARENA_CHUNK
+        # A token that outgrows its chunk is rescanned on every retry, so reserve twice the size that it needs so far.
+        chunk_size = max(chunk_size, 2 * self.table.want_bytes)
+        if mapped_bytes + chunk_size > self.bytes_max:
             return False
-        pages = Pages(chunk)
+        pages = Pages(chunk_size)
         self.arena.append(pages)
         self.arena_used = len(self.arena)
         self.table.arena = <uint8_t *>pages.address
@@ -262,7 +271,10 @@ cdef class CountTable:
         return True
 
     def items(self):
-        """Returns the ``(token, count)`` pairs, in no order. For small tables, because each pair is a Python object."""
+        """Returns an unordered list of ``(token, count)`` pairs.
+
+        It creates Python objects, so it suits small tables.
+        """
         cdef uint8_t[32] scratch
         cdef _c.mr_table_cursor cursor
         cdef const uint8_t *key
@@ -278,19 +290,22 @@ cdef class CountTable:
             pairs.append(((<const char *>key)[:size], count))
 
     def sample(self, size_t n):
-        """Returns the first seven bytes, or fewer, of up to ``n`` keys, spread about evenly over all of them."""
-        cdef uint8_t[8] head
+        """Returns the prefixes (at most seven bytes) of up to ``n`` keys, sampled about evenly from the table."""
+        cdef uint8_t[8] prefix
         cdef Pages words = Pages(max(n, 1) * sizeof(uint64_t))
         cdef uint64_t *word = <uint64_t *>words.address
-        cdef size_t found = _c.mr_table_sample(&self.table, word, n), i
-        heads = []
-        for i in range(found):
-            _c.mr_word_store(word[i], head)
-            heads.append((<const char *>head)[:min(_c.mr_word_length(word[i]), 7)])
-        return heads
+        cdef size_t sample_count = _c.mr_table_sample(&self.table, word, n), i
+        prefixes = []
+        for i in range(sample_count):
+            _c.mr_word_store(word[i], prefix)
+            prefixes.append((<const char *>prefix)[:min(_c.mr_word_length(word[i]), 7)])
+        return prefixes
 
     def limit_long(self):
-        """Shrinks an empty table to few slots for keys of 16 bytes or more, until :attr:`long_limited` is reset."""
+        """Shrinks the part for keys of 16 bytes or more, and stops it from growing until :attr:`long_limited` is reset.
+
+        Does nothing unless that part is empty and has more than ``2**LIMITED_BITS`` slots.
+        """
         cdef int part = _c.MR_PART_LONG
         cdef Pages pages
         if self.table.part[part].bits > LIMITED_BITS and not self.table.part[part].used:
@@ -302,9 +317,10 @@ cdef class CountTable:
             del self.arena[1:]
 
     def clear(self, *, bint long_only=False, bint keeps_slots=False):
-        """Empties the table. Keeps its slots and its arena, except chunks made for a giant token.
+        """Empties the table, or with ``long_only`` only the part for keys of 16 bytes or more.
 
-        A ``small`` table returns to its first slots, unless ``keeps_slots`` is set.
+        The slots and the arena stay allocated, except for oversized chunks that held a huge token. A ``small`` table
+        shrinks to its initial slots, unless ``keeps_slots`` is set.
         """
         cdef Pages pages = self.slots[_c.MR_PART_LONG]
         self.full = False
@@ -323,13 +339,13 @@ cdef class CountTable:
             self.shrink()
 
     cdef void shrink(self) except *:
-        """Returns to the first slots, because clearing and walking over large ones costs more than a small text."""
+        """Restores the initial slots: clearing and scanning large slot arrays costs more than counting a small text."""
         cdef Pages pages
         for part in range(3):
             pages = self.first[part]
             if self.slots[part] is pages:
                 continue
-            if (<Pages>self.slots[part]).size <= LARGER_MAX:
+            if (<Pages>self.slots[part]).size <= CACHED_MAX:
                 self.larger[part, self.table.part[part].bits] = self.slots[part]  # clear() has zeroed them
             memset(pages.address, 0, pages.size)
             self.slots[part] = pages
