@@ -7,15 +7,21 @@ from mrcore.kernels.base.memory cimport Pages, Scratch
 from mrcore.kernels.shuffle cimport _c
 
 cdef enum:
+    # Sizes of the writer's buffer in bytes. It starts below the maximum, because fresh memory costs more than a spill.
     BUFFER_MIN = 64 << 10
-    BUFFER_INITIAL = 32 << 20  # fresh memory costs more than a spill
+    BUFFER_INITIAL = 32 << 20
     BUFFER_MAX = 256 << 20
-    SPILLS_PER_DOUBLING = 8        # after so many runs the buffer doubles, because a reduce task holds a block of each
-    INDEX_SHARE = 48       # splitters and totals take less than this part of the buffer
+    # The buffer doubles after this many spills, because a reduce task must hold one block of each run.
+    SPILLS_PER_DOUBLING = 8
+    # The splitters and the bucket totals take less than 1/INDEX_SHARE of the buffer's size.
+    INDEX_SHARE = 48
+    # Bounds on the size of a block in bytes. Each block costs the writer and the reader a few Python calls.
     BLOCK_MIN = 64 << 10
-    BLOCK_MAX = 256 << 10  # each block costs a few calls in Python, on both sides
-    LOAD_MIN = 512 << 10   # the weight that is sorted inside the L2 cache
-    LOAD_CHUNKS = 3        # of each run in a load, so that few records are carried over
+    BLOCK_MAX = 256 << 10
+    # Minimum bytes of records and sort entries in a load. This amount can be sorted within the L2 cache.
+    LOAD_MIN = 512 << 10
+    # Average-sized chunks per run in a load, so that few records are carried over to the next load.
+    LOAD_CHUNKS = 3
 
 cdef size_t RECORD_MAX = <size_t>1 << 31
 
@@ -93,8 +99,8 @@ cdef class BucketWriter:
             raise RecordTooLarge(key_size + value_size)
         self.spills += self.buffer.count > 0
         self.write()
-        return self.set_room(max(needed, min(self.room_max,
-                                             <size_t>BUFFER_INITIAL << min(self.spills // SPILLS_PER_DOUBLING, 8))))
+        cdef size_t target_size = <size_t>BUFFER_INITIAL << min(self.spills // SPILLS_PER_DOUBLING, 8)
+        return self.set_room(max(needed, min(self.room_max, target_size)))
 
     cdef int set_room(self, size_t capacity) except -1:
         """Resizes the empty buffer to ``capacity`` bytes, rounded up to a multiple of 8, and reallocates its index."""

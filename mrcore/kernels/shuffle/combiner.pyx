@@ -230,7 +230,9 @@ cdef class CountTable:
         cdef int part = self.table.want
         cdef unsigned bits = self.table.part[part].bits
         # A small part grows to four times its size, so that its keys are moved less often. A large part doubles.
-        return bits < 20 and self.grow_part(part, bits + 2) or self.grow_part(part, bits + 1)
+        if bits < 20 and self.grow_part(part, bits + 2):
+            return True
+        return self.grow_part(part, bits + 1)
 
     cdef bint grow_part(self, int part, unsigned bits) except -1:
         """Rehashes a part of the table into ``2**bits`` slots. Returns False if that would exceed the budget."""

@@ -29,13 +29,13 @@ cdef extern from "shuffle/mr_record.h" nogil:
     uint8_t *mr_varint_put(uint8_t *out, uint64_t value)
 
 cdef enum:
-    CHUNKS_PER_BUCKET = 4       # at least, so that partly filled chunks take little of the pool
-    CHUNK_MIN = 64
-    POOL_MIN = 64 << 10
+    CHUNKS_PER_BUCKET = 4     # chunks are sized to allow this many, so that partly filled chunks waste little memory
+    CHUNK_MIN = 64            # chunk sizes are multiples of this many bytes
+    POOL_MIN = 64 << 10       # minimum size of the pool from which all chunks are allocated
     POOL_MAX = 1 << 30
-    SCRATCH_BYTES = 64 << 10  # for the records of a batch of lines, unless one needs more
-    BLOCK_MIN = 64 << 10
-    BLOCK_MAX = 256 << 10     # each block costs a few calls in Python, on both sides
+    SCRATCH_BYTES = 64 << 10  # size of the buffer for the records of a batch of lines, unless one record needs more
+    BLOCK_MIN = 64 << 10      # minimum size of the buffer for an output block
+    BLOCK_MAX = 256 << 10     # each block costs the writer and the reader a few Python calls
 
 cdef struct feed_call:
     _c.mr_distributor *native
@@ -120,9 +120,10 @@ cdef class Distributor:
         self.block_bytes = min(max(bytes_max // 256, <size_t>BLOCK_MIN), <size_t>BLOCK_MAX)
         cdef size_t overhead = self.index.size + SCRATCH_BYTES + self.block_bytes
         self.pool_bytes = max(POOL_MIN, min(bytes_max - min(overhead, bytes_max), buckets.run_bytes, POOL_MAX))
-        self.native.chunk_bytes = min(max(self.pool_bytes // bucket_count // CHUNKS_PER_BUCKET // CHUNK_MIN,
-                                          1) * CHUNK_MIN,
-                                  <size_t>_c.MR_CHUNK_MAX)
+        self.native.chunk_bytes = min(
+            max(self.pool_bytes // bucket_count // CHUNKS_PER_BUCKET // CHUNK_MIN, 1) * CHUNK_MIN,
+            <size_t>_c.MR_CHUNK_MAX,
+        )
         self.line_max = min(line_max, <size_t>2 * POOL_MAX)
         if lines is not None:
             self.lines.format = _c.mr_line_format(&lines.order, lines.has_last_resort, lines.reverse)
@@ -299,7 +300,8 @@ cdef class Distributor:
             key_range = _c.mr_splitters_find(&self.native.splitters, &search_key)
         range_partition = sum([first <= key_range for first in self.range_starts]) - 1
         header = int(key_range).to_bytes(4, "little") + len(record).to_bytes(4, "little")
-        return _c.mr_hash_xxh3(key, len(key), 0) % self.native.hashed * (len(self.range_starts) - 1) + range_partition, header + record
+        cdef uint64_t hash_partition = _c.mr_hash_xxh3(key, len(key), 0) % self.native.hashed
+        return hash_partition * (len(self.range_starts) - 1) + range_partition, header + record
 
     def begin_run(self):
         """Starts a run of all buffered records.
