@@ -1,9 +1,9 @@
-"""The base of the operations that :mod:`mrcore.kernels.expr.compute` calls through a pointer: ``str.*``, ``dt.*`` and
-so on.
+"""The base class of the operations that :mod:`mrcore.kernels.expr.compute` calls through a function pointer.
 
-A namespace has a kernel ``NAMESPACE_functions``, whose ``bind(name, types, options)`` returns a :class:`Function`. It
-gets the name without the namespace, the types of the column arguments and then of the result, and the values of the
-options (see :class:`mrcore.engine.expr.expressions.Operation`).
+Each namespace of operations (``str.*``, ``dt.*`` and so on) has a module ``NAMESPACE_functions``, whose ``bind(name,
+types, options)`` returns a :class:`Function`. Its arguments are the operation's name without the namespace, the types
+of the column arguments followed by the result type, and the option values (see
+:class:`mrcore.engine.expr.expressions.Operation`).
 """
 from mrcore.kernels.base._c cimport MR_CORRUPT
 
@@ -11,16 +11,19 @@ from mrcore.kernels.base._c cimport MR_CORRUPT
 cdef mr_status call(
     void *state, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
 ) noexcept nogil:
+    """Forwards a call from C to the ``run`` method of the :class:`Function` that ``state`` points to."""
     return (<Function>state).run(out, a, b, c, rows, text)
 
 
 cdef class Function:
-    """An operation with its options, such as a compiled pattern.
+    """An expression operation bound to its options, such as a compiled pattern.
 
     Subclasses override ``run``, which has the contract of ``mr_convert`` in ``csrc/expr/mr_convert.h``. To fail with a
-    message, it puts an ``OverflowError`` into ``error`` and returns ``MR_CORRUPT``; the user sees the expression in
-    front of it. It may be called for the entries of a dictionary instead of rows, unless ``is_cached`` is cleared, as
-    it must be if a null gives anything but null.
+    message, ``run`` stores an ``OverflowError`` in ``error`` and returns ``MR_CORRUPT``. The user sees the message
+    prefixed with the expression.
+
+    While ``is_cached`` is set, ``run`` may be called on the entries of a dictionary instead of on rows. A subclass must
+    clear it if a null argument can give a non-null result.
     """
 
     def __cinit__(self):
@@ -31,6 +34,7 @@ cdef class Function:
     cdef mr_status run(
         self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
     ) noexcept nogil:
+        """Computes ``out`` from up to three argument columns, writing new strings to the arena ``text``."""
         with gil:
             self.error = NotImplementedError(type(self).__name__)
         return MR_CORRUPT

@@ -8,4 +8,4 @@ cdef extern from "expr/mr_elements.h" nogil:
         int64_t number
 
 
-cdef object error_of(const mr_list_fault *fault, str kind, str of)
+cdef object error_of(const mr_list_fault *fault, str kind, str operation)

@@ -1,4 +1,4 @@
-"""The operations ``list.*`` of expressions (``csrc/expr/mr_list_functions.h``), and the errors of all work on lists."""
+"""The ``list.*`` operations of expressions (``csrc/expr/mr_list_functions.h``), and all errors about list values."""
 from mrcore.kernels.base._c cimport MR_CORRUPT, mr_column, mr_status, mr_type, uint32_t
 from mrcore.kernels.expr._c cimport mr_arena
 from mrcore.kernels.expr.function cimport Function
@@ -28,18 +28,21 @@ NAMES = (  # by their number in mr_list_functions.h
     "cast", "reverse", "sort", "unique", "n_unique",
 )
 NO_LIST, OTHER_ELEMENT, NO_ELEMENT, OTHER_LENGTH = range(4)  # as in mr_elements.h
-SHOWN_MAX = 60  # characters of a value in an error
+SHOWN_MAX = 60  # maximum number of characters of a value shown in an error
 
 
 def list_error(int fault, str text not None, str kind="", index=0, str of=""):
-    """Returns the error of a value. It is an OverflowError, as those of all expressions are.
+    """Returns the exception for a failed list operation; like all expression errors, it is an OverflowError.
 
     Args:
-        kind: the type of the elements.
+        fault: ``NO_LIST``, ``OTHER_ELEMENT``, ``NO_ELEMENT`` or ``OTHER_LENGTH``.
+        text: the offending value.
+        kind: the element type.
+        index: the index that is out of bounds, for ``NO_ELEMENT``.
         of: the name of the operation.
     """
     text = text if len(text) <= SHOWN_MAX else f"{text[:SHOWN_MAX]}..."
-    text = "".join([one if one.isprintable() else ascii(one)[1:-1] for one in text])
+    text = "".join([character if character.isprintable() else ascii(character)[1:-1] for character in text])
     if fault == NO_LIST:
         return OverflowError(f"not a list: {text}: split text with str.split(), or leave such rows out")
     if fault == NO_ELEMENT:
@@ -50,20 +53,25 @@ def list_error(int fault, str text not None, str kind="", index=0, str of=""):
         "cast": "cast to another type, or leave such rows out",
         "field": "state the field's type where the JSON is read, as in types={'items.price': float}, or 'json' for any",
     }.get(of, "state the type of the list's elements, as with cast(list[float]), or cast(list[object]) for any values")
-    return OverflowError(f"an element that does not fit type {kind}: {text}: {remedy}")
+    return OverflowError(f"an element does not fit type {kind}: {text}: {remedy}")
 
 
-cdef object error_of(const mr_list_fault *fault, str kind, str of):
+cdef object error_of(const mr_list_fault *fault, str kind, str operation):
+    """Returns the exception for a kernel failure on a JSON list whose elements should have type ``kind``."""
     text = (<const char *>fault.text.at)[:min(fault.text.size, 1000)].decode(errors="replace")
-    return list_error(fault.kind, text, kind, fault.number, of)
+    return list_error(fault.kind, text, kind, fault.number, operation)
 
 
 def cell_error(int fault, bytes cell not None, layout, str kind, index, str of):
-    """Returns the error of a cell with a layout; for ``OTHER_ELEMENT``, the cell is an element or a field of one."""
+    """Decodes the binary-encoded value ``cell``, and returns its :func:`list_error`.
+
+    ``layout`` describes the whole list or struct. For ``OTHER_ELEMENT``, ``cell`` holds only the offending element or
+    field.
+    """
     from mrcore.kernels.values.cells import codec_of
 
-    faulty = layout.children[index if of == "field" else 0] if fault == OTHER_ELEMENT else layout
-    value = codec_of(faulty).decode(cell)  # which raises if the cell is damaged
+    value_layout = layout.children[index if of == "field" else 0] if fault == OTHER_ELEMENT else layout
+    value = codec_of(value_layout).decode(cell)  # raises if the bytes are corrupt
     try:
         text = json.dumps(value, ensure_ascii=False, separators=(",", ":"))
     except TypeError:
@@ -72,6 +80,7 @@ def cell_error(int fault, bytes cell not None, layout, str kind, index, str of):
 
 
 cdef class _ListFunction(Function):
+    """A ``list.*`` operation bound to its options."""
     cdef mr_list_call call
     cdef object layout, codec
     cdef str name, kind
@@ -89,6 +98,7 @@ cdef class _ListFunction(Function):
         return status
 
     cdef object error_of_fault(self):
+        """Returns the exception that describes the kernel's last failure."""
         cdef const mr_list_fault *fault = &self.call.fault
         if self.layout is None:
             return error_of(fault, self.kind, self.name)
@@ -98,13 +108,15 @@ cdef class _ListFunction(Function):
 
 
 def bind(str name not None, types, options, layout=None, uint32_t field=0):
-    """Returns an operation; see :mod:`mrcore.kernels.expr.function`. The last option is the type of the elements.
+    """Returns the :class:`Function` for ``list.NAME``; see :mod:`mrcore.kernels.expr.function`.
 
     Args:
-        layout: of the first argument, if it has cells. ``mr_member_read`` must be able to read them as that type.
-        field: the number of the one that ``field`` takes of such cells.
+        options: the operation's flags, followed by the element type.
+        layout: the layout of the first argument, if it holds binary cells instead of JSON. ``mr_member_read`` must be
+            able to read their members as the element type.
+        field: the index of the struct field that the ``field`` operation extracts from such cells.
     """
-    cdef _ListFunction made = _ListFunction()
+    cdef _ListFunction function = _ListFunction()
     *flags, kind = options
     name = {"split_any": "split_get", "struct_field": "field"}.get(name, name)
     if name == "get":
@@ -112,22 +124,24 @@ def bind(str name not None, types, options, layout=None, uint32_t field=0):
     elif name == "padded_slice":
         name = "slice"
         flags = [True]
-    elif name == "contains" and kind == "json":  # elements of other types than the item's are not equal to it
+    elif name == "contains" and kind == "json":  # an element of another type than the item compares as unequal
         kind = types[1]
         flags = [*flags, True]
-    made.call.converts = flags[0] if name == "field" else name == "cast" or (name == "mean" and "decimal" in kind)
+    function.call.converts = flags[0] if name == "field" else name == "cast" or (name == "mean" and "decimal" in kind)
     if name == "mean" and kind != "bool":
         kind = "float"
-    made.call.operation = <mr_list_operation><int>NAMES.index(name)
-    made.call.type = <mr_type>number_of_type(kind)
-    made.call.first, made.call.second = [*flags, False, False][:2]
-    made.name = name
-    made.kind = kind
+    function.call.operation = <mr_list_operation><int>NAMES.index(name)
+    function.call.type = <mr_type>number_of_type(kind)
+    function.call.first, function.call.second = [*flags, False, False][:2]
+    function.name = name
+    function.kind = kind
     if layout is not None:
         if layout.kind != ("struct" if name == "field" else "list") or field >= len(layout.children):
-            raise ValueError(f"{name} of cells of kind {layout.kind}")
-        made.layout = layout
-        made.codec = CellCodec(layout)
-        made.call.layout = (<CellCodec>made.codec).nodes
-        made.call.field = field
-    return made
+            raise ValueError(
+                f"cannot compute {name} of cells of kind {layout.kind}: wrong kind, or no such field"
+            )
+        function.layout = layout
+        function.codec = CellCodec(layout)
+        function.call.layout = (<CellCodec>function.codec).nodes
+        function.call.field = field
+    return function

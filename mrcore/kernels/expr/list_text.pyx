@@ -1,4 +1,4 @@
-"""Writes the values of a column as JSON text, alone or in lists, as the ``json`` module of Python does."""
+"""Formats a column's values as JSON text, singly or grouped into lists, as Python's ``json`` module does."""
 from libc.math cimport isfinite
 from libc.string cimport memcpy, strlen
 
@@ -19,43 +19,45 @@ cdef extern from "values/mr_number.h" nogil:
 
 
 cdef enum:
-    SHORT = 256  # bytes of a string whose size with escapes is not worth counting
-    SPARE = 64   # more than a number takes, with the brackets and separators beside it
+    SHORT_STRING_BYTES = 256  # bytes of a string whose size with escapes is not worth counting
+    SLACK_BYTES = 64   # more than a number takes, with the brackets and separators beside it
 
 TYPES = ("string", "int", "float", "bool", "json")
 
 
-cdef inline uint8_t *put_word(uint8_t *at, const char *word) noexcept:
-    memcpy(at, word, strlen(word))
-    return at + strlen(word)
+cdef inline uint8_t *put_word(uint8_t *cursor, const char *word) noexcept:
+    """Copies a C string to ``cursor``, and returns the position after it."""
+    memcpy(cursor, word, strlen(word))
+    return cursor + strlen(word)
 
 
 cdef inline int put_value(Scratch out, const mr_column *column, size_t row, bint is_first) except -1:
+    """Appends a row's value as JSON, preceded by a comma and a space unless ``is_first``."""
     cdef mr_string text = column.strings[row] if _c.mr_type_is_text(column.type) else mr_string(NULL, 0)
-    cdef size_t size = 6 * text.size if text.size < SHORT else mr_lines_json_size(_c.MR_TYPE_STRING, text)
-    cdef uint8_t *at = room_for(out, size + SPARE)
+    cdef size_t size = 6 * text.size if text.size < SHORT_STRING_BYTES else mr_lines_json_size(_c.MR_TYPE_STRING, text)
+    cdef uint8_t *cursor = room_for(out, size + SLACK_BYTES)
     cdef double real
     if not is_first:
-        at = put_word(at, ", ")
+        cursor = put_word(cursor, ", ")
     if column.nulls and column.null[row]:
-        at = put_word(at, "null")
+        cursor = put_word(cursor, "null")
     elif column.type == _c.MR_TYPE_STRING:
-        at = mr_lines_put_json(at, column.type, text)
+        cursor = mr_lines_put_json(cursor, column.type, text)
     elif column.type == _c.MR_TYPE_JSON:
         if text.size:
-            memcpy(at, text.at, text.size)
-        at += text.size
+            memcpy(cursor, text.at, text.size)
+        cursor += text.size
     elif column.type == _c.MR_TYPE_INT:
-        at += mr_int64_format(<int64_t>column.numbers[row], at)
+        cursor += mr_int64_format(<int64_t>column.numbers[row], cursor)
     elif column.type == _c.MR_TYPE_BOOL:
-        at = put_word(at, "true") if column.numbers[row] else put_word(at, "false")
+        cursor = put_word(cursor, "true") if column.numbers[row] else put_word(cursor, "false")
     else:
         memcpy(&real, &column.numbers[row], sizeof(real))
         if isfinite(real):
-            at += mr_float64_format(real, at)
+            cursor += mr_float64_format(real, cursor)
         else:
-            at = put_word(at, "NaN" if real != real else "Infinity" if real > 0 else "-Infinity")
-    out.used = at - out.bytes
+            cursor = put_word(cursor, "NaN" if real != real else "Infinity" if real > 0 else "-Infinity")
+    out.used = cursor - out.bytes
     return 0
 
 
@@ -66,13 +68,13 @@ cdef inline int put_byte(Scratch out, uint8_t byte) except -1:
 
 
 def texts_of(batches, size_t count, const int64_t[::1] offsets=None, size_t unused=0):
-    """Returns the offsets, of 64 bits, and the bytes of some texts.
+    """Formats values as JSON texts, and returns the texts' 64-bit offsets and their concatenated bytes.
 
     Args:
-        batches: of one column of :data:`TYPES`.
-        count: of the texts.
-        offsets: text i is the list of so many values: ``offsets[i + 1] - offsets[i]``. None: it is one value.
-        unused: the offsets begin with so many empty texts.
+        batches: batches with a single column, whose type is in :data:`TYPES`.
+        count: the number of texts to produce.
+        offsets: if given, text i is a list of ``offsets[i + 1] - offsets[i]`` values. Otherwise each text is one value.
+        unused: the number of empty texts to put at the start of the returned offsets.
     """
     cdef Scratch out = Scratch()
     cdef bytearray ends = bytearray((unused + count + 1) * sizeof(int64_t))
@@ -80,21 +82,23 @@ def texts_of(batches, size_t count, const int64_t[::1] offsets=None, size_t unus
     cdef bint are_lists = offsets is not None
     cdef Columns columns = Columns(())
     cdef size_t index, row = 0
-    cdef int64_t taken
+    cdef int64_t element
     if are_lists and <size_t>offsets.shape[0] <= count:
         raise ValueError(f"{offsets.shape[0]} offsets of {count} lists")
     batches = iter(batches)
-    out.reserve(SPARE)
+    out.reserve(SLACK_BYTES)
     for index in range(count):
         if are_lists:
             put_byte(out, c"[")
-        for taken in range(offsets[index + 1] - offsets[index] if are_lists else 1):
+        for element in range(offsets[index + 1] - offsets[index] if are_lists else 1):
             while row >= columns.rows:
                 columns = next(batches, None)
                 row = 0
                 if columns is None or columns.count != 1 or columns.types[0] not in TYPES:
-                    raise ValueError("too few values, or columns of other types")
-            put_value(out, columns.column, row, not taken)
+                    raise ValueError(
+                        "the batches have too few values, or not exactly one column of a supported type"
+                    )
+            put_value(out, columns.column, row, not element)
             row += 1
         if are_lists:
             put_byte(out, c"]")

@@ -35,7 +35,7 @@ cdef extern from "base/mr_column.h" nogil:
     enum: MR_BATCH
 
 cdef struct Span:
-    uint32_t start, end  # both ABSENT if a group has no part in a match
+    uint32_t start, end  # both ABSENT if the group did not participate in the match
 
 cdef extern from "stdint.h":
     const uint32_t ABSENT "UINT32_MAX"
@@ -48,15 +48,15 @@ cdef class Matcher:
     cdef bint is_literal
     cdef size_t groups, limit, slots, entries, cached
     cdef Pages points
-    cdef mr_backtracker backtracker  # without a program until the cache has missed too often
+    cdef mr_backtracker backtracker  # has no program until the cache has missed too often
     cdef Pages instructions, symbol_sets
-    cdef size_t lookups, misses  # of the cache, since they were last judged
-    cdef size_t misses_max  # from which on they are judged
+    cdef size_t lookups, misses  # cache statistics since the miss rate was last checked
+    cdef size_t misses_max  # the number of misses at which the miss rate is checked
     cdef bint backtracks
     cdef Scratch table, known, known_spans, pending, visits, shape, places, found
-    cdef uint32_t counts[MR_BATCH]  # of matches in each row; `found` has a Span for each group of each match
+    cdef uint32_t counts[MR_BATCH]  # the number of matches in each row
     cdef int match(self, const mr_column *column, size_t rows) except -1
-    cdef int match_literal(self, mr_string text, size_t row, size_t at) except -1
+    cdef int match_literal(self, mr_string text, size_t row, size_t offset) except -1
     cdef int judge_cache(self) except -1
     cdef int load_program(self) except -1
     cdef int backtrack(self, mr_string text, size_t row) except -1
@@ -68,5 +68,5 @@ cdef class Matcher:
 
 
 cdef inline mr_string part_of(mr_string text, Span span) noexcept nogil:
-    """Returns what a group has matched; the empty string if it is absent."""
+    """Returns the substring that a group matched, or the empty string if the group is absent."""
     return mr_string(text.at + span.start, span.end - span.start) if span.end > span.start else mr_string(NULL, 0)

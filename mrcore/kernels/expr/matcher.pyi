@@ -6,7 +6,7 @@ RUNS: int
 MARK: str
 
 Answer: TypeAlias = tuple[memoryview | None, list[tuple[memoryview | None, memoryview | None]]]
-"""Buffers of Arrow: which texts match, and for each group in which it takes part, and its offsets and sizes."""
+"""Arrow buffers: a bitmap of the matching texts, and for each group a validity bitmap and (offset, size) pairs."""
 
 class Matcher:
     def __init__(self, search: Any) -> None: ...

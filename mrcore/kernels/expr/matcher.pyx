@@ -1,8 +1,15 @@
 """Finds the matches of a regular expression in a batch of strings.
 
-``csrc/expr/mr_shapes.h`` reduces each string to the shapes of the pieces that may hold matches. A library matches each
-shape once, together with the other new ones of the batch, and a bounded cache remembers its answers. If shapes seldom
-repeat, ``csrc/expr/mr_backtrack.h`` matches the strings themselves, until one takes it too long.
+A *piece* is a substring that may contain matches. Its *shape* has a symbol for each character, where characters that
+the pattern does not distinguish share a symbol. Pieces with the same shape match alike, so results are cached by shape:
+
+1. ``csrc/expr/mr_shapes.h`` cuts each string into pieces, and computes their shapes.
+2. Each shape is looked up in a bounded hash table. A piece is queued unless its shape is known not to match.
+3. A regex library (RE2 or ``re``) searches all new shapes of the batch together, and the results are cached.
+4. For each queued piece, the cached spans are translated from shape offsets to text offsets.
+
+If shapes seldom repeat, the backtracker of ``csrc/expr/mr_backtrack.h`` searches the strings directly, until it exceeds
+its budget on a string. A literal pattern needs only a substring search.
 """
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.string cimport memcpy, memset
@@ -36,36 +43,38 @@ cdef extern from "expr/mr_find.h" nogil:
 BEGINS = MR_SHAPE_BEGINS
 ENDS = MR_SHAPE_ENDS
 RUNS = MR_SHAPE_RUNS
-MARK = "\x80"  # which is no symbol, and no symbol has its first byte
+MARK = "\x80"  # delimits matches in RE2's output; no symbol contains its first UTF-8 byte
 
 cdef uint8_t MARK_LEAD = 0xC2
 cdef size_t MARK_BYTES = 2
 cdef size_t NONE = <size_t>-1
 cdef size_t TEXT_MAX = 1 << 30
-cdef size_t SLOTS_LEAST = 64
-cdef size_t WAITING_BYTES = 1 << 20  # of places and visits, after which the waiting rows are finished
-cdef size_t CACHE_BYTES = 2 << 20  # of a matcher
-cdef size_t ALL_CACHES_BYTES = 8 << 20  # of a process
-cdef size_t ROOM_LEAST = BATCH_ROOM
-cdef size_t LOOKUPS_A_MISS = 32  # a miss costs about as much as backtracking costs more than so many hits
+cdef size_t SLOTS_MIN = 64
+cdef size_t QUEUE_BYTES_MAX = 1 << 20  # queued pieces are processed once they and their offsets exceed this
+cdef size_t CACHE_BYTES = 2 << 20  # cache limit per matcher
+cdef size_t ALL_CACHES_BYTES = 8 << 20  # limit on all caches in the process
+cdef size_t UNCHECKED_BYTES_MAX = BATCH_ROOM
+# break-even point: one cache miss costs about as much as this many hits save over backtracking.
+cdef size_t LOOKUPS_PER_MISS = 32
 cdef size_t all_cached = 0
 
-cdef struct Entry:  # the bytes of its shape follow
+cdef struct Entry:  # a cache entry, followed by the bytes of its shape
     uint32_t hash, size
-    uint32_t matches  # ABSENT until the library has answered
-    uint32_t spans  # index of the first one in `known_spans`
+    uint32_t matches  # the number of matches; ABSENT until the shape has been searched
+    uint32_t spans  # the index of its first span in `known_spans`
 
-cdef struct Visit:  # a piece that has matches, or may have
+cdef struct QueuedPiece:  # a substring that has or may have matches
     uint32_t row, entry, places
 
-cdef struct Question:  # a new shape
+cdef struct Query:  # the search state of a shape that is not cached yet
     uint32_t entry
-    uint32_t start  # of its copy that the library gets
-    uint32_t at, stop  # where the search goes on, and where it ends
-    uint32_t end  # of the last match, or ABSENT
+    uint32_t start  # the shape's offset in the buffer passed to the regex library
+    uint32_t at, stop  # the offsets in the shape at which the search resumes and ends
+    uint32_t end  # the end of the previous match, or ABSENT
 
 
 cdef int32_t classify(void *state, uint32_t point) noexcept:
+    """Returns a code point's symbol and flags to C, or stores the exception in the matcher and returns -1."""
     try:
         symbol, flags = (<Matcher>state).search.classify(point)
         (<uint64_t *>(<Matcher>state).symbol_sets.address)[<uint16_t>symbol] = (<Matcher>state).search.sets_of(symbol)
@@ -75,8 +84,9 @@ cdef int32_t classify(void *state, uint32_t point) noexcept:
         return -1
 
 
-cdef inline int check(size_t size) except -1:
-    if size > ROOM_LEAST:
+cdef inline int check_buffer_size(size_t size) except -1:
+    """Raises ``NoRoom`` if a buffer of ``size`` bytes is too large for one batch."""
+    if size > UNCHECKED_BYTES_MAX:
         check_room(size)
     return 0
 
@@ -89,36 +99,38 @@ cdef inline const uint8_t *shape_of(const Entry *entry) noexcept:
     return <const uint8_t *>(entry + 1)
 
 
-cdef inline size_t bytes_of(size_t size) noexcept:
+cdef inline size_t entry_size(size_t size) noexcept:
+    """Returns the size of a cache entry whose shape has ``size`` bytes, padded to a multiple of 4."""
     return sizeof(Entry) + (size + 3) // 4 * 4
 
 
 cdef inline uint32_t hash_of(const uint8_t *shape, size_t size) noexcept:
     cdef uint64_t word = size
-    cdef size_t at
+    cdef size_t i
     if size > 7:
         return <uint32_t>_c.mr_hash_xxh3(shape, size, 0)
-    for at in range(size):  # the bytes were just written one by one, and a wider load would wait for them
-        word = word << 8 | shape[at]
+    for i in range(size):  # the bytes were just stored one by one, so a wider load would stall
+        word = word << 8 | shape[i]
     return <uint32_t>(word * <uint64_t>0x9E3779B97F4A7C15 >> 32)
 
 
 cdef inline bint is_same(const uint8_t *a, const uint8_t *b, size_t size) noexcept:
-    cdef size_t at
+    cdef size_t i
     if size > 7:
         return _c.mr_bytes_same(a, b, size)
-    for at in range(size):
-        if a[at] != b[at]:
+    for i in range(size):
+        if a[i] != b[i]:
             return False
     return True
 
 
 cdef inline bint is_set(const uint8_t[::1] bits, size_t index):
+    """Returns a bit of an Arrow validity bitmap, where None means that all bits are set."""
     return bits is None or bits[index // 8] >> index % 8 & 1
 
 
 cdef class Matcher:
-    """Matches as a :class:`mrcore.engine.regex.search.Search` says. One thread at a time may use it."""
+    """Runs a :class:`mrcore.engine.regex.search.Search` on batches of strings. Not thread-safe."""
 
     def __init__(self, search):
         cdef size_t byte
@@ -128,7 +140,7 @@ cdef class Matcher:
         self.groups = len(search.groups)
         self.limit = NONE if search.limit < 0 else min(search.limit, TEXT_MAX)
         self.points = Pages(MR_SHAPE_POINTS * sizeof(uint32_t))
-        self.symbol_sets = Pages(MR_SHAPE_POINTS * sizeof(uint64_t))  # of which few pages are touched
+        self.symbol_sets = Pages(MR_SHAPE_POINTS * sizeof(uint64_t))  # only a few pages are touched
         self.misses_max = search.misses_max
         self.pending, self.visits, self.shape, self.places, self.found = [Scratch() for _ in range(5)]
         self.shapes.points = <uint32_t *>self.points.address
@@ -150,29 +162,29 @@ cdef class Matcher:
         all_cached -= self.cached
 
     def spans(self, bytes text not None):
-        """Returns a list for each match in a text, with a slice for each group, or None if it has no part in it."""
+        """Returns the matches in ``text``, each as a list with a slice per group, or None for an absent group."""
         cdef mr_string string = mr_string(<const uint8_t *><const char *>text, len(text))
         cdef mr_column column
         cdef const Span *span
-        cdef list found = []
+        cdef list matches = []
         cdef size_t _
         column.nulls = 0
         column.strings = &string
         self.match(&column, 1)
         span = <const Span *>self.found.bytes
         for _ in range(self.counts[0]):
-            found.append([
+            matches.append([
                 None if span[group].start == ABSENT else slice(span[group].start, span[group].end)
                 for group in range(self.groups)
             ])
             span += self.groups
-        return found
+        return matches
 
     cdef int match(self, const mr_column *column, size_t rows) except -1:
-        """Sets ``counts`` and ``found``. A null has no matches."""
-        cdef size_t[MR_BATCH] offsets  # of the first match of a literal pattern
+        """Searches each row of a column, and stores the results in ``counts`` and ``found``. Nulls never match."""
+        cdef size_t[MR_BATCH] offsets  # for a literal pattern, the offset of each row's first match
         cdef size_t row
-        if self.pending.used:  # the last batch has failed
+        if self.pending.used:  # the previous batch failed and left incomplete cache entries
             self.make_table(0)
         self.found.used = 0
         self.visits.used = 0
@@ -195,10 +207,10 @@ cdef class Matcher:
         return self.finish()
 
     cdef int judge_cache(self) except -1:
-        """Begins to backtrack if the cache has missed too often. No row may be waiting for a library."""
+        """Switches to the backtracker if the cache misses too often. No pieces may be queued when this is called."""
         if self.backtracks or self.is_literal or self.misses < self.misses_max:
             return 0
-        if self.lookups <= LOOKUPS_A_MISS * self.misses:
+        if self.lookups <= LOOKUPS_PER_MISS * self.misses:
             if self.instructions is None:
                 self.load_program()
             self.backtracks = self.backtracker.program != NULL
@@ -207,6 +219,7 @@ cdef class Matcher:
         return 0
 
     cdef int load_program(self) except -1:
+        """Compiles the pattern for the backtracker. Leaves its program NULL if the pattern is not supported."""
         cdef size_t index
         program = self.search.program()
         self.instructions = Pages(len(program) * sizeof(mr_regex_instruction))
@@ -223,63 +236,68 @@ cdef class Matcher:
         return 0
 
     cdef int backtrack(self, mr_string text, size_t row) except -1:
-        """Adds the matches of a row. If that takes too long, it adds none, returns False, and backtracking pauses."""
+        """Appends a row's matches using the backtracker, and returns True.
+
+        If the search exceeds its budget, appends nothing, switches back to the cache, and returns False.
+        """
         cdef int64_t budget = mr_backtrack_budget(text.size)
-        cdef size_t before = self.found.used
+        cdef size_t used_before = self.found.used
         cdef size_t size = self.groups * sizeof(Span)
-        cdef size_t at = 0
+        cdef size_t offset = 0
         cdef size_t last_end = NONE
         cdef Span match
         cdef mr_status status = _c.MR_OK
-        while self.counts[row] < self.limit and at <= text.size:
+        while self.counts[row] < self.limit and offset <= text.size:
             status = mr_backtrack_search(
-                &self.backtracker, text, at, &budget, &match.start, <uint32_t *>room_for(self.found, size)
+                &self.backtracker, text, offset, &budget, &match.start, <uint32_t *>room_for(self.found, size)
             )
             if status:
                 break
-            if match.end != last_end:  # as in Polars, an empty match directly behind another one does not count
+            if match.end != last_end:  # as in Polars, skip an empty match directly after another match
                 self.counts[row] += 1
                 self.found.used += size
-                check(self.found.used)
-            at = match.end
+                check_buffer_size(self.found.used)
+            offset = match.end
             last_end = match.end
+            # After an empty match, advance by one UTF-8 character.
             if match.start == match.end:
-                at += 1
-                while at < text.size and text.at[at] & 0xC0 == 0x80:
-                    at += 1
+                offset += 1
+                while offset < text.size and text.at[offset] & 0xC0 == 0x80:
+                    offset += 1
         if status == _c.MR_CORRUPT:
             raise self.error
         if status != _c.MR_OVERFLOW:
             return True
         self.counts[row] = 0
-        self.found.used = before
+        self.found.used = used_before
         self.backtracks = False
         return False
 
-    cdef int match_literal(self, mr_string text, size_t row, size_t at) except -1:
-        """Adds the matches of a row, of which the first is at an offset."""
-        while at != NONE:
-            (<Span *>room_for(self.found, sizeof(Span)))[0] = Span(at, at + self.shapes.required.size)
+    cdef int match_literal(self, mr_string text, size_t row, size_t offset) except -1:
+        """Appends a row's matches of a literal pattern, given the offset of the first match."""
+        while offset != NONE:
+            (<Span *>room_for(self.found, sizeof(Span)))[0] = Span(offset, offset + self.shapes.required.size)
             self.found.used += self.groups * sizeof(Span)
-            check(self.found.used)
+            check_buffer_size(self.found.used)
             self.counts[row] += 1
             if self.counts[row] == self.limit:
                 break
-            at = mr_shapes_find(&self.shapes, text, at + self.shapes.required.size)
+            offset = mr_shapes_find(&self.shapes, text, offset + self.shapes.required.size)
         return 0
 
     cdef int visit(self, mr_string text, size_t row) except -1:
-        """Notes the pieces of a row that may have matches."""
+        """Looks up a row's candidate substrings in the cache, and queues those that have or may have matches."""
         cdef mr_shape_cursor cursor = mr_shape_cursor(0, 0)
-        cdef size_t room = mr_shapes_room(text.size)
+        cdef size_t capacity = mr_shapes_room(text.size)
         cdef size_t size = 0
         cdef size_t offset, matches
-        cdef size_t certain = 0
-        cdef uint8_t *shape = room_for(self.shape, room)
+        cdef size_t confirmed_matches = 0
+        cdef uint8_t *shape = room_for(self.shape, capacity)
         cdef mr_status status
-        while certain < self.limit and cursor.at <= text.size:
+        while confirmed_matches < self.limit and cursor.at <= text.size:
             status = mr_shapes_next(
-                &self.shapes, text, &cursor, shape, <uint32_t *>room_for(self.places, room * sizeof(uint32_t)), &size
+                &self.shapes, text, &cursor, shape, <uint32_t *>room_for(self.places, capacity * sizeof(uint32_t)),
+                &size
             )
             if status == _c.MR_CORRUPT:
                 raise self.error
@@ -289,18 +307,19 @@ cdef class Matcher:
             matches = entry_at(self, offset).matches
             if not matches:
                 continue
-            certain += 0 if matches == ABSENT else matches
-            (<Visit *>room_for(self.visits, sizeof(Visit)))[0] = Visit(row, offset, self.places.used // 4)
-            self.visits.used += sizeof(Visit)
+            confirmed_matches += 0 if matches == ABSENT else matches
+            (<QueuedPiece *>room_for(self.visits, sizeof(QueuedPiece)))[0] = QueuedPiece(row, offset,
+                                                                                         self.places.used // 4)
+            self.visits.used += sizeof(QueuedPiece)
             self.places.used += (size + 1) * sizeof(uint32_t)
-            if self.places.used + self.visits.used > WAITING_BYTES:
-                check(self.places.used)
+            if self.places.used + self.visits.used > QUEUE_BYTES_MAX:
+                check_buffer_size(self.places.used)
                 self.finish()
-                certain = self.counts[row]
+                confirmed_matches = self.counts[row]
         return 0
 
     cdef size_t entry_of(self, const uint8_t *shape, size_t size) except 0:
-        """Returns the offset of a shape's entry. A new one waits for :meth:`resolve`."""
+        """Returns the offset of a shape's cache entry. On a miss, adds an entry for :meth:`resolve` to complete."""
         cdef uint32_t hash = hash_of(shape, size)
         cdef uint32_t *table = <uint32_t *>self.table.bytes
         cdef size_t slot = hash & (self.slots - 1), offset
@@ -312,13 +331,13 @@ cdef class Matcher:
                 return table[slot]
             slot = (slot + 1) & (self.slots - 1)
         offset = self.known.used
-        (<Question *>room_for(self.pending, sizeof(Question)))[0] = Question(offset, 0, 0, size, ABSENT)
-        self.pending.used += sizeof(Question)
-        entry = <Entry *>room_for(self.known, bytes_of(size))
+        (<Query *>room_for(self.pending, sizeof(Query)))[0] = Query(offset, 0, 0, size, ABSENT)
+        self.pending.used += sizeof(Query)
+        entry = <Entry *>room_for(self.known, entry_size(size))
         entry[0] = Entry(hash, size, ABSENT, 0)
         memcpy(entry + 1, shape, size)
         table[slot] = offset
-        self.known.used += bytes_of(size)
+        self.known.used += entry_size(size)
         self.entries += 1
         self.misses += 1
         if 2 * self.entries > self.slots:
@@ -326,8 +345,8 @@ cdef class Matcher:
         return offset
 
     cdef int make_table(self, size_t slots) except -1:
-        """Indexes the entries in so many slots; with 0, forgets them."""
-        cdef size_t slot, offset = sizeof(Entry)  # 0 is an empty slot
+        """Rebuilds the cache's hash table with ``slots`` slots, or clears the cache if ``slots`` is 0."""
+        cdef size_t slot, offset = sizeof(Entry)  # offset 0 marks an empty slot
         cdef uint32_t *table
         if not slots:
             self.table = Scratch()
@@ -337,7 +356,7 @@ cdef class Matcher:
             self.known.used = offset
             self.entries = 0
             self.pending.used = 0
-            slots = SLOTS_LEAST
+            slots = SLOTS_MIN
         table = <uint32_t *>room_for(self.table, slots * sizeof(uint32_t))
         memset(table, 0, slots * sizeof(uint32_t))
         self.slots = slots
@@ -346,32 +365,34 @@ cdef class Matcher:
             while table[slot]:
                 slot = (slot + 1) & (slots - 1)
             table[slot] = offset
-            offset += bytes_of(entry_at(self, offset).size)
+            offset += entry_size(entry_at(self, offset).size)
         return 0
 
     cdef int finish(self) except -1:
-        """Adds the matches of the visited pieces to their rows."""
+        """Appends the matches of all queued substrings to the result, then clears the cache if it is too large."""
         global all_cached
-        cdef const Visit *visit = <const Visit *>self.visits.bytes
+        cdef const QueuedPiece *pieces = <const QueuedPiece *>self.visits.bytes
         cdef const Entry *entry
-        cdef const Span *known
-        cdef const uint32_t *places
-        cdef Span *found
-        cdef size_t index, at, count
+        cdef const Span *cached_span
+        cdef const uint32_t *text_offsets
+        cdef Span *out
+        cdef size_t index, i, count
         if self.pending.used:
             self.resolve()
-        for index in range(self.visits.used // sizeof(Visit)):
-            entry = entry_at(self, visit[index].entry)
-            count = min(<size_t>entry.matches, self.limit - self.counts[visit[index].row])
-            self.counts[visit[index].row] += count
+        for index in range(self.visits.used // sizeof(QueuedPiece)):
+            entry = entry_at(self, pieces[index].entry)
+            count = min(<size_t>entry.matches, self.limit - self.counts[pieces[index].row])
+            self.counts[pieces[index].row] += count
             count *= self.groups
-            check(self.found.used + count * sizeof(Span))
-            found = <Span *>room_for(self.found, count * sizeof(Span))
+            check_buffer_size(self.found.used + count * sizeof(Span))
+            out = <Span *>room_for(self.found, count * sizeof(Span))
             self.found.used += count * sizeof(Span)
-            places = <const uint32_t *>self.places.bytes + visit[index].places
-            for at in range(count):
-                known = <const Span *>self.known_spans.bytes + entry.spans + at
-                found[at] = known[0] if known.start == ABSENT else Span(places[known.start], places[known.end])
+            text_offsets = <const uint32_t *>self.places.bytes + pieces[index].places
+            # Translate offsets in the shape to offsets in the row's text.
+            for i in range(count):
+                cached_span = <const Span *>self.known_spans.bytes + entry.spans + i
+                out[i] = cached_span[0] if cached_span.start == ABSENT else Span(text_offsets[cached_span.start],
+                                                                                 text_offsets[cached_span.end])
         self.visits.used = 0
         self.places.used = 0
         count = self.known.used + self.known_spans.used + self.slots * sizeof(uint32_t)
@@ -383,9 +404,9 @@ cdef class Matcher:
         return 0
 
     cdef int resolve(self) except -1:
-        """Has a library find the matches in the new shapes."""
-        cdef Question *questions = <Question *>self.pending.bytes
-        cdef size_t count = self.pending.used // sizeof(Question)
+        """Searches all uncached shapes with RE2 or ``re``, and stores their matches in the cache."""
+        cdef Query *queries = <Query *>self.pending.bytes
+        cdef size_t count = self.pending.used // sizeof(Query)
         cdef size_t index, _index
         cdef size_t longest = 0
         cdef size_t first
@@ -393,169 +414,194 @@ cdef class Matcher:
         cdef Scratch copies = Scratch()
         cdef Scratch log = Scratch()
         cdef Entry *entry
-        cdef const Span *logged
+        cdef const Span *record
         cdef bint ends_line = False
         cdef bint may_mark = self.limit == NONE and (self.groups == 1 or not self.shapes.has_context)
+        # Concatenate the shapes into one buffer.
         for index in range(count):
-            entry = entry_at(self, questions[index].entry)
-            questions[index].start = copies.used
+            entry = entry_at(self, queries[index].entry)
+            queries[index].start = copies.used
             longest = max(longest, <size_t>entry.size)
             entry.matches = 0
             ends_line |= entry.size and shape_of(entry)[entry.size - 1] == c"\n"
             copies.put(shape_of(entry), entry.size)
         data = PyBytes_FromStringAndSize(<const char *>copies.bytes, copies.used)
+        # Search them. `re` also takes over the shapes that remain if RE2 rejects the pattern.
         if self.search.wants_re(count, longest, ends_line):
-            ask_re(self, data, questions, count, log)
-        elif not (may_mark and ask_re2_for_all(self, data, questions, count, log)):
-            ask_re(self, data, questions, ask_re2_in_rounds(self, data, questions, count, log), log)
-        logged = <const Span *>log.bytes
+            search_re(self, data, queries, count, log)
+        elif not (may_mark and search_re2_all(self, data, queries, count, log)):
+            search_re(self, data, queries, search_re2_in_rounds(self, data, queries, count, log), log)
+        # The log may interleave the matches of different shapes, so group them by cache entry. Each record starts with
+        # Span(entry offset, match number), and match 0 reserves the space for all of its entry's spans.
+        record = <const Span *>log.bytes
         for _index in range(log.used // sizeof(Span) // width):
-            entry = entry_at(self, logged.start)
-            if not logged.end:
+            entry = entry_at(self, record.start)
+            if not record.end:
                 entry.spans = self.known_spans.used // sizeof(Span)
                 self.known_spans.reserve(entry.matches * self.groups * sizeof(Span))
                 self.known_spans.used += entry.matches * self.groups * sizeof(Span)
-            first = entry.spans + logged.end * self.groups
-            memcpy(<Span *>self.known_spans.bytes + first, logged + 1, self.groups * sizeof(Span))
-            logged += width
+            first = entry.spans + record.end * self.groups
+            memcpy(<Span *>self.known_spans.bytes + first, record + 1, self.groups * sizeof(Span))
+            record += width
         self.pending.used = 0
         return 0
 
 
-cdef inline int log_match(Matcher self, const Question *question, Span *answer, Scratch log) except -1:
-    """An answer has room for the entry and the number of the match, and then a span for each group."""
-    cdef Entry *entry = entry_at(self, question.entry)
-    answer[0] = Span(question.entry, entry.matches)
-    entry.matches += 1
-    check(2 * log.used)  # the cache gets a copy
-    return log.put(<const uint8_t *>answer, (1 + self.groups) * sizeof(Span))
+cdef inline int log_match(Matcher self, const Query *query, Span *record, Scratch log) except -1:
+    """Appends a match to ``log``, and counts it in the query's cache entry.
 
-
-cdef int goes_on(Matcher self, Question *question, Span *answer, Scratch log) except -1:
-    """Logs a match, and returns whether to search for another one.
-
-    As in Polars, an empty match directly behind another match does not count.
+    The caller has put a span per group in ``record[1:]``; ``record[0]`` is set to the entry offset and match number.
     """
-    cdef const Entry *entry = entry_at(self, question.entry)
-    if self.limit == 1 or answer[1].end != question.end:
-        log_match(self, question, answer, log)
+    cdef Entry *entry = entry_at(self, query.entry)
+    record[0] = Span(query.entry, entry.matches)
+    entry.matches += 1
+    check_buffer_size(2 * log.used)  # twice, because the log is copied to the cache
+    return log.put(<const uint8_t *>record, (1 + self.groups) * sizeof(Span))
+
+
+cdef int log_and_advance(Matcher self, Query *query, Span *record, Scratch log) except -1:
+    """Logs a match, advances the query past it, and returns whether to search for another match.
+
+    As in Polars, an empty match directly after another match is skipped.
+    """
+    cdef const Entry *entry = entry_at(self, query.entry)
+    if self.limit == 1 or record[1].end != query.end:
+        log_match(self, query, record, log)
     if entry.matches == self.limit:
         return False
-    question.at = answer[1].end
-    question.end = answer[1].end
-    if answer[1].start == answer[1].end:
-        question.at += 1
-        while question.at < entry.size and shape_of(entry)[question.at] & 0xC0 == 0x80:
-            question.at += 1
-    return question.at + self.shapes.shortest <= entry.size
+    query.at = record[1].end
+    query.end = record[1].end
+    # After an empty match, advance by one UTF-8 character.
+    if record[1].start == record[1].end:
+        query.at += 1
+        while query.at < entry.size and shape_of(entry)[query.at] & 0xC0 == 0x80:
+            query.at += 1
+    return query.at + self.shapes.shortest <= entry.size
 
 
-cdef int ask_re(Matcher self, bytes data, Question *questions, size_t count, Scratch log) except -1:
-    cdef Scratch room = Scratch()
-    cdef Span *answer = <Span *>room_for(room, (1 + self.groups) * sizeof(Span))
+cdef int search_re(Matcher self, bytes data, Query *queries, size_t count, Scratch log) except -1:
+    """Finds the remaining matches of each query with Python's ``re``, and appends them to ``log``."""
+    cdef Scratch buffer = Scratch()
+    cdef Span *record = <Span *>room_for(buffer, (1 + self.groups) * sizeof(Span))
     cdef size_t index, group
     for index in range(count):
-        text = data[questions[index].start : questions[index].start + questions[index].stop].decode()
-        while (found := self.search.by_re(text, questions[index].at)) is not None:
+        text = data[queries[index].start : queries[index].start + queries[index].stop].decode()
+        while (spans := self.search.by_re(text, queries[index].at)) is not None:
             for group in range(self.groups):
-                answer[1 + group] = Span(<uint32_t><int64_t>found[2 * group], <uint32_t><int64_t>found[2 * group + 1])
-            if not goes_on(self, &questions[index], answer, log):
+                record[1 + group] = Span(<uint32_t><int64_t>spans[2 * group], <uint32_t><int64_t>spans[2 * group + 1])
+            if not log_and_advance(self, &queries[index], record, log):
                 break
     return 0
 
 
-cdef bytes bounds_of(const uint8_t *data, const Question *questions, size_t count, bint with_context):
-    """Returns the start and the end of what is left of each shape, as int64."""
-    cdef bytes made = PyBytes_FromStringAndSize(NULL, 2 * count * sizeof(int64_t))
-    cdef int64_t *bounds = <int64_t *><char *>made
-    cdef size_t index, at
+cdef bytes bounds_of(const uint8_t *data, const Query *queries, size_t count, bint with_context):
+    """Returns the start and end offset in ``data`` of each query's unsearched range, as packed int64 values.
+
+    With ``with_context``, each range also includes the preceding character.
+    """
+    cdef bytes buffer = PyBytes_FromStringAndSize(NULL, 2 * count * sizeof(int64_t))
+    cdef int64_t *bounds = <int64_t *><char *>buffer
+    cdef size_t index, start
     for index in range(count):
-        at = questions[index].start + questions[index].at - with_context
-        while with_context and data[at] & 0xC0 == 0x80:
-            at -= 1
-        bounds[2 * index] = at
-        bounds[2 * index + 1] = questions[index].start + questions[index].stop
-    return made
+        start = queries[index].start + queries[index].at - with_context
+        while with_context and data[start] & 0xC0 == 0x80:
+            start -= 1
+        bounds[2 * index] = start
+        bounds[2 * index + 1] = queries[index].start + queries[index].stop
+    return buffer
 
 
-cdef int ask_re2_for_all(Matcher self, bytes data, const Question *questions, size_t count, Scratch log) except -1:
-    """Has RE2 mark all matches, and then find the groups inside each. Returns False if it refuses the pattern."""
+cdef int search_re2_all(Matcher self, bytes data, const Query *queries, size_t count, Scratch log) except -1:
+    """Finds all matches of all queries with at most two RE2 calls, and appends them to ``log``.
+
+    The first call surrounds every match with ``MARK``. The second, if needed, finds the groups inside each match.
+    Returns False if RE2 rejects the pattern.
+    """
     cdef const uint8_t[::1] offsets, text
     cdef const int64_t *bounds
-    cdef Scratch found = Scratch()
-    cdef Scratch room = Scratch()
-    cdef Question match
-    cdef Span *answers
-    cdef size_t index, at, marks, width = 1 + self.groups
-    marked = self.search.mark_by_re2(data, bounds_of(data, questions, count, False))
+    cdef Scratch matches = Scratch()
+    cdef Scratch buffer = Scratch()
+    cdef Query match
+    cdef Span *records
+    cdef size_t index, offset, marks, width = 1 + self.groups
+    marked = self.search.mark_by_re2(data, bounds_of(data, queries, count, False))
     if marked is None:
         return False
     offsets, text = marked
     bounds = <const int64_t *>&offsets[0]
     marks = (bounds[2 * count - 1] - len(data)) // MARK_BYTES
-    check(marks // 2 * (sizeof(Question) + 4 * width * sizeof(Span)))
+    check_buffer_size(marks // 2 * (sizeof(Query) + 4 * width * sizeof(Span)))
+    # Turn each pair of marks into a query that covers exactly one match, with offsets in the unmarked shape.
     for index in range(count):
-        match = questions[index]
+        match = queries[index]
         marks = 0
-        for at in range(bounds[2 * index], bounds[2 * index + 1]):
-            if text[at] == MARK_LEAD:
+        for offset in range(bounds[2 * index], bounds[2 * index + 1]):
+            if text[offset] == MARK_LEAD:
                 match.at = match.stop
-                match.stop = at - bounds[2 * index] - MARK_BYTES * marks
+                match.stop = offset - bounds[2 * index] - MARK_BYTES * marks
                 marks += 1
-                found.put(<const uint8_t *>&match, 0 if marks % 2 else sizeof(Question))
-    questions = <const Question *>found.bytes
-    count = found.used // sizeof(Question)
-    answers = <Span *>room_for(room, count * width * sizeof(Span))
-    if count and self.groups > 1 and not ask_re2(self, data, questions, count, answers, False):
+                matches.put(<const uint8_t *>&match, 0 if marks % 2 else sizeof(Query))
+    queries = <const Query *>matches.bytes
+    count = matches.used // sizeof(Query)
+    records = <Span *>room_for(buffer, count * width * sizeof(Span))
+    if count and self.groups > 1 and not search_re2(self, data, queries, count, records, False):
         return False
     for index in range(count):
-        answers[index * width + 1] = Span(questions[index].at, questions[index].stop)
-        log_match(self, &questions[index], answers + index * width, log)
+        records[index * width + 1] = Span(queries[index].at, queries[index].stop)
+        log_match(self, &queries[index], records + index * width, log)
     return True
 
 
-cdef size_t ask_re2_in_rounds(Matcher self, bytes data, Question *questions, size_t count, Scratch log) except? 0:
-    """Asks for the first match of each shape, then the second, and so on. Returns how many RE2 has left."""
-    cdef size_t index, left, width = 1 + self.groups
-    cdef Scratch room = Scratch()
-    cdef Span *answers = <Span *>room_for(room, count * width * sizeof(Span))
-    cdef Span *answer
+cdef size_t search_re2_in_rounds(Matcher self, bytes data, Query *queries, size_t count, Scratch log) except? 0:
+    """Logs the first match of every query with one RE2 call, then the second match with another, and so on.
+
+    Returns the number of unfinished queries, which are moved to the front. It is 0 unless RE2 rejects the pattern.
+    """
+    cdef size_t index, unfinished, width = 1 + self.groups
+    cdef Scratch buffer = Scratch()
+    cdef Span *records = <Span *>room_for(buffer, count * width * sizeof(Span))
+    cdef Span *record
     cdef bint with_context = False
-    while count and ask_re2(self, data, questions, count, answers, with_context):
-        left = 0
+    while count and search_re2(self, data, queries, count, records, with_context):
+        unfinished = 0
         with_context = self.shapes.has_context
         for index in range(count):
-            answer = answers + index * width
-            if answer.start != ABSENT and goes_on(self, &questions[index], answer, log):
-                questions[left] = questions[index]
-                left += 1
-        count = left
+            record = records + index * width
+            if record.start != ABSENT and log_and_advance(self, &queries[index], record, log):
+                queries[unfinished] = queries[index]
+                unfinished += 1
+        count = unfinished
     return count
 
 
-cdef int ask_re2(
-    Matcher self, bytes data, const Question *questions, size_t count, Span *answers, bint with_context
+cdef int search_re2(
+    Matcher self, bytes data, const Query *queries, size_t count, Span *records, bint with_context
 ) except -1:
-    """Sets the answers; one without a match begins with ``ABSENT``. Returns False if RE2 refuses the pattern."""
-    cdef bytes room = bounds_of(data, questions, count, with_context)
-    cdef const int64_t *bounds = <const int64_t *><const char *>room
+    """Finds the next match of each query with one RE2 call. Returns False if RE2 rejects the pattern.
+
+    For each query, ``records`` receives a header span, whose start is ``ABSENT`` if nothing matched, and a span per
+    group.
+    """
+    cdef bytes packed_bounds = bounds_of(data, queries, count, with_context)
+    cdef const int64_t *bounds = <const int64_t *><const char *>packed_bounds
     cdef const uint8_t[::1] valid, values
     cdef const int64_t *spans
-    cdef size_t index, group, at, width = 1 + self.groups
-    answer = self.search.by_re2(data, room, with_context)
-    if answer is None:
+    cdef size_t index, group, start, width = 1 + self.groups
+    result = self.search.by_re2(data, packed_bounds, with_context)
+    if result is None:
         return False
-    valid, groups = answer
+    valid, groups = result
+    # Query i is row 2 * i of the result; the odd rows are the gaps between the ranges.
     for index in range(count):
-        answers[index * width].start = 0 if is_set(valid, 2 * index) else ABSENT
+        records[index * width].start = 0 if is_set(valid, 2 * index) else ABSENT
     for group in range(self.groups):
         valid, values = groups[group]
         if <size_t>values.shape[0] < (2 * count - 1) * 2 * sizeof(int64_t):
-            raise ValueError(f"{values.shape[0]} bytes for the spans of {count} texts")
+            raise ValueError(f"RE2 returned too few bytes ({values.shape[0]}) for the spans of {count} texts")
         spans = <const int64_t *>&values[0]  # pairs of an offset and a size
         for index in range(count):
-            at = bounds[2 * index] - questions[index].start + spans[4 * index]
-            answers[index * width + 1 + group] = (
-                Span(at, at + spans[4 * index + 1]) if is_set(valid, 2 * index) else Span(ABSENT, ABSENT)
+            start = bounds[2 * index] - queries[index].start + spans[4 * index]
+            records[index * width + 1 + group] = (
+                Span(start, start + spans[4 * index + 1]) if is_set(valid, 2 * index) else Span(ABSENT, ABSENT)
             )
     return True

@@ -20,21 +20,22 @@ NAMES = (  # in the order of mr_math_operation
 
 
 def negative_exponent(exponent):
-    """Returns the error of an int to a negative power."""
+    """Returns the exception for raising an int to a negative power."""
     return OverflowError(f"an int has the negative exponent {exponent}: apply cast(float) to the base")
 
 
 def not_converted(value):
-    """Returns the error of a strict conversion."""
+    """Returns the exception for a value that a strict conversion rejects."""
     return OverflowError(f"cannot convert {repr(value)[:100]}: write strict=False to make such values null")
 
 
 def not_in_range(value):
-    """Returns the error of a strict cast to a narrow int."""
+    """Returns the exception for a value that overflows a strict cast to a narrow int."""
     return OverflowError(f"{value} is out of range: cast to a wider type, or write strict=False to keep such values")
 
 
 cdef class _Math(Function):
+    """A ``math.*`` operation."""
     cdef mr_math_operation operation
 
     cdef mr_status run(
@@ -44,10 +45,11 @@ cdef class _Math(Function):
         cdef mr_status status = mr_math(self.operation, out, a, b, c, rows, &row)
         if status == _c.MR_CORRUPT:
             with gil:
-                self.explain(a, b, row)
+                self.set_error(a, b, row)
         return status
 
-    cdef void explain(self, const mr_column *a, const mr_column *b, size_t row) noexcept:
+    cdef void set_error(self, const mr_column *a, const mr_column *b, size_t row) noexcept:
+        """Stores the exception for a failed row in ``self.error``."""
         if self.operation == MR_MATH_POW:
             self.error = negative_exponent(<int64_t>b.numbers[row])
         elif self.operation == MR_MATH_CHECK_RANGE:
@@ -62,9 +64,10 @@ cdef class _Math(Function):
 
 
 def bind(name, types, options):
-    """Returns the function of an operation."""
-    cdef _Math made = _Math()
-    cdef int number = NAMES.index("narrow" if name == "in_range" else name)  # only their notes differ
-    made.operation = <mr_math_operation>number
-    made.is_cached = name in ("exp", "log", "log10", "log1p", "pow")
-    return made
+    """Returns the :class:`Function` for the operation ``math.NAME``."""
+    cdef _Math function = _Math()
+    # They differ only in the notes shown to the user.
+    cdef int number = NAMES.index("narrow" if name == "in_range" else name)
+    function.operation = <mr_math_operation>number
+    function.is_cached = name in ("exp", "log", "log10", "log1p", "pow")
+    return function

@@ -1,6 +1,7 @@
-"""Three ways to find the tokens of a pattern in a text, among which :mod:`mrcore.engine.regex.tokens` chooses.
+"""Three implementations of tokenizing by regular expression; :mod:`mrcore.engine.regex.tokens` chooses one.
 
-Each returns the tokens, each followed by LF. With ``mark_lines``, every LF of the text is there too.
+All return the tokens as bytes, with an LF after each token. With ``mark_lines``, each LF of the input is kept too, and
+appears as an empty line.
 """
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.stdint cimport int32_t
@@ -43,18 +44,20 @@ MEMBER = MR_RUNS_MEMBER
 REJECTS = MR_RUNS_REJECTS
 
 cdef enum:
-    COPY_BYTES = 32  # of a token that are copied without a call
+    COPY_BYTES = 32  # tokens up to this size use a fixed-size copy, which is inlined
     LINE_BYTES_MAX = 1 << 30  # the backtracker's offsets have 32 bits
-    BUDGET_FACTOR = 16  # ``re`` backtracks too, so giving up early gains nothing; but it can be interrupted
+    # Multiplies the backtracking budget. The fallback, ``re``, backtracks too, so giving up early gains nothing. The
+    # budget is still finite because only ``re`` can be interrupted.
+    BUDGET_FACTOR = 16
 
 
 cdef class RunFinder:
     """Finds the maximal runs of a character class; see ``csrc/text/mr_runs.h``.
 
     Args:
-        classify: returns ``MEMBER`` and ``REJECTS`` for a character of the lowered text. Bytes are read as Latin-1.
-            Its exceptions pass through.
-        lengths: the least and the greatest length of a token, in characters. None: every run is one.
+        classify: a function that returns the ``MEMBER`` and ``REJECTS`` flags of a character, after any lowercasing.
+            Bytes are read as Latin-1. Its exceptions propagate to the caller.
+        lengths: the minimum and maximum token length in characters, or None if every run is a token.
     """
 
     cdef mr_runs_rule rule
@@ -80,10 +83,10 @@ cdef class RunFinder:
             raise self.error
 
     def find(self, bytes text not None):
-        """Returns the tokens of a text."""
+        """Returns the tokens of ``text``, each followed by LF."""
         cdef Scratch tokens = Scratch()
         cdef uint8_t *end
-        if self.keeps_dot:  # the only character whose lower case is two
+        if self.keeps_dot:  # U+0130 is the only character that lowercases to two characters
             text = text.replace("\u0130".encode(), "i\u0307".encode())
         tokens.reserve(mr_runs_room(len(text)))
         end = mr_dispatch_runs(dispatch())(&self.rule, mr_string(text, len(text)), tokens.bytes)
@@ -93,12 +96,16 @@ cdef class RunFinder:
 
 
 cdef int32_t describe(void *state, uint32_t point) noexcept:
+    """Returns a code point, lowercased if required, packed with its ``MR_RUNS_*`` flags.
+
+    Called from C. On an exception, stores it in the finder and returns -1.
+    """
     cdef RunFinder finder = <RunFinder>state
     cdef int32_t flags = 0
     try:
         character = chr(point)
         if finder.rule.has_final_sigma:
-            # Python shows these two properties only through what it makes of a sigma.
+            # Python exposes Cased and Case_Ignorable only through how it lowercases a following sigma.
             if f"{character}\u03a3".lower().endswith("\u03c2"):
                 flags = MR_RUNS_CASED
             elif f"a{character}\u03a3".lower().endswith("\u03c2"):
@@ -111,12 +118,13 @@ cdef int32_t describe(void *state, uint32_t point) noexcept:
 
 
 cdef class MatchFinder:
-    """Matches each line with the backtracker (``csrc/expr/mr_backtrack.h``). One thread at a time may use it.
+    """Finds the tokens of each line with the regex backtracker (``csrc/expr/mr_backtrack.h``). Not thread-safe.
 
     Args:
-        search: a :class:`mrcore.engine.regex.search.Search` that has a program. Its one group is the token; without
-            any, the match is. For bytes, it has their characters in Latin-1.
-        findall: of ``re``, for lines that are not UTF-8, or on which the backtracker gives up.
+        search: a :class:`mrcore.engine.regex.search.Search` that has a backtracker program. The token is its only
+            group, or the whole match if it has none. A bytes pattern is given as Latin-1 characters.
+        findall: the pattern's ``findall`` from ``re``, the fallback for lines that are not UTF-8 or that exceed the
+            backtracking budget.
     """
 
     cdef Matcher matcher
@@ -127,7 +135,7 @@ cdef class MatchFinder:
     def __cinit__(self, search, findall, int lower, bint mark_lines, bint matches_str):
         cdef Matcher matcher
         cdef size_t byte
-        search.is_literal = False  # or else the matcher would not classify the bytes, which the backtracker needs
+        search.is_literal = False  # forces the matcher to compute the byte classes, which the backtracker needs
         matcher = Matcher(search)
         if not matches_str:
             for byte in range(128, 256):
@@ -140,7 +148,7 @@ cdef class MatchFinder:
         if matcher.backtracker.program == NULL or matcher.groups > 1:
             raise ValueError("the search needs a program, and at most one group")
         matcher.backtracker.is_bytes = not matches_str
-        # After an empty match, which is no token, findall() looks for another one at the same place.
+        # An empty match is not a token, and findall() then tries a non-empty match at the same position.
         matcher.backtracker.skips_empty = True
         self.matcher = matcher
         self.findall = findall
@@ -150,14 +158,14 @@ cdef class MatchFinder:
             self.lowered_lines = RunFinder(lambda character: MEMBER, lower, mark_lines, matches_str)
 
     def find(self, bytes text not None):
-        """Returns the tokens of a text."""
+        """Returns the tokens of ``text``, each followed by LF."""
         cdef Scratch tokens = Scratch()
         cdef bint is_lowered = self.lowered_lines is not None
         cdef const uint8_t *end
         cdef const uint8_t *newline
         cdef mr_string line
         cdef bytes line_tokens
-        if is_lowered:  # now each mark is an empty line of its own
+        if is_lowered:  # this pass also turns each line mark into a separate empty line
             text = self.lowered_lines.find(text)
         line.at = text
         end = line.at + len(text)
@@ -173,7 +181,7 @@ cdef class MatchFinder:
         return PyBytes_FromStringAndSize(<const char *>tokens.bytes, tokens.used)
 
     cdef int backtrack(self, mr_string line, const uint8_t *readable_end, Scratch tokens) except -1:
-        """Appends the tokens of a line. Returns False, and appends none, if ``re`` must find them."""
+        """Appends the tokens of a line. Returns False, appending nothing, if the caller must fall back to ``re``."""
         cdef int64_t budget = BUDGET_FACTOR * mr_backtrack_budget(line.size)
         cdef size_t used_before = tokens.used
         cdef Span match = Span(0, 0)
@@ -211,7 +219,7 @@ cdef class MatchFinder:
 
 
 def find_with_re(findall, int lower, bint mark_lines, bint matches_str, bytes data):
-    """Returns the tokens that ``findall`` lists in each line of a text."""
+    """Returns the non-empty results of ``findall`` on each line of ``data``, each followed by LF."""
     cdef list tokens = []
     text, newline = (data.decode(errors="surrogateescape"), "\n") if matches_str else (data, b"\n")
     if lower == MR_FOLD_DOTTED_I:  # str.lower adds a combining dot, at which \w+ would cut the word

@@ -1,4 +1,4 @@
-"""The operations ``regex.*`` on batches; :mod:`mrcore.engine.expr.regex_operations` says what they mean."""
+"""The ``regex.*`` operations on batches; :mod:`mrcore.engine.expr.regex_operations` defines their semantics."""
 from mrcore.kernels.base._c cimport mr_column, mr_status, mr_string, uint8_t
 from mrcore.kernels.expr cimport _c
 from mrcore.kernels.expr._c cimport mr_arena
@@ -15,23 +15,24 @@ cdef enum Result:
 
 RESULTS = ("contains", "count", "find", "extract", "replace", "list", "split", "split inclusive", "object")
 
-cdef struct Part:  # of a template: a text, and then a group of the matcher, or -1
+cdef struct Part:  # one template element: literal text, followed by a group of the matcher (-1 for none)
     mr_string text
     int group
 
 
 cdef inline void put(mr_arena *arena, mr_string text) noexcept nogil:
-    """Counts the bytes even if they do not fit."""
+    """Appends text to the arena if it fits. Always advances ``used``, so the caller learns the size needed."""
     if text.size and arena.used + text.size <= arena.room:
         _c.mr_bytes_copy(arena.at + arena.used, text.at, text.size)
     arena.used += text.size
 
 
-cdef inline void put_mark(mr_arena *arena, const char *mark, size_t size) noexcept nogil:
-    put(arena, mr_string(<const uint8_t *>mark, size))
+cdef inline void put_literal(mr_arena *arena, const char *literal, size_t size) noexcept nogil:
+    put(arena, mr_string(<const uint8_t *>literal, size))
 
 
 cdef inline void put_json(mr_arena *arena, mr_string text) noexcept nogil:
+    """Appends text to the arena as a JSON string if it fits. Always advances ``used``."""
     cdef size_t size = mr_lines_json_size(_c.MR_TYPE_STRING, text)
     if arena.used + size <= arena.room:
         mr_lines_put_json(arena.at + arena.used, _c.MR_TYPE_STRING, text)
@@ -39,18 +40,20 @@ cdef inline void put_json(mr_arena *arena, mr_string text) noexcept nogil:
 
 
 cdef inline size_t characters_in(const uint8_t *text, size_t size) noexcept nogil:
-    cdef size_t at, count = 0
-    for at in range(size):
-        count += text[at] & 0xC0 != 0x80
+    """Returns the number of characters in UTF-8 text."""
+    cdef size_t i, count = 0
+    for i in range(size):
+        count += text[i] & 0xC0 != 0x80
     return count
 
 
 cdef class MatchFunction(Function):
-    """Makes a value of the matches in each string.
+    """Computes one value per string from its regular expression matches.
 
     Args:
-        result: one of :data:`RESULTS`.
-        template: of a replacement or an object: pairs of bytes and the index of one of the matcher's groups, or -1.
+        result: the kind of value to compute, one of :data:`RESULTS`.
+        template: for ``replace`` and ``object``, the output as pairs of literal bytes and the index of the matcher's
+            group that follows them (-1 for none).
     """
 
     cdef Matcher matcher
@@ -72,7 +75,9 @@ cdef class MatchFunction(Function):
             raise ValueError(f"{result} needs a group")
         for index, (text, group) in enumerate(self.template):
             if group >= <int>matcher.groups:
-                raise ValueError(f"group {group} of {matcher.groups}")
+                raise ValueError(
+                    f"the template refers to group {group} of {matcher.groups}, which is out of range"
+                )
             self.parts[index] = Part(mr_string(<const uint8_t *><const char *>text, len(text)), group)
 
     cdef mr_status run(
@@ -88,6 +93,7 @@ cdef class MatchFunction(Function):
         return _c.MR_NEED_ROOM if text.used > text.room else _c.MR_OK
 
     cdef void write(self, mr_column *out, const mr_column *a, size_t rows, mr_arena *arena) noexcept:
+        """Fills ``out`` from the matches that the matcher has just found in column ``a``."""
         cdef const Span *spans = <const Span *>self.matcher.found.bytes
         cdef size_t row, count, start
         cdef bint is_null
@@ -122,41 +128,44 @@ cdef class MatchFunction(Function):
             spans += count * self.matcher.groups
 
     cdef void put_replaced(self, mr_arena *arena, mr_string text, const Span *spans, size_t count) noexcept:
-        cdef size_t _, index, at = 0
+        """Appends ``text`` with each of its ``count`` matches replaced by the expanded template."""
+        cdef size_t _, index, previous_end = 0
         for _ in range(count):
-            put(arena, part_of(text, Span(at, spans.start)))
+            put(arena, part_of(text, Span(previous_end, spans.start)))
             for index in range(self.count):
                 put(arena, self.parts[index].text)
                 if self.parts[index].group >= 0:
                     put(arena, part_of(text, spans[self.parts[index].group]))
-            at = spans.end
+            previous_end = spans.end
             spans += self.matcher.groups
-        put(arena, part_of(text, Span(at, text.size)))
+        put(arena, part_of(text, Span(previous_end, text.size)))
 
     cdef void put_object(self, mr_arena *arena, mr_string text, const Span *spans) noexcept:
+        """Appends a JSON object with the groups of one match. All values are null if ``spans`` is NULL."""
         cdef size_t index
         for index in range(self.count):
             put(arena, self.parts[index].text)
             if self.parts[index].group < 0:
                 continue
             if spans == NULL or spans[self.parts[index].group].start == ABSENT:
-                put_mark(arena, "null", 4)
+                put_literal(arena, "null", 4)
             else:
                 put_json(arena, part_of(text, spans[self.parts[index].group]))
 
     cdef void put_list(self, mr_arena *arena, mr_string text, const Span *spans, size_t count) noexcept:
-        cdef size_t index, at = 0
+        """Appends a JSON array of the matches or, when splitting, of the substrings that they separate."""
+        cdef size_t index, previous_end = 0
         cdef Span span
-        put_mark(arena, "[", 1)
+        put_literal(arena, "[", 1)
         for index in range(count):
             span = spans[index * self.matcher.groups]
-            put_mark(arena, ",", index > 0)
+            put_literal(arena, ",", index > 0)
             if self.result == LIST:
                 put_json(arena, part_of(text, span))
             else:
-                put_json(arena, part_of(text, Span(at, span.start if self.result == SPLIT else span.end)))
-            at = span.end
-        if self.result == SPLIT or (self.result == SPLIT_INCLUSIVE and at < text.size):
-            put_mark(arena, ",", count > 0)
-            put_json(arena, part_of(text, Span(at, text.size)))
-        put_mark(arena, "]", 1)
+                put_json(arena, part_of(text, Span(previous_end, span.start if self.result == SPLIT else span.end)))
+            previous_end = span.end
+        if self.result == SPLIT or (self.result == SPLIT_INCLUSIVE and previous_end < text.size):
+            put_literal(arena, ",", count > 0)
+            put_json(arena, part_of(text, Span(previous_end, text.size)))
+        put_literal(arena, "]", 1)

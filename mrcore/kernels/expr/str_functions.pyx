@@ -48,20 +48,24 @@ WHITESPACE = (  # the property White_Space of Unicode
 
 
 def change_letters(name, str text not None):
-    """Returns what one of the first four :data:`NAMES` makes of a text, whichever version of Unicode Python has."""
+    """Changes the case of ``text`` or reverses it, independently of Python's Unicode version.
+
+    ``name`` is one of the first four :data:`NAMES`.
+    """
     cdef int number = NAMES.index(name, 0, MR_STR_REVERSE + 1)
-    cdef bytes given = text.encode(errors="surrogatepass")
-    cdef mr_string letters = mr_string(<const uint8_t *><const char *>given, len(given))
-    cdef bytes made = PyBytes_FromStringAndSize(NULL, MR_LETTERS_ROOM(letters.size))
+    cdef bytes encoded = text.encode(errors="surrogatepass")
+    cdef mr_string letters = mr_string(<const uint8_t *><const char *>encoded, len(encoded))
+    cdef bytes result = PyBytes_FromStringAndSize(NULL, MR_LETTERS_ROOM(letters.size))
     cdef size_t size = letters.size
     if number == MR_STR_REVERSE:
-        mr_letters_reverse(<uint8_t *><char *>made, letters)
+        mr_letters_reverse(<uint8_t *><char *>result, letters)
     else:
-        size = mr_letters_change(<uint8_t *><char *>made, letters, <mr_letter_case>number)
-    return made[:size].decode(errors="surrogatepass")
+        size = mr_letters_change(<uint8_t *><char *>result, letters, <mr_letter_case>number)
+    return result[:size].decode(errors="surrogatepass")
 
 
 cdef class _Str(Function):
+    """A ``str.*`` operation bound to its options."""
     cdef mr_str_options options
     cdef bytes text
 
@@ -70,28 +74,35 @@ cdef class _Str(Function):
     ) noexcept nogil:
         return mr_str(&self.options, out, a, b, c, rows, text)
 
-    cdef int make_automaton(self, list patterns, bint folds) except -1:
-        """Makes a state for each prefix of the patterns, shortest first, from that of its longest suffix.
+    cdef int make_automaton(self, list patterns, bint ignores_case) except -1:
+        """Builds the Aho-Corasick automaton that tests whether a string contains any of the byte patterns.
 
-        The patterns are bytes. With ``folds`` they are in lower case, and capitals of ASCII match too.
+        The transition table has a row for each prefix of a pattern, and a column for each byte that occurs in the
+        patterns, plus column 0 for all other bytes. A state is the offset of its row: 0 means that a pattern was found,
+        and ``width`` is the empty prefix.
+
+        With ``ignores_case``, the patterns must be in lower case, and ASCII capitals match too.
         """
         cdef uint32_t *moves
         cdef size_t state, suffix, width, move
-        cdef set ends = set(patterns)
-        cdef list letters = sorted(set(b"".join(ends)))
-        cdef list prefixes = sorted({one[:size] for one in ends for size in range(len(one) + 1)}, key=len)
-        width = len(letters) + 1
-        for number, byte in enumerate(letters, 1):
+        cdef set needles = set(patterns)
+        cdef list alphabet = sorted(set(b"".join(needles)))
+        cdef list prefixes = sorted({needle[:size] for needle in needles for size in range(len(needle) + 1)}, key=len)
+        width = len(alphabet) + 1
+        for number, byte in enumerate(alphabet, 1):
             self.options.byte_class[byte] = number
-            self.options.byte_class[bytes([byte]).upper()[0] if folds else byte] = number
+            self.options.byte_class[bytes([byte]).upper()[0] if ignores_case else byte] = number
         self.text = PyBytes_FromStringAndSize(NULL, (len(prefixes) + 1) * width * sizeof(uint32_t))
         moves = <uint32_t *><char *>self.text
         self.options.moves = moves
-        self.options.number = 0 if b"" in ends else width
+        # The start state. The empty pattern matches immediately.
+        self.options.number = 0 if b"" in needles else width
         for move in range(2 * width):
             moves[move] = width
         states = {b"": self.options.number}
         suffixes = {}
+        # Add the prefixes breadth first. Until it is overwritten, the parent's transition leads to the state of the new
+        # prefix's longest proper suffix.
         for _, level in itertools.groupby(prefixes[1:], len):
             level = list(level)
             for prefix in level:
@@ -99,8 +110,9 @@ cdef class _Str(Function):
                 move = self.options.byte_class[prefix[-1]]
                 suffix = moves[state + move] if state else 0
                 suffixes[prefix] = suffix
-                states[prefix] = (len(states) + 1) * width if suffix and prefix not in ends else 0
+                states[prefix] = (len(states) + 1) * width if suffix and prefix not in needles else 0
                 moves[state + move] = states[prefix]
+            # Each new state starts with a copy of the transitions of that suffix.
             for prefix in level:
                 state = states[prefix]
                 suffix = suffixes[prefix]
@@ -110,7 +122,7 @@ cdef class _Str(Function):
 
 
 def not_a_bool(text):
-    """Returns the error of a text that stands for a truth value, and is none."""
+    """Returns the exception for a text that cannot be parsed as a bool."""
     return OverflowError(
         f"{text[:100]!r} is neither true nor false: if it stands for a missing value, write nulls=[{text[:100]!r}]; "
         "else compare the column with a text, as in == 'true'"
@@ -118,6 +130,7 @@ def not_a_bool(text):
 
 
 cdef class _ToBool(Function):
+    """Parses strings as bools, and fails on any other non-null text."""
     cdef mr_status run(
         self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
     ) noexcept nogil:
@@ -128,34 +141,37 @@ cdef class _ToBool(Function):
             value = 0
             if not mr_is_null(a, row) and mr_value_parse(_c.MR_TYPE_BOOL, a.strings[row], &value):
                 with gil:
-                    self.explain(a.strings[row])
+                    self.set_error(a.strings[row])
                 return _c.MR_CORRUPT
             out.numbers[row] = value
         return _c.MR_OK
 
-    cdef void explain(self, mr_string text) noexcept:
+    cdef void set_error(self, mr_string text) noexcept:
         self.error = not_a_bool((<const char *>text.at)[:text.size].decode(errors="replace"))
 
 
 def bind(name, types, options):
-    """Returns the function of an operation. Most have as options an int, or a text, or None for white space."""
+    """Returns the :class:`Function` for the operation ``str.NAME``.
+
+    For most operations, each option is an int, a string, or None, which stands for all whitespace characters.
+    """
     if name == "to_bool":
         return _ToBool()
-    cdef _Str made = _Str()
+    cdef _Str function = _Str()
     cdef int number = NAMES.index("join" if name == "concat" else name)
     cdef uint8_t byte
-    made.options.operation = <mr_str_operation>number
-    made.text = b"0" if name == "zfill" else b""
+    function.options.operation = <mr_str_operation>number
+    function.text = b"0" if name == "zfill" else b""
     if name == "contains_any":
-        made.make_automaton(options[0], options[1])
-        return made
+        function.make_automaton(options[0], options[1])
+        return function
     for option in options:
         if isinstance(option, int):
-            made.options.number = option
+            function.options.number = option
         else:
-            made.text = (WHITESPACE if option is None else option).encode()
-    made.options.text = mr_string(<const uint8_t *><const char *>made.text, len(made.text))
-    for byte in made.text:
-        made.options.has_byte[byte] = 1
-    made.is_cached = name not in ("join_present", "len_bytes")
-    return made
+            function.text = (WHITESPACE if option is None else option).encode()
+    function.options.text = mr_string(<const uint8_t *><const char *>function.text, len(function.text))
+    for byte in function.text:
+        function.options.has_byte[byte] = 1
+    function.is_cached = name not in ("join_present", "len_bytes")
+    return function
