@@ -127,7 +127,10 @@ def bind(str name not None, types, options, layout=None, uint32_t field=0):
     elif name == "contains" and kind == "json":  # an element of another type than the item compares as unequal
         kind = types[1]
         flags = [*flags, True]
-    function.call.converts = flags[0] if name == "field" else name == "cast" or (name == "mean" and "decimal" in kind)
+    if name == "field":
+        function.call.converts = flags[0]
+    else:
+        function.call.converts = name == "cast" or (name == "mean" and "decimal" in kind)
     if name == "mean" and kind != "bool":
         kind = "float"
     function.call.operation = <mr_list_operation><int>NAMES.index(name)

@@ -19,8 +19,8 @@ cdef extern from "values/mr_number.h" nogil:
 
 
 cdef enum:
-    SHORT_STRING_BYTES = 256  # bytes of a string whose size with escapes is not worth counting
-    SLACK_BYTES = 64   # more than a number takes, with the brackets and separators beside it
+    SHORT_STRING_BYTES = 256  # below this size, reserve the worst case instead of counting the escapes
+    SLACK_BYTES = 64  # enough for any number with its brackets and separators
 
 TYPES = ("string", "int", "float", "bool", "json")
 
@@ -34,7 +34,8 @@ cdef inline uint8_t *put_word(uint8_t *cursor, const char *word) noexcept:
 cdef inline int put_value(Scratch out, const mr_column *column, size_t row, bint is_first) except -1:
     """Appends a row's value as JSON, preceded by a comma and a space unless ``is_first``."""
     cdef mr_string text = column.strings[row] if _c.mr_type_is_text(column.type) else mr_string(NULL, 0)
-    cdef size_t size = 6 * text.size if text.size < SHORT_STRING_BYTES else mr_lines_json_size(_c.MR_TYPE_STRING, text)
+    cdef bint is_short = text.size < SHORT_STRING_BYTES
+    cdef size_t size = 6 * text.size if is_short else mr_lines_json_size(_c.MR_TYPE_STRING, text)
     cdef uint8_t *cursor = room_for(out, size + SLACK_BYTES)
     cdef double real
     if not is_first:
@@ -55,8 +56,10 @@ cdef inline int put_value(Scratch out, const mr_column *column, size_t row, bint
         memcpy(&real, &column.numbers[row], sizeof(real))
         if isfinite(real):
             cursor += mr_float64_format(real, cursor)
+        elif real != real:
+            cursor = put_word(cursor, "NaN")
         else:
-            cursor = put_word(cursor, "NaN" if real != real else "Infinity" if real > 0 else "-Infinity")
+            cursor = put_word(cursor, "Infinity" if real > 0 else "-Infinity")
     out.used = cursor - out.bytes
     return 0
 
@@ -84,7 +87,7 @@ def texts_of(batches, size_t count, const int64_t[::1] offsets=None, size_t unus
     cdef size_t index, row = 0
     cdef int64_t element
     if are_lists and <size_t>offsets.shape[0] <= count:
-        raise ValueError(f"{offsets.shape[0]} offsets of {count} lists")
+        raise ValueError(f"expected at least {count + 1} offsets for {count} lists, got {offsets.shape[0]}")
     batches = iter(batches)
     out.reserve(SLACK_BYTES)
     for index in range(count):

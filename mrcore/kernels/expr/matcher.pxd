@@ -46,14 +46,19 @@ cdef class Matcher:
     cdef object search, error
     cdef bytes required
     cdef bint is_literal
-    cdef size_t groups, limit, slots, entries, cached
+    cdef size_t groups, limit  # the groups reported per match, and the maximum number of matches per row
+    cdef size_t slots, entries, cached  # the cache's hash slots, entries, and total bytes
     cdef Pages points
     cdef mr_backtracker backtracker  # has no program until the cache has missed too often
     cdef Pages instructions, symbol_sets
     cdef size_t lookups, misses  # cache statistics since the miss rate was last checked
     cdef size_t misses_max  # the number of misses at which the miss rate is checked
     cdef bint backtracks
-    cdef Scratch table, known, known_spans, pending, visits, shape, places, found
+    cdef Scratch table, known, known_spans  # the cache: hash slots, entries, and the spans of their matches
+    cdef Scratch pending  # shapes that the regex library has yet to search
+    cdef Scratch visits, places  # queued pieces, and the text offset of each byte of their shapes
+    cdef Scratch shape  # the shape being built
+    cdef Scratch found  # the result: a Span for each group of each match
     cdef uint32_t counts[MR_BATCH]  # the number of matches in each row
     cdef int match(self, const mr_column *column, size_t rows) except -1
     cdef int match_literal(self, mr_string text, size_t row, size_t offset) except -1

@@ -56,7 +56,7 @@ cdef size_t ALL_CACHES_BYTES = 8 << 20  # limit on all caches in the process
 cdef size_t UNCHECKED_BYTES_MAX = BATCH_ROOM
 # break-even point: one cache miss costs about as much as this many hits save over backtracking.
 cdef size_t LOOKUPS_PER_MISS = 32
-cdef size_t all_cached = 0
+cdef size_t all_cached = 0  # the current size of all caches in the process, in bytes
 
 cdef struct Entry:  # a cache entry, followed by the bytes of its shape
     uint32_t hash, size
@@ -376,7 +376,7 @@ cdef class Matcher:
         cdef const Span *cached_span
         cdef const uint32_t *text_offsets
         cdef Span *out
-        cdef size_t index, i, count
+        cdef size_t index, i, count, cache_bytes
         if self.pending.used:
             self.resolve()
         for index in range(self.visits.used // sizeof(QueuedPiece)):
@@ -391,16 +391,20 @@ cdef class Matcher:
             # Translate offsets in the shape to offsets in the row's text.
             for i in range(count):
                 cached_span = <const Span *>self.known_spans.bytes + entry.spans + i
-                out[i] = cached_span[0] if cached_span.start == ABSENT else Span(text_offsets[cached_span.start],
-                                                                                 text_offsets[cached_span.end])
+                if cached_span.start == ABSENT:
+                    out[i] = cached_span[0]
+                else:
+                    out[i] = Span(text_offsets[cached_span.start], text_offsets[cached_span.end])
         self.visits.used = 0
         self.places.used = 0
-        count = self.known.used + self.known_spans.used + self.slots * sizeof(uint32_t)
-        if count > CACHE_BYTES or (count > self.cached and all_cached - self.cached + count > ALL_CACHES_BYTES):
+        cache_bytes = self.known.used + self.known_spans.used + self.slots * sizeof(uint32_t)
+        if cache_bytes > CACHE_BYTES or (
+            cache_bytes > self.cached and all_cached - self.cached + cache_bytes > ALL_CACHES_BYTES
+        ):
             self.make_table(0)
-            count = 0
-        all_cached += count - self.cached
-        self.cached = count
+            cache_bytes = 0
+        all_cached += cache_bytes - self.cached
+        self.cached = cache_bytes
         return 0
 
     cdef int resolve(self) except -1:
@@ -409,7 +413,7 @@ cdef class Matcher:
         cdef size_t count = self.pending.used // sizeof(Query)
         cdef size_t index, _index
         cdef size_t longest = 0
-        cdef size_t first
+        cdef size_t first, remaining
         cdef size_t width = 1 + self.groups
         cdef Scratch copies = Scratch()
         cdef Scratch log = Scratch()
@@ -430,7 +434,8 @@ cdef class Matcher:
         if self.search.wants_re(count, longest, ends_line):
             search_re(self, data, queries, count, log)
         elif not (may_mark and search_re2_all(self, data, queries, count, log)):
-            search_re(self, data, queries, search_re2_in_rounds(self, data, queries, count, log), log)
+            remaining = search_re2_in_rounds(self, data, queries, count, log)
+            search_re(self, data, queries, remaining, log)
         # The log may interleave the matches of different shapes, so group them by cache entry. Each record starts with
         # Span(entry offset, match number), and match 0 reserves the space for all of its entry's spans.
         record = <const Span *>log.bytes

@@ -59,7 +59,7 @@ cdef class MatchFunction(Function):
     cdef Matcher matcher
     cdef Result result
     cdef tuple template
-    cdef bytearray room
+    cdef bytearray part_memory
     cdef Part *parts
     cdef size_t count
 
@@ -69,8 +69,8 @@ cdef class MatchFunction(Function):
         self.result = <Result><int>RESULTS.index(result)
         self.template = tuple(template)
         self.count = len(self.template)
-        self.room = bytearray((len(self.template) + 1) * sizeof(Part))
-        self.parts = <Part *><char *>self.room
+        self.part_memory = bytearray((len(self.template) + 1) * sizeof(Part))
+        self.parts = <Part *><char *>self.part_memory
         if not matcher.groups and self.result not in (CONTAINS, COUNT):
             raise ValueError(f"{result} needs a group")
         for index, (text, group) in enumerate(self.template):
