@@ -1,19 +1,30 @@
-"""The kinds of stages, one in each folder. General code knows them only by :data:`KINDS` and :mod:`mrcore.stages.kind`.
+"""The kinds of stages. Each subpackage plans, drives and runs the tasks of one kind.
 
-Every folder has the same three entry files, and whatever else only its kind needs:
+- ``text``: word count, inverted index and sort, on lines of text.
+- ``aggregate``: grouping and aggregation of rows.
+- ``operators``: general operator chains around a shuffle, including user functions and joins.
+- ``analytic``: window functions and as-of joins.
+- ``keyed``: the stateful user functions of ``process()`` in a batch job.
+- ``corpus``: multi-pass processing of document collections.
+- ``hadoop``: Hadoop Streaming, whose mapper and reducer are external programs.
 
-- ``plan.py`` has the reducer, a :class:`~mrcore.stages.kind.StageKind`. It answers what the planner asks before the job
-  runs: splits, partitions, memory, identity and the text of ``explain()``.
-- ``driver.py`` has a :class:`~mrcore.runtime.stages.runner.StageTasks`. It makes the specs of tasks, and runs the steps
-  of the stage in order.
-- ``tasks.py`` has ``run(spec, env)``, which a worker calls for each task.
+Code that several kinds share is in :mod:`mrcore.runtime` (driver side) and :mod:`mrcore.engine` (task side). That code
+reaches a kind only through :data:`KINDS` and the interface in :mod:`mrcore.stages.kind`.
 
-A word count, such as ``read_text(path).words().count()``, takes this way to the kernels:
+Every subpackage has the same three entry modules, plus its own helpers:
 
-1. **Plan.** Lowering makes one stage with the reducer ``Count`` of :mod:`mrcore.stages.text.plan`. It inherits
+- ``plan.py`` defines the reducer, a :class:`~mrcore.stages.kind.StageKind`. Before the job runs, it gives the planner
+  the stage's splits, partitions, memory requirement, fingerprint and ``explain()`` text.
+- ``driver.py`` defines a :class:`~mrcore.runtime.stages.runner.StageTasks`. It builds the task specs, and runs the
+  steps of the stage in order.
+- ``tasks.py`` defines ``run(spec, env)``, which a worker calls for each task.
+
+A word count, such as ``read_text(path).words().count()``, follows this path to the kernels:
+
+1. **Plan.** Lowering builds one stage with the reducer ``Count`` of :mod:`mrcore.stages.text.plan`. It inherits
    ``StageKind.split_input``, which divides the input into splits, and ``TextReducer.partitioning``, which chooses the
    number of partitions.
-2. **Tasks.** ``TextTasks`` of :mod:`mrcore.stages.text.driver` makes a map task for each split.
+2. **Tasks.** ``TextTasks`` of :mod:`mrcore.stages.text.driver` creates a map task for each split.
    :mod:`mrcore.stages.text.distribution` samples the input to choose key ranges, and adds the reduce tasks.
 3. **Scheduler.** :mod:`mrcore.scheduler.scheduler` gives each task to a worker, retries it if it fails, and commits one
    attempt. The worker calls ``run`` of :mod:`mrcore.stages.text.tasks` through :func:`mrcore.engine.task.run_task`. A
@@ -26,7 +37,7 @@ A word count, such as ``read_text(path).words().count()``, takes this way to the
    appends each word with its count to the bucket of its partition and key range. While nearly all words are distinct,
    they bypass the table. When the buffer of all buckets is full, it is spilled to the task's run file as a whole.
 8. **Sort and reduce.** ``run_reduce`` of :mod:`mrcore.stages.text.tasks` reads its partition of all run files.
-   :mod:`mrcore.engine.shuffle.bucket_sorting` takes it bucket by bucket, and the kernel
+   :mod:`mrcore.engine.shuffle.bucket_sorting` reads it bucket by bucket, and the kernel
    :mod:`mrcore.kernels.shuffle.bucket_sort` sorts the words and adds up their counts. If a bucket exceeds the memory,
    the rest of the partition is sorted externally.
 
@@ -46,13 +57,13 @@ if TYPE_CHECKING:
 
 
 class Kind(NamedTuple):
-    """What general code has to know of a kind before it imports any of its modules.
+    """The facts about a stage kind that are needed before any of its modules is imported.
 
     Attributes:
-        driver: the name of the subclass of ``StageTasks`` in its ``driver.py``.
-        tags: the tags of the structs in :mod:`mrcore.engine.spec` whose tasks its ``tasks.py`` runs. A kind without
-            any uses ``CustomTask``.
-        modules: the modules that its tasks always need, relative to ``mrcore``; see
+        driver: the name of the ``StageTasks`` subclass in the kind's ``driver.py``.
+        tags: the tags of the task structs in :mod:`mrcore.engine.spec` that the kind's ``tasks.py`` runs. A kind
+            without tags uses ``CustomTask``.
+        modules: the modules that the kind's tasks always need, relative to ``mrcore``; see
             :mod:`mrcore.executors.job_modules`.
     """
 
@@ -99,11 +110,11 @@ KINDS: dict[str, Kind] = {
     ),
     "hadoop": Kind("StreamingTasks", tags=("streaming",), modules=("stages.hadoop.tasks",)),
 }
-"""The only table of kinds, by the names of their folders."""
+"""The only registry of stage kinds, keyed by subpackage name."""
 
 
 def look_up(folder: str) -> Kind:
-    """Returns a folder's entry in :data:`KINDS`.
+    """Returns the entry in :data:`KINDS` for the subpackage named ``folder``.
 
     Raises:
         ValueError: there is no such entry.
@@ -114,6 +125,9 @@ def look_up(folder: str) -> Kind:
 
 
 def load(folder: str, entry: str) -> ModuleType:
-    """Imports ``plan``, ``driver`` or ``tasks`` of a kind. A job thus loads only the kinds that it has."""
-    look_up(folder)  # so that an unknown folder is not reported as a missing module
+    """Imports and returns the ``plan``, ``driver`` or ``tasks`` module of a stage kind.
+
+    Importing on demand means that a job loads only the kinds that it uses.
+    """
+    look_up(folder)  # so that an unknown kind is not reported as a missing module
     return importlib.import_module(f"{__name__}.{folder}.{entry}")

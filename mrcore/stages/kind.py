@@ -1,8 +1,10 @@
-"""``StageKind``: all that general code may ask of a stage. It asks ``stage.kind``, and never which class that is.
+"""``StageKind``: the interface through which the planner and the driver query a stage.
+
+Generic code calls the methods of ``stage.kind``, and never tests which class it is.
 
 A stage is *fused* if its reducer does all of its work, from the scan to the output. That reducer is a subclass of
-:class:`StageKind`, and answers for it. Every other stage is a chain of operators around the plain shuffle of pairs, and
-:class:`mrcore.stages.operators.plan.OperatorChain` answers for it.
+:class:`StageKind`, and serves as ``stage.kind``. Every other stage is a chain of operators around the plain shuffle of
+key-value pairs, and its kind is :class:`mrcore.stages.operators.plan.OperatorChain`.
 
 The defaults here suit a fused stage that has a plain exchange, or whose driver runs any shuffles itself.
 """
@@ -34,7 +36,7 @@ if TYPE_CHECKING:
 
 
 class Partitioning(NamedTuple):
-    """The partitions of a stage's exchange.
+    """The number of partitions in a stage's shuffle, and how their key ranges are chosen.
 
     Attributes:
         is_sampled_online: the input is one stream, so its map task chooses the key ranges from its first keys.
@@ -45,12 +47,12 @@ class Partitioning(NamedTuple):
 
 
 class DiskUse(NamedTuple):
-    """The bytes of a stage's intermediate files, if nothing is combined or compressed.
+    """The estimated size of a stage's intermediate files, assuming that nothing is combined or compressed.
 
     Attributes:
-        run_bytes: the size of the records that go through its exchange; None if there are none.
-        part_bytes: the size of the parts that its reduce tasks write from these records.
-        other_bytes: the size of all other files that its tasks write.
+        run_bytes: the size of the shuffled records, or None if the stage shuffles none.
+        part_bytes: the size of the part files that the reduce tasks write from these records.
+        other_bytes: the size of all other files that the stage's tasks write.
         is_upper_bound: False if the numbers come from a sample.
     """
 
@@ -61,14 +63,14 @@ class DiskUse(NamedTuple):
 
 
 class StageIdentity(NamedTuple):
-    """The texts that a kind adds to the digest of a stage (:mod:`mrcore.runtime.identity`).
+    """The strings that a stage kind adds to the stage's fingerprint (:mod:`mrcore.runtime.identity`).
 
-    If one of them changes, the stage runs again when an interrupted job is resumed after an upgrade.
+    If an upgrade changes any of them, the stage runs again when an interrupted job is resumed.
 
     Attributes:
-        has_rows: the stage reads, computes or writes rows, so ``ROWS_REVISION`` applies to it.
-        choices: what other stages decide about its steps and files.
-        work: what it does between its scans and its output.
+        has_rows: whether the stage reads, computes or writes rows, so that ``ROWS_REVISION`` applies to it.
+        choices: the properties of the stage's steps and files that depend on other stages.
+        work: the operations between the stage's scans and its output.
     """
 
     has_rows: bool
@@ -77,11 +79,11 @@ class StageIdentity(NamedTuple):
 
 
 class DryRun(NamedTuple):
-    """The texts of ``--dry-run`` about a stage.
+    """The text that ``--dry-run`` prints for a stage.
 
     Attributes:
-        map_output: ends the line about its map tasks, as in ``", counted"``.
-        lines: the lines about its later steps.
+        map_output: the suffix of the line about the map tasks, such as ``", counted"``.
+        lines: the lines about the later steps.
     """
 
     map_output: str
@@ -89,18 +91,22 @@ class DryRun(NamedTuple):
 
 
 class StageKind(Operator, msgspec.Struct, frozen=True):
-    """The questions of the planner and the driver. A stage is given either as itself, or by its graph and index.
+    """Base class that defines how one kind of stage is sized, fingerprinted and described.
+
+    The planner and the driver call its methods with either the stage itself, or the stage graph and the stage's index.
 
     Attributes:
-        folder: its key in :data:`mrcore.stages.KINDS`. Every subclass must set it.
-        reads_input_twice: a pipe has to be copied to a file before the job starts.
-        inspects_small_files: it has to know whether each input is compressed, even one that is too small to be split.
-        needs_worker_processes: its tasks must not run in the calling process, however small the input is.
-        may_run_python: the operators of its sources may run in Python, whose objects the memory budget does not cover.
-            A reducer that itself calls a function of the user's sets ``calls_user`` instead.
-        steps_run_in_scan: the reader of a source runs all of the source's operators, and has only the needed columns.
-        partitions_at_run_time: its driver chooses the number of partitions, by the bytes that earlier stages have left.
-        keeps_empty_parts: each of its parts stands for a part file of the result, even if it has no rows.
+        folder: the name of the kind's subpackage, which is its key in :data:`mrcore.stages.KINDS`. Every subclass must
+            set it.
+        reads_input_twice: the stage reads its input twice, so a pipe must be copied to a file before the job starts.
+        inspects_small_files: the stage must know whether each input file is compressed, even if the file is too small
+            to be split.
+        needs_worker_processes: the tasks must not run in the calling process, however small the input is.
+        may_run_python: the operators of the stage's sources may run in Python, whose objects the memory budget does not
+            cover. A reducer that itself calls a user function sets ``calls_user`` instead.
+        steps_run_in_scan: the reader of a source runs all of the source's operators, and reads only the needed columns.
+        partitions_at_run_time: the driver chooses the number of partitions from the output size of earlier stages.
+        keeps_empty_parts: each output part corresponds to a part file of the result, even if it has no rows.
     """
 
     folder = ""
@@ -114,7 +120,7 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
 
     @property
     def slowdown(self) -> int:
-        """About how many times longer than a word count it takes for the same text."""
+        """The approximate run time of the stage, as a multiple of a word count's on the same text."""
         return 1
 
     # ---- sizing
@@ -125,18 +131,18 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
         """Divides the input files of one of the stage's sources among map tasks.
 
         Args:
-            split_bytes: the size that the user asks for, if any.
-            slots: how many tasks run at a time; None: the splits must not depend on that.
+            split_bytes: the split size that the user requested, if any.
+            slots: the number of concurrent tasks, or None if the splits must not depend on it.
         """
         assert isinstance(source.read, Files)
         return split_inputs(inputs, source.read, split_bytes, slots, is_native=True, in_order=source.is_in_order)
 
     def has_visible_splits(self, graph: StageGraph, index: int) -> bool:
-        """Whether a result of the job can depend on how earlier stages divide the input of this one into files."""
+        """Returns whether the job's result can depend on how earlier stages divide this stage's input into files."""
         return False
 
     def work_bytes(self, stage: Stage, source: Source, splits: Splits) -> int:
-        """Returns the bytes of text whose word count takes as long as the stage takes for the input of a source."""
+        """Estimates the cost of processing a source, as the bytes that a word count would process in the same time."""
         return native_work_bytes(splits, splits.size)
 
     def partitioning(
@@ -152,7 +158,7 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
         return Partitioning(1 if exchange is None else exchange.partitions or 1)
 
     def least_memory(self, graph: StageGraph, index: int, splits: Splits, sizing: Sizing) -> int:
-        """Returns the bytes with which a task can run, besides those for reading and writing files."""
+        """Returns the minimum memory of a task in bytes, excluding the buffers for reading and writing files."""
         return COMBINER_LEAST
 
     def disk_use(self, stage: Stage, splits: Splits) -> DiskUse | None:
@@ -162,35 +168,44 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
     # ---- running
 
     def phases(self, stage: Stage) -> int:
-        """Returns how many sets of tasks run one after the other if the memory is ample, for the progress bar."""
+        """Returns the number of consecutive task phases for the progress bar, assuming ample memory."""
         return 1 if stage.exchange is None or isinstance(stage.emit, Runs) else 2
 
     def task_plans(self, graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:
-        """Returns the plans that its tasks read from files, which carry the functions of the user."""
+        """Returns the plans that carry the stage's user functions. Tasks load these plans from files."""
         return ()
 
     def worker_modules(self, stage: Stage) -> tuple[str, ...]:
-        """Returns the modules that workers load before its first task, relative to ``mrcore``, or ``pyarrow``."""
+        """Returns the modules that workers import before the stage's first task.
+
+        Each name is relative to ``mrcore``, except for ``pyarrow``.
+        """
         return stages.look_up(self.folder).modules
 
     def parser(self, stage: Stage) -> ParseLines | None:
-        """Returns the operator that makes elements of the lines that the stage writes; None if it needs none."""
+        """Returns the operator that parses the stage's output lines into elements, or None if none is needed."""
         return None
 
     # ---- identity and descriptions
 
     def identity(self, graph: StageGraph, index: int) -> StageIdentity:
-        """Returns what decides the files of the stage, besides its scans, its exchange and its output."""
+        """Returns the kind's contribution to the stage's fingerprint.
+
+        It covers everything that determines the stage's files, other than its scans, its exchange and its output.
+        """
         stage = graph.stages[index]
         is_measured = stage.left_columns is not None and decides_parts(graph, index)
         return StageIdentity(stage.has_row_files, ["measures its rows"] if is_measured else [], [stage.work_repr(self)])
 
     def manifest(self, graph: StageGraph) -> dict[str, object] | None:
-        """Returns the verb and the options of a job whose last stage has this kind; None if they do not describe it."""
+        """Returns the verb and options to record in the manifest of a job whose last stage has this kind.
+
+        Returns None if a verb and options cannot describe the job.
+        """
         return None
 
     def name_tasks(self, graph: StageGraph, index: int, phase: str = "") -> str:
-        """Returns what the tasks of one phase do, or all tasks of the stage, for progress reports."""
+        """Returns a label for progress reports, naming the operators of ``phase``, or by default of the whole stage."""
         return operators_of(graph, index, phase)
 
     def explain(self, graph: StageGraph, index: int, sources_max: int | None = None) -> StageText:
@@ -202,7 +217,7 @@ class StageKind(Operator, msgspec.Struct, frozen=True):
         return fused_text(stage, sources_max, reduce=joined([exchange, self.describe()]) or None)
 
     def dry_run(self, graph: StageGraph, index: int, sizing: Sizing) -> DryRun:
-        """Returns how the stage will run on this machine."""
+        """Returns the ``--dry-run`` text that describes how the stage would run on this machine."""
         return DryRun("", [])
 
 
@@ -213,5 +228,6 @@ def kind_of(stage: Stage) -> StageKind:
 
 @functools.cache
 def _operator_chain() -> StageKind:
+    """Returns the ``OperatorChain`` that all non-fused stages share, importing its module on first use."""
     kind: StageKind = stages.load("operators", "plan").OperatorChain()
     return kind

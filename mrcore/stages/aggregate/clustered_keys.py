@@ -1,7 +1,15 @@
-"""Keeps a group table inside the cache while its keys are clustered, as those of the clicks of a visit are.
+"""Keeps a group table within the CPU cache while equal keys arrive close together, like the clicks of one visit.
 
-If equal keys are close to each other, a small table combines nearly as many rows as a large one. The large one costs
-cache misses and fresh memory for each group, together about as much as a record in the shuffle does.
+With such clustered keys, a small table combines nearly as many rows as a large table. A large table costs cache misses
+and fresh memory for each group, which together cost about as much as shuffling one more record.
+
+The input is measured in trials of ``TRIAL_ROWS`` rows:
+
+1. Record the miss rate (new groups per row) of the trial that starts with an empty table.
+2. Once the table is large, compare its miss rate with that initial rate. If the empty table already combined rows and
+   the large table does little better, treat the keys as clustered.
+3. From then on, flush the table after every trial that ends with at least ``CACHED_GROUPS`` groups.
+4. Count the flushed keys in a distinct-count sketch. If too many recur, stop flushing early for the rest of the task.
 """
 
 from __future__ import annotations
@@ -9,49 +17,57 @@ from __future__ import annotations
 from mrcore.engine.rows.grouper import TRIAL_ROWS
 from mrcore.kernels.groupby.group_shuffle import KeySketch
 
-CACHED_GROUPS = 24 << 10  # a table of clustered keys is emptied when it has this many groups
-COMPARED_GROUPS_MIN = 64 << 10  # a table needs this many groups before it is compared with the empty one
-# Keys without any clusters never meet both of these, whatever their number.
-FIRST_NEW_MAX = 0.8  # new groups per row in the empty table
-STILL_NEW_MIN = 0.75  # the same in the large table, as a share of that
-DISTINCT_MIN = 0.7  # share of distinct keys among the groups sent; below it, a large table would have been faster
+CACHED_GROUPS = 24 << 10  # a table of clustered keys is flushed at this many groups, to stay in the CPU cache
+COMPARED_GROUPS_MIN = 64 << 10  # groups that a table needs before its miss rate is compared with the initial rate
+# Unclustered keys never satisfy both of the next two limits, whatever their cardinality.
+FIRST_NEW_MAX = 0.8  # maximum miss rate (new groups per row), starting with an empty table
+STILL_NEW_MIN = 0.75  # minimum miss rate of the large table, as a fraction of the initial rate
+# Minimum fraction of distinct keys among the flushed groups. Below it, a large table would have been faster.
+DISTINCT_MIN = 0.7
 
 
 class ClusterTrial:
-    """Decides from the rows of one task when a table is emptied early.
+    """Detects clustered keys in one task's rows, and decides when to flush the group table early.
 
     Attributes:
-        sketch: must count the keys of all groups that leave the table; None: the keys are not known to be clustered.
+        sketch: a distinct-count sketch, to which the caller must add the key of every flushed group. It is None unless
+            the keys are considered clustered.
     """
 
     def __init__(self) -> None:
         self.sketch: KeySketch | None = None
+        # Set once the sketch has shown that the keys are not clustered after all.
         self._is_refuted = False
-        self._first_new = 0.0  # groups per row in the trial that began with an empty table
+        self._first_new = 0.0  # new groups per row in the trial that began with an empty table
         self._rows = 0  # rows in the current trial
         self._groups_before = 0
 
     def should_empty(self, rows: int, groups: int) -> bool:
-        """Records that the table took ``rows`` rows and now has ``groups`` groups; returns whether to empty it."""
+        """Records that ``rows`` rows were added to a table that now has ``groups`` groups.
+
+        Returns whether the caller should flush the table.
+        """
         self._rows += rows
         if self._rows < TRIAL_ROWS or self._is_refuted:
             return False
-        new_per_row = (groups - self._groups_before) / self._rows
+        # A trial has ended. The keys are clustered if a large table misses nearly as often as an empty table did.
+        miss_rate = (groups - self._groups_before) / self._rows
         if not self._groups_before:
-            self._first_new = new_per_row
-        is_clustered = self._first_new <= FIRST_NEW_MAX and new_per_row >= STILL_NEW_MIN * self._first_new
+            self._first_new = miss_rate
+        is_clustered = self._first_new <= FIRST_NEW_MAX and miss_rate >= STILL_NEW_MIN * self._first_new
         if self.sketch is None and self._groups_before >= COMPARED_GROUPS_MIN and is_clustered:
             self.sketch = KeySketch()
         self._rows = 0
         self._groups_before = groups
         if self.sketch is None or groups < CACHED_GROUPS:
             return False
+        # If flushed keys often recur, a large table would have combined them, so stop flushing early.
         if self.sketch.distinct < DISTINCT_MIN * self.sketch.keys:
             self.sketch = None
             self._is_refuted = True
         return not self._is_refuted
 
     def note_emptied(self) -> None:
-        """Notes that the table is empty, for whatever reason."""
+        """Restarts the current trial. The caller must call this after every flush of the table, whatever its cause."""
         self._rows = 0
         self._groups_before = 0

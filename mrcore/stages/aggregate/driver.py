@@ -1,4 +1,4 @@
-"""The tasks of fused stages that group rows."""
+"""The driver side of an aggregation stage: builds its map and reduce tasks."""
 
 from __future__ import annotations
 
@@ -41,11 +41,13 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.runner import StageRunner
     from mrcore.runtime.stages.table_steps import Table
 
-COALESCED_PARTITIONS_MAX = 8  # of a reduce task; a larger job takes long enough to start a task for each
+# The maximum number of partitions that one reduce task processes. A job with more partitions runs long enough to
+# justify starting a task for each.
+COALESCED_PARTITIONS_MAX = 8
 
 
 class AggregateTasks(StageTasks):
-    """Makes a map task for each split of the rows, and a reduce task for each partition of the groups."""
+    """Creates a map task for each input split, and a reduce task for each partition of the groups."""
 
     def __init__(self, runner: StageRunner, index: int) -> None:
         super().__init__(runner, index)
@@ -72,15 +74,19 @@ class AggregateTasks(StageTasks):
 
     @functools.cached_property
     def _joined(self) -> Pipeline | None:
-        """The pipeline that map tasks run before they group, if a broadcast join has deferred its work to them."""
+        """The pipeline of a broadcast join that was deferred to this stage's map tasks, or None.
+
+        The map tasks run it before they group the rows.
+        """
         read = self._source.read
-        rows = self.steps.left.deferred(read.stage) if isinstance(read, MaterializedRows | Shuffled) else None
-        if rows is None or not isinstance(read, MaterializedRows):
-            return rows
-        return rows.then((selection_of(read.columns), *self._source.leading_steps), self._tables)
+        pipeline = self.steps.left.deferred(read.stage) if isinstance(read, MaterializedRows | Shuffled) else None
+        if pipeline is None or not isinstance(read, MaterializedRows):
+            return pipeline
+        return pipeline.then((selection_of(read.columns), *self._source.leading_steps), self._tables)
 
     @property
     def _tables(self) -> Sequence[Table]:
+        """The build-side tables of the broadcast joins in the stage's source."""
         return self.steps.left.tables.get((self.index, 0), ())
 
     # ---- map tasks
@@ -112,7 +118,7 @@ class AggregateTasks(StageTasks):
 
     @functools.cached_property
     def _splitters(self) -> tuple[bytes, ...] | None:
-        """The keys at which the partitions begin, from a sample of the input; None if a hash makes them."""
+        """The splitter keys of a range partitioning, chosen from a sample of the input; None for hash partitioning."""
         steps = self.steps
         if self.stage.exchange is None or self.stage.exchange.by != "range":
             return None
@@ -124,29 +130,43 @@ class AggregateTasks(StageTasks):
         read = self._source.read
         assert isinstance(read, Rows)
         sides = steps.left.sides(self.index, 0)
-        folder = steps.execution.work.path
-        steps.executor.fetch([os.path.join(folder, span.path) for side in sides for span in side.spans])
-        rows = RowSource((), read.form, read.columns, skips=1 << 30, steps=self._source.leading_steps, sides=sides)
+        work_directory = steps.execution.work.path
+        steps.executor.fetch([os.path.join(work_directory, span.path) for side in sides for span in side.spans])
+        row_source = RowSource(
+            (), read.form, read.columns, skips=1 << 30, steps=self._source.leading_steps, sides=sides
+        )
         inputs = steps.sizing.splits[self.index, 0].inputs
         files = tuple([SampledFile(*source) for source in inputs])
         values = steps.execution.sample_of(inputs)
-        keys = RowKeys(files, partitions, rows, self._grouping, memory=steps.grant.memory, folder=folder, values=values)
-        return find_splitters(keys)
+        sampling = RowKeys(
+            files,
+            partitions,
+            row_source,
+            self._grouping,
+            memory=steps.grant.memory,
+            folder=work_directory,
+            values=values,
+        )
+        return find_splitters(sampling)
 
     # ---- reduce tasks
 
     def reduce_specs(self, runs: Sequence[LeftPart]) -> list[TaskSpec]:
         source = RunSource(names=tuple([os.path.basename(run.path) for run in runs]))
-        count = self._partitions
+        partitions = self._partitions
         slots = self.steps.sizing.slots
-        sources = [source] * count
-        if slots < count <= COALESCED_PARTITIONS_MAX * slots and not runs and self._may_coalesce():
-            bounds = [count * slot // slots for slot in range(slots + 1)]
+        sources = [source] * partitions
+        if slots < partitions <= COALESCED_PARTITIONS_MAX * slots and not runs and self._may_coalesce():
+            # Create one task per slot, each with a run of consecutive partitions.
+            bounds = [partitions * slot // slots for slot in range(slots + 1)]
             sources = [replace(source, keys=KeyRange(bounds[slot]), stop=bounds[slot + 1]) for slot in range(slots)]
         return with_samples(self.steps, [self._reduce_spec(task, source) for task, source in enumerate(sources)])
 
     def _may_coalesce(self) -> bool:
-        """Whether a task may reduce several partitions. Their number stays, because the ties of a sort show it."""
+        """Returns whether one reduce task may process several partitions.
+
+        The number of partitions itself must not change, because it determines the order of ties in a later sort.
+        """
         graph = self.graph
         if not getattr(self.steps.executor, "shares_folder", False) or self.stage.exchange != Exchange():
             return False
@@ -155,14 +175,20 @@ class AggregateTasks(StageTasks):
         return is_intermediate and all(may_divide(graph, reader, source) for reader, source in sources)
 
     def reduce_half(self, specs: list[TaskSpec]) -> Merge:
+        """Returns the reduce phase of the shuffle, which first checks the limit on skipped rows."""
+
         def checked_specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:
-            self.steps.check_skipped(maps)  # before a part of the result can go out
+            self.steps.check_skipped(maps)  # fail before any part of the result is delivered
             return specs
 
         return Merge("reduce", len(specs), checked_specs, guess=lambda maps: specs)
 
     def key_groups(self) -> KeyGroups | None:
-        """The pieces of one key's sessions stay together, and so do the records with the values of one group."""
+        """Returns which keys must stay in one reduce task when a partition is divided into key ranges.
+
+        The partial sessions of one key stay together, and so do the records that hold the values of one group. Returns
+        None for an aggregate without keys, which cannot be divided.
+        """
         from mrcore.engine.rows.group_layout import layout_of
 
         grouping = self._grouping
@@ -189,36 +215,44 @@ class AggregateTasks(StageTasks):
             return PartWrite(columns=stage.left_columns, measures_text=decides_parts(self.graph, self.index))
         if not isinstance(stage.emit, Lines):
             return PartWrite("typed lines")
+        # If the next stage only merges this stage's groups, write them directly into its shuffle.
         if stage.emit.grouped is not None:
             (reader,) = self.graph.readers[self.index]
             return ShuffleWrite(*shuffle_of(self.graph.stages[reader], self.steps.sizing.partitions[reader]))
-        head = b"" if stage.ordered else stage.emit.head  # a result in one piece gets its head from the delivery
+        head = b"" if stage.ordered else stage.emit.head  # a concatenated result gets its header when it is delivered
         return PartWrite(stage.emit.format, self.writes_files, head=head, table=stage.table, text=stage.part_options)
 
     # ---- other ways to run
 
     def run_instead(self) -> int | None:
-        """Groups the rows without a shuffle, if their files are partitioned by the key."""
+        """Groups the rows without a shuffle, if their files are already partitioned by the key.
+
+        Returns the number of output parts, or None if the stage needs its normal shuffle.
+        """
         exchange = self.stage.exchange
         if exchange is None or not exchange.is_optional or self.stage.left_columns is None:
             return None
         from mrcore.runtime.stages.pipelines import stored_rows
         from mrcore.stages.aggregate.partitioned_groups import run_in_place
 
-        rows = self._joined
+        pipeline = self._joined
         read = self._source.read
-        if rows is None and isinstance(read, MaterializedRows):
-            rows = stored_rows(self.steps.left.read_by(self.index, read.stage), read.columns, read.stage)
-            rows = rows.then(self._source.leading_steps, self._tables)
-        parts = rows and run_in_place(self.steps, self.index, rows, self._reduce_spec(0, RunSource()))
+        if pipeline is None and isinstance(read, MaterializedRows):
+            pipeline = stored_rows(self.steps.left.read_by(self.index, read.stage), read.columns, read.stage)
+            pipeline = pipeline.then(self._source.leading_steps, self._tables)
+        parts = pipeline and run_in_place(self.steps, self.index, pipeline, self._reduce_spec(0, RunSource()))
         if parts is None:
             return None
         self.steps.counters.add_reduces((), native=True)
         return self.joiner.finish(parts)
 
     def run_special_shuffle(self) -> Reduced | None:
-        """Lets map tasks guess where the rows of CSV begin in their splits; returns None if a guess was wrong."""
-        # The rows of a wrong guess would count against the limit of skipped rows.
+        """Runs the shuffle speculatively: each map task guesses where the first CSV row of its split begins.
+
+        Returns the results of the shuffle, or None if guessing does not apply or a guess was wrong. The caller then
+        falls back to the normal shuffle.
+        """
+        # Rows misparsed after a wrong guess would count against the limit on skipped rows.
         if not self.has_map_tasks or self.steps.grant.skips:
             return None
         specs = self.map_specs()
@@ -230,7 +264,8 @@ class AggregateTasks(StageTasks):
 
         def reduces_if_right(maps: Sequence[TaskResult]) -> list[TaskSpec]:
             if count_verified(specs, maps) < len(maps) or maps[-1].doubt:
-                return [replace(spec, target=NumberOnly()) for spec in reduces]  # without a target, tasks do nothing
+                # With this target, the tasks do nothing.
+                return [replace(spec, target=NumberOnly()) for spec in reduces]
             self.steps.check_skipped(maps)
             return reduces
 
@@ -243,8 +278,11 @@ class AggregateTasks(StageTasks):
         reduced = run_reduce_step(self, step, reduces[0].target, take_if_right, may_guess=True)
         if not reduced.parts[0].doubt:
             return reduced
+        # The speculation failed. Determine whether the cause was a wrong guess or invalid input.
         maps = reduced.maps
-        verified = count_verified(specs, maps) if len(maps) == len(specs) else 0  # a journal may know only some
-        if verified and maps[verified - 1].doubt:  # its guess was right, so the error is in the input
+        # The journal may have only some of the map results.
+        verified = count_verified(specs, maps) if len(maps) == len(specs) else 0
+        # This task failed although its guess was right, so the input is invalid. Rerun the task to raise the error.
+        if verified and maps[verified - 1].doubt:
             self.steps.run(self.index, Step("map", [confirmed(specs[verified - 1], maps[verified - 1])]))
         return None

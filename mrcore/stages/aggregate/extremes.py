@@ -1,7 +1,7 @@
-"""Skips the row groups of Parquet files that cannot change the minima and maxima of a whole table.
+"""Skips the Parquet row groups that cannot change a global minimum or maximum.
 
-Statistics are only bounds, which need not be values. So they are compared with what the task has read so far, and never
-become the result.
+Row group statistics are only bounds, which need not occur in the data. So they are compared with the values that the
+task has read so far, and are never used as the result.
 """
 
 from __future__ import annotations
@@ -20,7 +20,10 @@ _BOUNDED_TYPES = ("int", "date", "timestamp", *DECIMALS)  # statistics omit NaN,
 
 
 def may_change_extremes(grouping: Grouping, table: GroupTable, states: States, ranges: dict[str, Range]) -> bool:
-    """Whether rows within ``ranges`` may change the only group of a table, whose aggregates are all min or max."""
+    """Returns whether a row group with the column bounds ``ranges`` may change a minimum or maximum in ``table``.
+
+    The aggregation must have no keys, and only min and max aggregates.
+    """
     if not table.distinct or any(column.type not in _BOUNDED_TYPES for column in grouping.results):
         return True
     results = next(GroupReader([], states, layout_of(grouping).results).read_table(table))

@@ -1,4 +1,4 @@
-"""Drops the finished groups that a later sort with a limit would not take."""
+"""Top-N pushdown in a reduce task: drops the finished groups that a later sort and limit would discard."""
 
 from __future__ import annotations
 
@@ -20,22 +20,29 @@ if TYPE_CHECKING:
 def first_groups(
     batches: Iterable[Columns], columns: tuple[Column, ...], first: FirstRows, bytes_max: int
 ) -> Iterator[Columns]:
-    """Yields the rows that may be among the first, unchanged: the later stage repeats the steps."""
+    """Yields the groups that may be in the top N that ``first`` describes, using at most ``bytes_max`` for the filter.
+
+    The steps of ``first`` are evaluated only to obtain the sort keys. The rows are yielded unchanged, because the later
+    stage runs these steps again.
+    """
     steps = (*first.steps, Select(tuple([(name, Col(name)) for name in dict(first.order)])))
     compiled = CompiledSteps(columns, steps)
-    if compiled.may_fail() or compiled.watched:  # such steps must see every group, and only once
+    # Steps that may fail, or whose null results are counted, must see every group exactly once.
+    if compiled.may_fail() or compiled.watched:
         yield from batches
         return
     program = RowProgram(columns, steps, numbered=True)
     keys = columns_after(columns, steps)
     names = [column.name for column in keys]
     order = [(names.index(name), descends) for name, descends in first.order]
+    # The extra int column holds each row's index in its batch, by which the original row is retrieved.
     top_filter = TopFilter([*[column.type for column in keys], "int"], order, first.limit, bytes_max)
     kept_rows = Columns([column.type for column in columns])
     for batch in batches:
         try:
             candidates = top_filter.keep(program.run(batch))
         except NoRoom:
+            # The filter is out of memory. Passing on the whole batch is always correct.
             yield batch
             continue
         if candidates.rows == batch.rows:

@@ -1,12 +1,20 @@
-"""The map side of an aggregation: combines rows in a group table while that pays, and distributes records to buckets.
+"""The map side of an aggregation: an adaptive combiner that writes partial groups to shuffle buckets.
 
-If nearly every row has a new key, rows bypass the table, and each becomes a record. A sketch of their keys shows when
-the table would pay again. Exact quantiles of numbers need no series table: their values are logged, and sent in packs.
-Distinct values are counted in a group table of their own for each column, if the memory allows it.
-While the keys ascend, the table is emptied after each trial: its groups will not come again, and it stays in the cache.
-The same happens while they are clustered (:mod:`mrcore.stages.aggregate.clustered_keys`).
+Rows are combined in a hash table of groups, which is flushed to the buckets when it is full. After each *trial*,
+normally ``TRIAL_ROWS`` rows, the strategy is reconsidered:
 
-All decisions follow from the rows and the spec, so a repeated attempt writes the same file.
+- If nearly every row has a new key, rows bypass the table, and each row becomes one shuffle record. A distinct-count
+  sketch of their keys shows when the table would be worthwhile again.
+- While the keys ascend, the table is flushed after each trial: its keys will not recur, and it stays in the CPU cache.
+- The table is also flushed early while the keys are clustered (:mod:`mrcore.stages.aggregate.clustered_keys`).
+
+Some aggregates need a *series*: the individual values of one column in each group. These are held in one of three ways:
+
+- Numbers that only exact quantiles need are appended to value logs, and shuffled in packs of one group's values.
+- Distinct values are counted in a separate group table for each column, if there is enough memory.
+- All other series share one series table.
+
+All decisions depend only on the rows and the task spec, so a repeated attempt writes the same file.
 """
 
 from __future__ import annotations
@@ -28,35 +36,46 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.runfile import RunWriter
 
 BUCKETS_BYTES = 512 << 20  # the bucket writer's memory limit; it touches that much only for a very large record
-NEW_GROUPS_PER_ROW_MAX = 0.6  # new groups per row up to which the table pays
-GROUPS_MAX = 2 << 20  # expected groups up to which a task that has just begun will probably see repeats
+NEW_GROUPS_PER_ROW_MAX = 0.6  # with more new groups per row, combining in the table is not worthwhile
+# Up to this estimated number of distinct keys, a task that has just begun is still expected to see keys repeat.
+GROUPS_MAX = 2 << 20
 # The approximate memory of a group, and of each of its key columns and states.
 GROUP_BYTES = 32
 KEY_BYTES = 16
 STATE_BYTES = 24
-VALUE_TABLE_LEAST = 2 << 20  # memory of a table for one sorted series; with less, all series share one
-# Logs are emptied at the larger of two sizes: the rows that fit the cache, and the rows that make long packs.
+# Minimum memory of a dedicated table for one sorted series. With less, all series share one table.
+VALUE_TABLE_LEAST = 2 << 20
+# Value logs are flushed at the larger of two sizes: the rows that fit in the CPU cache, and the rows needed for each
+# group to have a long pack of values.
 LOG_ROWS = 1 << 19
 LOG_ROWS_PER_GROUP = 32
 
 
 class GroupDistributor:
-    """Groups the rows of map tasks, one task after the other, as :class:`mrcore.engine.rows.grouper.Grouper` does."""
+    """Combines the rows of a map task into partial groups, and writes them to unsorted shuffle buckets.
+
+    Like :class:`mrcore.engine.rows.grouper.Grouper`, it is reused for consecutive tasks. Each task calls :meth:`begin`,
+    :meth:`add` for every batch, and :meth:`finish`.
+    """
 
     def __init__(self, scheme: GroupScheme) -> None:
         self.scheme = scheme
         grouping = scheme.grouping
         layout = layout_of(scheme.grouping)
-        by = [grouping.index_of(name) for name in grouping.by]
+        key_columns = [grouping.index_of(name) for name in grouping.by]
+        # Divide the memory among the shuffle buckets, the series (per-group values) and the group table.
         buckets_bytes = min(BUCKETS_BYTES, scheme.memory * 2 // 5)
         self._buckets = BucketWriter((scheme.partitions, buckets_bytes))
         self._writer = GroupWriter(self._buckets, scheme.splitters)
         series_bytes = min(SERIES_BYTES, (scheme.memory - buckets_bytes) // 3) if layout.series else 0
         table_bytes = scheme.memory - buckets_bytes - series_bytes
         self._states = States(layout.states)
-        self._groups = GroupTable(by, self._states, table_bytes, apart=bool(layout.series), partials=True)
-        self._groups_max = table_bytes // (GROUP_BYTES + KEY_BYTES * len(by) + STATE_BYTES * len(layout.states))
+        self._groups = GroupTable(key_columns, self._states, table_bytes, apart=bool(layout.series), partials=True)
+        self._groups_max = table_bytes // (
+            GROUP_BYTES + KEY_BYTES * len(key_columns) + STATE_BYTES * len(layout.states)
+        )
         self._series_count = len(layout.series)
+        # Series that only exact quantiles need go to value logs. The other series are counted in tables.
         self._counted = [number for number in range(len(layout.series)) if number not in layout.selected]
         self._logs = None
         self._series = None
@@ -64,9 +83,12 @@ class GroupDistributor:
             if self._counted:
                 series_bytes //= 2
             columns = {number: layout.series[number][1] for number in layout.selected}
-            logged = [(number, position, grouping.columns[position].type) for number, position in columns.items()]
-            self._logs = ValueLogs(self._groups, logged, series_bytes)
-        self._value_tables: dict[int, GroupTable] = {}  # by the number of their series
+            logged_series = [
+                (number, position, grouping.columns[position].type) for number, position in columns.items()
+            ]
+            self._logs = ValueLogs(self._groups, logged_series, series_bytes)
+        self._value_tables: dict[int, GroupTable] = {}  # keyed by series number
+        # Give each sorted series a table of its own, keyed by (group key, value), if the memory suffices.
         values_bytes = series_bytes
         sorted_series = [number for number in self._counted if layout.series[number][0] == "sorted"]
         table_count = len(sorted_series)
@@ -76,28 +98,32 @@ class GroupDistributor:
             values_bytes = (series_bytes - VALUE_TABLE_LEAST) // table_count
             series_bytes -= values_bytes * len(sorted_series)
             for number in sorted_series:
-                key = [*by, layout.series[number][1]]
+                key = [*key_columns, layout.series[number][1]]
                 self._value_tables[number] = GroupTable(key, States([("rows", "int", 0)]), values_bytes, partials=True)
         if layout.series:
             names = [column.name for column in grouping.columns]
             number_column = names.index(NUMBER) if NUMBER in names else -1
-            self._series = SeriesTable(by, layout.series, series_bytes, numbers=number_column)
+            self._series = SeriesTable(key_columns, layout.series, series_bytes, numbers=number_column)
         self._values_max = values_bytes // VALUE_BYTES
         self._tables_peak = 0
-        self._has_int_key = len(by) == 1 and grouping.columns[by[0]].type in ("int", "date", "timestamp")
+        self._has_int_key = len(key_columns) == 1 and grouping.columns[key_columns[0]].type in (
+            "int",
+            "date",
+            "timestamp",
+        )
 
     @property
     def spills(self) -> int:
-        """How often the task's buffer was full."""
+        """The number of times that the bucket buffer filled up and was spilled."""
         return self._buckets.spills
 
     @property
     def memory_peak(self) -> int:
-        """The most bytes that were in use."""
+        """The peak memory use in bytes."""
         return self._tables_peak + self._buckets.memory_peak
 
     def begin(self, run: RunWriter, task: int) -> None:
-        """Starts a task whose runs go to ``run``. Numbers of tasks ascend as their input does."""
+        """Starts a task that writes to ``run``. Task numbers must ascend in input order."""
         self._buckets.begin(run)
         self._task = task
         self._rows = 0
@@ -105,7 +131,7 @@ class GroupDistributor:
         self._clusters = {table: ClusterTrial() for table in (self._groups, *self._value_tables.values())}
         self._bypasses = False
         self._may_ascend = self._has_int_key
-        self._greatest_key: int | None = None  # key at the end of the last trial
+        self._greatest_key: int | None = None  # the table's greatest key at the end of the last trial
         self._begin_trial(TRIAL_ROWS)
 
     def add(self, columns: Columns) -> None:
@@ -120,11 +146,12 @@ class GroupDistributor:
                 self._writer.add_rows(self._groups, columns)
                 for number in range(self._series_count):
                     self._writer.add_rows(self._select_series(number), columns)
-            elif not self._series_count:  # the usual case, in which each call costs as much as the kernel's work
-                added = self._groups.add(columns)
+            # The common case is inlined, because each Python call costs as much as the kernel's work.
+            elif not self._series_count:
+                rows_added = self._groups.add(columns)
                 while self._groups.full:
                     self._flush_full_groups()
-                    added = self._groups.add(columns, added)
+                    rows_added = self._groups.add(columns, rows_added)
             else:
                 self._add_to_groups(columns)
                 for number, trial in self._trials.items():
@@ -145,7 +172,7 @@ class GroupDistributor:
             self._buckets.append(b"", bytes([*[septet | 0x80 for septet in septets[:-1]], septets[-1]]))
 
     def may_change_extremes(self, ranges: dict[str, Range]) -> bool:
-        """See :mod:`mrcore.stages.aggregate.extremes`."""
+        """Returns whether a row group with the column bounds ``ranges`` may change a global minimum or maximum."""
         from mrcore.stages.aggregate.extremes import may_change_extremes
 
         return may_change_extremes(self.scheme.grouping, self._groups, self._states, ranges)
@@ -163,56 +190,64 @@ class GroupDistributor:
         self._buckets.finish()
 
     def _add_to_groups(self, columns: Columns) -> None:
+        """Adds a batch to the group table and the value logs, flushing them whenever they are full."""
         table = self._groups
         logs = self._logs
-        first = 0
+        start = 0
         if logs is not None:
             if table.distinct + columns.rows > logs.room:
                 self._flush_full_groups()
             elif logs.rows + columns.rows > min(logs.room, max(LOG_ROWS, LOG_ROWS_PER_GROUP * table.distinct)):
                 self._writer.add_logs(table, logs)
         while True:
-            added = table.add(columns, first)
+            stop = table.add(columns, start)
             if logs is not None:
-                logs.add(columns, first, added)
-            if added == columns.rows:
+                logs.add(columns, start, stop)
+            if stop == columns.rows:
                 return
             self._flush_full_groups()
-            first = added
+            start = stop
 
     def _select_series(self, number: int) -> SeriesTable:
+        """Returns the shared series table, set up to receive the current batch for series ``number``."""
         assert self._series is not None
         self._series.choose(number, self._task, self._rows)
         return self._series
 
     def _add_to_series(self, number: int, trial: SeriesTrial, columns: Columns) -> None:
+        """Adds a batch's values to the table of series ``number``, or directly to the buckets while it is bypassed."""
         if trial.bypass > 0:
             trial.bypass -= columns.rows
             self._writer.add_rows(self._select_series(number), columns)
             return
         table = self._value_tables.get(number) or self._select_series(number)
         groups_before = table.distinct
-        added = 0
-        full = False
-        while added < columns.rows:
+        rows_added = 0
+        was_full = False
+        while rows_added < columns.rows:
             try:
-                added = table.add(columns, added)
+                rows_added = table.add(columns, rows_added)
             except MemoryError:  # a row is too large for the empty table, but perhaps not for the buckets
-                self._writer.add_rows(self._select_series(number), columns, added)
+                self._writer.add_rows(self._select_series(number), columns, rows_added)
                 return
-            if added < columns.rows:
-                full = True
+            if rows_added < columns.rows:
+                was_full = True
                 self._flush(table, number)
-        bypasses = trial.note(columns.rows, columns.rows if full else table.distinct - groups_before, full=full)
+        bypasses = trial.note(columns.rows, columns.rows if was_full else table.distinct - groups_before, full=was_full)
         if bypasses or (table in self._clusters and self._clusters[table].should_empty(columns.rows, table.distinct)):
             self._flush(table, number)
 
     def _flush_full_groups(self) -> None:
+        """Flushes the full group table, and counts its groups toward the current trial."""
         self._groups_flushed += self._groups.distinct
         self._flush(self._groups)
 
     def _flush(self, table: GroupTable, series: int = -1) -> None:
-        """Moves a table's groups to the buckets. ``series`` is the number of the series whose values it has, if any."""
+        """Moves a table's groups to the buckets, and clears the table.
+
+        Args:
+            series: the number of the series whose values the table holds, if any.
+        """
         holders = (self._groups, self._series, self._logs, *self._value_tables.values())
         held_bytes = sum([holder.memory_bytes for holder in holders if holder is not None])
         self._tables_peak = max(self._tables_peak, held_bytes)
@@ -228,22 +263,27 @@ class GroupDistributor:
             self._writer.add_table(table, sketch)
         table.clear()
 
-    # ---- whether the table pays ----
+    # ---- choosing between combining and bypassing the table ----
 
     def _begin_trial(self, rows: int) -> None:
+        """Starts measuring how well the next ``rows`` rows combine."""
         self._trial_start = self._rows
         self._trial_end = self._rows + rows
         self._groups_before = self._groups.distinct
-        self._groups_flushed = 0  # groups that have left the full table during this trial
+        self._groups_flushed = 0  # groups flushed during this trial because the table was full
         if self._bypasses:
             self._writer.reset_distinct()
 
     def _end_table_trial(self) -> None:
-        """Starts to bypass the table if it found few groups, and will not find many more."""
+        """Ends a trial in which rows were combined in the table, and chooses the strategy for the next trial.
+
+        Starts to bypass the table if few rows matched an existing group, and that is unlikely to improve. Otherwise
+        flushes the table if the keys are ascending or clustered.
+        """
         rows = self._rows - self._trial_start
         groups_after = self._groups.distinct
         new_groups = groups_after + self._groups_flushed - self._groups_before
-        # A row finds its group with the probability that it is among those in the table.
+        # Estimate the number of distinct keys from: hit rate = average groups in the table / distinct keys.
         expected_groups = (self._groups_before + groups_after) / 2 * rows / max(1, rows - new_groups)
         groups_max = min(self._groups_max, max(GROUPS_MAX, self._rows))
         if new_groups > NEW_GROUPS_PER_ROW_MAX * rows and (self._groups_flushed or expected_groups > groups_max):
@@ -254,29 +294,40 @@ class GroupDistributor:
         self._begin_trial(TRIAL_ROWS)
 
     def _is_clustered(self, rows: int) -> bool:
-        """Whether to empty the table because its keys are clustered. Logs pay only with many values of each group."""
+        """Returns whether to flush the group table because equal keys arrive close together.
+
+        This is never done with value logs, which are efficient only with many values per group.
+        """
         return self._logs is None and self._clusters[self._groups].should_empty(rows, self._groups.distinct)
 
     def _ascends(self) -> bool:
-        """Whether the keys of the last trial lie above the earlier ones. After one failure, it is not called again."""
+        """Returns whether the integer keys of the last trial are greater than the earlier keys.
+
+        Once the keys fail this test, it is not repeated for the rest of the task.
+        """
         count, least_key, greatest_key = self._groups.bounds()
         previous_key = self._greatest_key
         self._greatest_key = greatest_key
         if previous_key is not None:  # the table keeps the groups of the first trial until the second ends
             if self._groups_before:
+                # The table still has earlier keys, so only require that its key range grew by more than half.
                 self._may_ascend = greatest_key - previous_key > (previous_key - least_key) // 2
             else:
                 self._may_ascend = least_key >= previous_key
         return self._may_ascend and previous_key is not None and count > 0
 
     def _end_bypass_trial(self) -> None:
-        """Returns to the table if it would have combined enough rows, for a trial that is as long as this one."""
+        """Ends or extends a trial in which rows bypassed the table.
+
+        If the key sketch shows that the table would have combined enough rows, switches back to the table for a trial
+        of the same length.
+        """
         rows = self._rows - self._trial_start
         distinct = self._writer.distinct
         if distinct <= NEW_GROUPS_PER_ROW_MAX * rows:
             self._bypasses = False
             self._begin_trial(rows)
-        elif distinct > self._groups_max:  # the table would have been emptied
+        elif distinct > self._groups_max:  # the table would have filled up, so restart the measurement
             self._begin_trial(TRIAL_ROWS)
         else:
             self._trial_end += TRIAL_ROWS

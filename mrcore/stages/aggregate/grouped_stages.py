@@ -1,7 +1,7 @@
-"""Lets the reduce tasks of a stage group the rows that they make, if the next stage does nothing else with them.
+"""Pushes a partial aggregation into the reduce tasks of the stage that produces its input.
 
-That stage then merges the groups of all these tasks. Rows that only two tasks know need not be written as text, read,
-and shuffled.
+This applies if the aggregation is the only consumer of these rows. Its stage then only merges the partial groups, so
+the rows need not be written as text, read back and shuffled.
 """
 
 from __future__ import annotations
@@ -22,19 +22,21 @@ if TYPE_CHECKING:
 
 
 def group_where_made(graph: StageGraph) -> StageGraph:
-    """Returns the graph in which stages pre-aggregate the rows for their readers, and drop groups beyond a top-N."""
+    """Returns the graph with partial aggregations pushed into their producers, and top-N limits into aggregations."""
     stages = list(graph.stages)
     for index, stage in enumerate(stages):
         read = stage.sources[0].read
         grouping = grouping_of(stage)
         if grouping is None or not isinstance(read, MaterializedRows) or stage.sources[0].sides:
             continue
-        if any(isinstance(step, Pieces) for step in stage.sources[0].operators):  # its reduce tasks need that step
+        # The aggregation's reduce tasks need the Pieces step.
+        if any(isinstance(step, Pieces) for step in stage.sources[0].operators):
             continue
         producer = stages[read.stage]
         if graph.readers[read.stage] != [index] or read.stage in graph.ends or not _can_group(producer):
             continue
         assert isinstance(producer.emit, Lines)
+        # The producer now writes partial groups into the shuffle, so this stage needs no map tasks.
         groups = GroupRows(grouping, read.columns, stage.sources[0].leading_steps)
         emit = msgspec.structs.replace(producer.emit, grouped=groups)
         stages[read.stage] = msgspec.structs.replace(producer, emit=emit)
@@ -43,7 +45,7 @@ def group_where_made(graph: StageGraph) -> StageGraph:
 
 
 def _can_group(stage: Stage) -> bool:
-    """Whether native code makes the rows that the reduce tasks of a stage leave."""
+    """Returns whether the stage's reduce tasks can pre-aggregate their output, which native code must produce."""
     if stage.merge is None or stage.ordered or stage.kept:
         return False
     if not isinstance(stage.emit, Lines) or stage.emit.grouped is not None:

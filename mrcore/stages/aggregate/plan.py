@@ -21,15 +21,15 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.sizing import Sizing
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
-SUMS_SPEEDUP = 3  # an aggregate without keys looks nothing up, so it counts as this many times faster
+SUMS_SPEEDUP = 3  # an aggregate without keys needs no hash lookups, so it counts as this many times faster
 
 
 class HashAggregate(StageKind, frozen=True):
-    """Groups rows, and gives a row of the key and the aggregates of each group, sorted by key.
+    """Groups rows, and outputs one row per group with its key and aggregates, sorted by key.
 
     Attributes:
-        projections: the steps on the row of a scalar aggregate, which its reduce task takes, too.
-        first: the groups that a later stage takes; reduce tasks drop most others.
+        projections: the projections that the reduce task applies to the single row of a scalar aggregate.
+        first: the top N groups that a later stage selects. Reduce tasks drop most of the other groups.
     """
 
     grouping: Grouping
@@ -58,7 +58,7 @@ class HashAggregate(StageKind, frozen=True):
         )
 
     def work_bytes(self, stage: Stage, source: Source, splits: Splits) -> int:
-        """Counts the scan as most of the work, because only groups are written."""
+        """Estimates the cost of a source mainly from its scan, because the stage writes only groups."""
         has_series = any(aggregate.needs_series for aggregate in self.grouping.aggregates)
         speedup = 1 if self.grouping.by or has_series else SUMS_SPEEDUP
         return native_work_bytes(splits, splits.size, margin=1, speedup=speedup)
@@ -72,14 +72,14 @@ class HashAggregate(StageKind, frozen=True):
             return Partitioning(1)
         is_small = work_of(splits) < 2 * slots * RANGE_BYTES
         if stage.exchange.by == "range" and is_small and _is_only_concatenated(graph, index):
-            # The samples of the map tasks divide it evenly among the slots, so the driver need not take any.
+            # The map tasks' samples divide the one partition evenly among the slots, so the driver need not sample.
             return Partitioning(1)
         return Partitioning(exchange_partitions(graph, index, splits, in_process=in_process))
 
     def least_memory(self, graph: StageGraph, index: int, splits: Splits, sizing: Sizing) -> int:
         stage = graph.stages[index]
         least_bytes = max(grouper_least(kept_apart(stage, sizing.partitions[index])), MERGE_LEAST)
-        if stage.lines is not None and stage.lines.grouped is not None:  # it finds sessions for the next stage
+        if stage.lines is not None and stage.lines.grouped is not None:  # the stage builds sessions for the next stage
             (reader,) = graph.readers[index]
             least_bytes = max(least_bytes, session_merge_least(sizing.partitions[reader]))
         return least_bytes
@@ -110,7 +110,7 @@ class HashAggregate(StageKind, frozen=True):
             return None
         aggregates = []
         for aggregate in self.grouping.aggregates:
-            # An aggregate may read a hidden column with the parsed values of the one that the user has named.
+            # An aggregate may read a hidden column with the parsed values of the user's column. Report the user's name.
             column, argument = [name.rpartition(HIDDEN)[2] for name in (aggregate.column, aggregate.argument)]
             text = f"{aggregate.name}={aggregate.function}:{column}"
             aggregates.append(f"{text}:{argument}" if argument else text)
@@ -148,14 +148,14 @@ class HashAggregate(StageKind, frozen=True):
         return DryRun(", grouped", show_exchange(stage, partitions, "sorted runs", tasks, work))
 
     def _has_buckets(self, graph: StageGraph, stage: Stage) -> bool:
-        """Whether the runs that its reduce tasks read are unsorted buckets."""
+        """Returns whether the stage's reduce tasks read unsorted buckets rather than sorted runs."""
         from mrcore.engine.rows.group_layout import is_distributed, overlap_of
 
         read = stage.sources[0].read
         steps = stage.sources[0].leading_steps
         if isinstance(read, Shuffled):  # the reduce tasks of an earlier stage write the runs
             writer = graph.stages[read.stage]
-            if grouping_of(writer) is not None:  # which find sessions
+            if grouping_of(writer) is not None:  # a session stage, which writes sorted runs
                 return False
             assert writer.lines is not None and writer.lines.grouped is not None
             steps = writer.lines.grouped.steps
@@ -163,7 +163,7 @@ class HashAggregate(StageKind, frozen=True):
 
 
 def grouping_of(stage: Stage) -> Grouping | None:
-    """Returns the groups that a stage makes of rows; None if it has another kind."""
+    """Returns the keys and aggregates of an aggregation stage, or None for any other kind of stage."""
     return stage.reducer.grouping if isinstance(stage.reducer, HashAggregate) else None
 
 

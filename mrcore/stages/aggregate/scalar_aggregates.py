@@ -1,4 +1,4 @@
-"""Finishes a scalar aggregate: its one reduce task has a row even if there were no rows to aggregate."""
+"""Finishes a scalar aggregate (one without keys), which outputs one row even if its input is empty."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ _EMPTY_LIST_CELL = "\0\0\0\0"  # a count of 0; see csrc/values/mr_cell.h
 
 
 def scalar_row(groups: Iterable[Columns], grouping: Grouping, projections: tuple[Select, ...]) -> Iterator[Columns]:
-    """Yields the only group after the projections, or else the results for no rows: counts are 0, and sums null."""
+    """Yields the single result row of an aggregate without keys, with ``projections`` applied.
+
+    If ``groups`` is empty, the row holds each aggregate's result for empty input: 0 for counts, and null for sums.
+    """
     pipeline = RowPipeline(grouping.results, projections)
     is_empty = True
     for batch in groups:
@@ -26,6 +29,7 @@ def scalar_row(groups: Iterable[Columns], grouping: Grouping, projections: tuple
         yield from pipeline.run(batch)
     if not is_empty:
         return
+    # The input was empty. Build the result by selecting literals from one row that has no columns.
     literals = []
     for aggregate, column in zip(grouping.aggregates, grouping.results, strict=True):
         result = aggregate.definition.empty_result()

@@ -1,7 +1,7 @@
-"""A reduce task that makes sessions of merged pieces, and sorts them as the map tasks of the next stage would.
+"""The reduce task that merges partial sessions ("pieces") into sessions, and shuffles these to the next stage.
 
-A merge brings the pieces of one key after those of another, but rows are wanted by the ends of their sessions. So the
-groups of sessions go to run files, which the reduce tasks of the next stage merge.
+The merge delivers the partial sessions in key order, but the result must be ordered by session end. So the task sorts
+the sessions into run files, as a map task would, and the next stage's reduce tasks merge these files.
 """
 
 from __future__ import annotations
@@ -29,17 +29,21 @@ RECORD_BYTES = 32  # approximate size of a session in the buffer
 
 
 def run_session_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Runs a reduce task that finds sessions; see :func:`mrcore.engine.task.run_task`."""
+    """Runs a reduce task that merges partial sessions into sessions, and writes them as sorted runs.
+
+    See :func:`mrcore.engine.task.run_task`.
+    """
     env.drop()
     groups, find_sessions = spec.operators
     assert isinstance(groups, GroupRows) and isinstance(find_sessions, FindSessions)
-    if isinstance(spec.target, NumberOnly):  # the map tasks run again, because they were wrong about quotes
+    # A map task guessed a CSV row boundary wrong, so the map tasks will run again.
+    if isinstance(spec.target, NumberOnly):
         return TaskResult(spec.task, env.output, 0, 0, 0, 0, doubt="quotes")
     layout = layout_of(groups.grouping)
     share_bytes = spec.memory // SESSION_SHARES
     states = States(layout.states)
-    by_count = len(groups.grouping.by) - len(PIECE_KEY)
-    writer = SessionWriter(by_count, states, find_sessions.gap, share_bytes, apart=bool(layout.series))
+    key_count = len(groups.grouping.by) - len(PIECE_KEY)
+    writer = SessionWriter(key_count, states, find_sessions.gap, share_bytes, apart=bool(layout.series))
     with open_merge(spec, env, share_bytes, "states", states) as merging:
         merge = merging.final("records", None)
         sessions = _SortedSessions(spec, env, writer, share_bytes)
@@ -94,12 +98,13 @@ class _SortedSessions:
         self._buffer = SortBuffer(self._buffer_bytes, target.partitions, splitters, kind="values")
 
     def take(self, add: Callable[[SortBuffer], bool]) -> None:
-        """Calls a function that adds sessions to the buffer. Whenever that is full, spills it and calls again."""
+        """Calls ``add`` to add sessions to the sort buffer, spilling and retrying whenever it returns False."""
         while not add(self._buffer):
             self.spills += 1
             self._buffer.choose_largest()
             self.write()
         if self._writer.sampled and not self._has_ranges:
+            # Choose the buffer's key ranges once, from the first sessions. The buffer must be empty for this.
             self.write()
             self._writer.choose_ranges(self._buffer, self._buffer_bytes // RECORD_BYTES)
             self._has_ranges = True

@@ -1,7 +1,8 @@
 """Inserts a stage that finds sessions before each stage that groups rows by their sessions.
 
-The new stage's map tasks group rows into pieces of sessions, in any order, and its reduce tasks merge the pieces into
-sessions. The original stage merges these by the ends of the sessions. See ``csrc/streaming/mr_sessions.h``.
+The new stage's map tasks group rows, in any order, into partial sessions ("pieces"), and its reduce tasks merge these
+into whole sessions. The original stage then merges the sessions in order of their end times. See
+``csrc/streaming/mr_sessions.h``.
 """
 
 from __future__ import annotations
@@ -22,11 +23,11 @@ if TYPE_CHECKING:
 
 
 def find_sessions(graph: StageGraph) -> StageGraph:
-    """Returns the graph in which stages of their own find sessions."""
+    """Returns the graph with a session-building stage inserted before each stage that groups by session."""
     if not any(map(_has_sessions, graph.stages)):
         return graph
     stages: list[Stage] = []
-    new_indexes: list[int] = []  # by the old index of each stage
+    new_indexes: list[int] = []  # maps each stage's old index to its new index
     for stage in graph.stages:
         sources = tuple([source.renumbered(new_indexes) for source in stage.sources])
         stage = msgspec.structs.replace(stage, sources=sources)
@@ -44,12 +45,12 @@ def _has_sessions(stage: Stage) -> bool:
 
 
 def _session_stage(stage: Stage) -> Stage:
-    """Returns the stage that finds the sessions by which this one groups rows."""
+    """Returns a new stage that builds the sessions by which ``stage`` groups its rows."""
     (source,) = stage.sources
-    *before, sessions = source.leading_steps
+    *earlier_steps, sessions = source.leading_steps
     grouping = grouping_of(stage)
     assert isinstance(source.read, Rows | MaterializedRows) and isinstance(sessions, Sessions) and grouping is not None
-    steps = (*before, Pieces(sessions.gap, sessions.grace, sessions.close_delay))
+    steps = (*earlier_steps, Pieces(sessions.gap, sessions.grace, sessions.close_delay))
     pieces = Grouping(columns_after(source.read.columns, steps), (*sessions.by, *PIECE_KEY), grouping.aggregates)
     emit = Lines("rows", grouped=GroupRows(grouping))
     return Stage((Source(source.read, steps, source.sides),), Exchange(), HashAggregate(pieces), emit=emit)

@@ -1,5 +1,6 @@
-"""The temporary file of a quantile's selection, for a group whose values exceed the memory
-(``csrc/aggregates/mr_select.h``).
+"""The spill file for selecting a quantile from a group whose values do not fit in memory.
+
+The selection algorithm is in ``csrc/aggregates/mr_select.h``.
 """
 
 from __future__ import annotations
@@ -19,9 +20,9 @@ BLOCK_BYTES = 256 << 10
 
 
 class SpilledValues:
-    """Bytes that are written once, and then read any number of times in the same pieces. It must be closed.
+    """A temporary file that is written once in chunks, and then read any number of times in the same chunks.
 
-    They are the blocks of a run file, which has checksums and takes its bytes from the disk budget.
+    It is stored as a run file, so it has checksums and counts against the disk budget. The caller must close it.
     """
 
     def __init__(self, path: bytes, disk: DiskBudget | None, progress: Callable[[int], None]) -> None:
@@ -35,7 +36,7 @@ class SpilledValues:
         self._blocks: Iterator[bytes | memoryview]
 
     def write(self, piece: memoryview, is_first: bool) -> None:
-        """Appends a piece. The first one replaces the content."""
+        """Appends ``piece`` to the file. If ``is_first``, discards the previous content first."""
         if is_first:
             self.close()
             self._writer = RunWriter(self._path, 1, kind="values", sync=False, disk=self._disk, compress=False)
@@ -46,7 +47,7 @@ class SpilledValues:
         self._progress(0)
 
     def read(self, piece: memoryview, is_first: bool) -> None:
-        """Fills the first piece, or the next one."""
+        """Fills ``piece`` with the next bytes of the file. If ``is_first``, rewinds to the start first."""
         if self._reader is None:
             self._writer.end(0, 1)
             self._writing.close()
@@ -64,6 +65,7 @@ class SpilledValues:
             self._writing.close()
 
     def _remove(self) -> None:
+        """Deletes the file, and returns its size to the disk budget."""
         with contextlib.suppress(FileNotFoundError):  # a writer that fails removes its file
             os.unlink(self._path)
             if self._disk is not None:
