@@ -33,6 +33,9 @@ def may_change_extremes(grouping: Grouping, table: GroupTable, states: States, r
         bounds = ranges.get(aggregate.column)
         if extreme is None or bounds is None or bounds.least is None:
             return True
-        if bounds.least < extreme if aggregate.function == "min" else bounds.most > extreme:
+        if aggregate.function == "min":
+            if bounds.least < extreme:
+                return True
+        elif bounds.most > extreme:
             return True
     return False

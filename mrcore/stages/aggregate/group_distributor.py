@@ -233,7 +233,8 @@ class GroupDistributor:
             if rows_added < columns.rows:
                 was_full = True
                 self._flush(table, number)
-        bypasses = trial.note(columns.rows, columns.rows if was_full else table.distinct - groups_before, full=was_full)
+        new_values = columns.rows if was_full else table.distinct - groups_before
+        bypasses = trial.note(columns.rows, new_values, full=was_full)
         if bypasses or (table in self._clusters and self._clusters[table].should_empty(columns.rows, table.distinct)):
             self._flush(table, number)
 

@@ -143,8 +143,10 @@ class HashAggregate(StageKind, frozen=True):
             return DryRun(", grouped", show_exchange(stage, partitions, "buckets", tasks, "sort buckets, fold states"))
         if isinstance(stage.emit, Number):
             work = "merge, count keys"
+        elif self.grouping.is_of_pieces:
+            work = "merge, find sessions"
         else:
-            work = "merge, find sessions" if self.grouping.is_of_pieces else "merge, fold states"
+            work = "merge, fold states"
         return DryRun(", grouped", show_exchange(stage, partitions, "sorted runs", tasks, work))
 
     def _has_buckets(self, graph: StageGraph, stage: Stage) -> bool:
