@@ -1,4 +1,4 @@
-"""The tasks that group rows: map tasks write runs of groups, and reduce tasks bring equal keys together as rows."""
+"""The tasks of an aggregation: map tasks shuffle partial groups, and reduce tasks merge them into result rows."""
 
 from __future__ import annotations
 
@@ -55,8 +55,8 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.column_file import ColumnFile
 
 
-LIST_SHARE = 10  # the lists of a row may take a tenth of the memory
-SELECTION_SHARE = 2  # the values of a group whose quantiles are selected may take half of it
+LIST_SHARE = 10  # the list values of one result row may use a tenth of the task's memory
+SELECTION_SHARE = 2  # selecting the quantiles of one group may use half of the memory
 _VALUES_SUFFIX = b".merge-999999998"  # appended to the attempt's output path to name the file of spilled values
 
 
@@ -74,12 +74,17 @@ def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Runs a map task that groups rows; see :func:`mrcore.engine.task.run_task`."""
+    """Runs a map task that scans a split, combines its rows into partial groups, and writes them to a run file.
+
+    If an error may be due to a wrong guess of where the split's first CSV row begins, the task reports it in the
+    result's ``doubt`` instead of raising it. See :func:`mrcore.engine.task.run_task`.
+    """
     source = spec.source
     operator = spec.operator
     target = spec.target
     assert isinstance(source, RowSource) and isinstance(operator, GroupRows) and isinstance(target, ShuffleWrite)
     partitions = target.partitions if target.splitters is None else len(target.splitters) + 1
+    # The grouper gets the memory that the reader, decompression, join tables and the pipeline's IDs leave free.
     memory = spec.memory - held_by_reader(source.form, source.spans, spec.memory)
     memory -= held_by_unpacking(source, spec.memory)
     tables = tables_of(source.steps, source.sides, memory, env)
@@ -92,15 +97,17 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env, together=windows != (0, 0))
     pipeline.begin_task(spec.task)
     pipeline.hold_ids(id_bytes, os.path.dirname(env.output))
-    if isinstance(source.form, Parquet):  # the search for failing rows takes all steps again
-        used = columns_used(operator.grouping.by, operator.grouping.aggregates)
-        pipeline.push_down(reader, None if source.skips else used)
+    # With skip_bad, all columns are read, because the search for failing rows reruns all steps.
+    if isinstance(source.form, Parquet):
+        used_columns = columns_used(operator.grouping.by, operator.grouping.aggregates)
+        pipeline.push_down(reader, None if source.skips else used_columns)
+    # Parquet metadata can answer a plain row count, and can rule out row groups for a global min or max.
     only_counts = isinstance(source.form, Parquet) and not source.columns and not source.steps
     if only_counts:
         cast("ParquetReader", reader).count_from_footers()
     elif _needs_only_extremes(source, operator.grouping):
         cast("ParquetReader", reader).needs_row_group = cast("GroupDistributor", grouper).may_change_extremes
-    doubt = ""
+    abort_reason = ""
     bytes_in = 0
     sound_rows = SoundRows(source, env.left_out)
     with open_runs(spec, env, grouper.scheme) as run:
@@ -115,11 +122,12 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                             grouper.add(batch)
                 bytes_in += text.stop - text.start
         except Doubt:
-            doubt = "row"
+            abort_reason = "row"
         except OverflowError as error:
+            # The overflow is certainly real unless the task guessed where its first row begins.
             if spec.unaligned_rows is None or not source.spans[0].start:
                 raise MrcoreError(f"{error}: {shown(source.spans[0].path)}") from error
-            doubt = "overflow"
+            abort_reason = "overflow"
         if only_counts:
             cast("GroupDistributor", grouper).add_count(cast("ParquetReader", reader).filtered)
         grouper.finish()
@@ -135,7 +143,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         memory=grouper.memory_peak,
         skipped=reader.skipped + sound_rows.skipped,
         row_ranges=tuple(reader.ranges),
-        doubt=doubt,
+        doubt=abort_reason,
         pruned=reader.pruned,
         counters=pipeline.counters(),
         samples=run.samples,
@@ -145,7 +153,7 @@ def run_group_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def _needs_only_extremes(source: RowSource, grouping: Grouping) -> bool:
-    """Whether all results are the min or max of a whole column, as Parquet files store it."""
+    """Returns whether all aggregates are global minima or maxima of columns that are stored in Parquet files."""
     if not isinstance(source.form, Parquet) or grouping.by or source.steps or source.sample is not None:
         return False
     is_stored = not any(column.in_path for column in source.columns)
@@ -153,14 +161,17 @@ def _needs_only_extremes(source: RowSource, grouping: Grouping) -> bool:
 
 
 def take_grouper(env: TaskEnv, scheme: GroupScheme) -> GroupDistributor | Grouper:
-    """Returns the grouper for a task's rows. The caller gives it back to ``env`` afterwards."""
+    """Returns a grouper for the task's rows, reusing one from ``env`` if possible.
+
+    The caller returns it with ``env.give()`` when the task is done.
+    """
     if is_distributed(scheme.grouping, scheme.windows):
         return env.take(GroupDistributor, scheme)
     return env.take(Grouper, scheme)
 
 
 def open_runs(spec: TaskSpec, env: TaskEnv, scheme: GroupScheme) -> RunWriter:
-    """Opens the output of a task that groups rows."""
+    """Opens the run file to which a task writes its partial groups, as unsorted buckets or as sorted runs."""
     target = spec.target
     assert isinstance(target, ShuffleWrite)
     kind = "buckets" if is_distributed(scheme.grouping, scheme.windows) else "states"
@@ -177,51 +188,56 @@ def open_runs(spec: TaskSpec, env: TaskEnv, scheme: GroupScheme) -> RunWriter:
 
 
 def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Runs a reduce task that makes lines of groups; see :func:`mrcore.engine.task.run_task`."""
+    """Runs a reduce task that merges the partial groups of its partitions, and writes one row per group.
+
+    See :func:`mrcore.engine.task.run_task`.
+    """
     env.drop()
     operator = spec.operator
     target = spec.target
-    if isinstance(target, NumberOnly):  # the map tasks run again, because they guessed wrong where their rows begin
+    if isinstance(target, NumberOnly):  # a map task guessed a CSV row boundary wrong, so the map tasks will run again
         return TaskResult(spec.task, env.output, 0, 0, 0, 0, doubt="quotes")
     assert isinstance(operator, GroupRows) and isinstance(target, PartWrite)
     grouping = operator.grouping
     layout = layout_of(operator.grouping)
     states = States(layout.states)
+    # Reserve memory for the table writer, list values, the top-N filter and quantiles. The merge gets the rest.
     memory = spec.memory - (ARROW_MEMORY if target.table else 0)
-    list_max = memory // LIST_SHARE
-    if layout.has_lists:  # a list is held several times while it grows and is written
+    list_bytes_max = memory // LIST_SHARE
+    if layout.has_lists:  # several copies of a list exist while it grows and is written
         memory //= 2
     top_bytes = 0 if operator.first is None else top_filter_bytes(memory - MERGE_LEAST)
     memory -= top_bytes
     key_types = [grouping.columns[grouping.index_of(name)].type for name in grouping.by]
-    kind = kind_of_runs(spec, env) or "states"
+    run_kind = kind_of_runs(spec, env) or "states"
     with contextlib.ExitStack() as stack:
         selection = None
-        if layout.selected and kind == "buckets":
+        if layout.selected and run_kind == "buckets":
             from mrcore.stages.aggregate.spilled_values import SpilledValues
 
-            spilled = SpilledValues(env.output + _VALUES_SUFFIX, env.disk, env.progress)
-            selection = Selection(memory // SELECTION_SHARE, stack.enter_context(contextlib.closing(spilled)))
+            spill_file = SpilledValues(env.output + _VALUES_SUFFIX, env.disk, env.progress)
+            selection = Selection(memory // SELECTION_SHARE, stack.enter_context(contextlib.closing(spill_file)))
             memory = max(MERGE_LEAST, memory - memory // SELECTION_SHARE)
         reader = GroupReader(
             key_types,
             states,
             layout.results,
             apart=bool(layout.series),
-            text_max=list_max,
+            text_max=list_bytes_max,
             names=target.form == "typed lines" or target.table is not None or target.columns is not None,
             selection=selection,
         )
-        merging = stack.enter_context(open_merge(spec, env, memory, kind, states))
+        merging = stack.enter_context(open_merge(spec, env, memory, run_kind, states))
         merge, blocks = _sorted_groups(merging, states, folded=target.form == "records")
         earlier_records = 0
 
         def blocks_of_all_partitions() -> Iterator[memoryview]:
+            """Yields the merged blocks of each of the task's partitions in turn."""
             nonlocal merge, blocks, earlier_records
             yield from blocks
             for partition in range(spec.partition + 1, cast("RunSource", spec.source).stop):
                 earlier_records += merge.records_in
-                del merge, blocks  # their memory must be free before the next ones take as much
+                del merge, blocks  # free their memory before the next partition allocates as much again
                 merging.restart(env.runs, partition)
                 merge, blocks = _sorted_groups(merging, states, folded=False)  # noqa: RUF059 - it is nonlocal
                 yield from blocks
@@ -237,7 +253,7 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
                 batches = _rows_of(blocks_of_all_partitions(), reader, env.progress)
                 if operator.first is not None:
                     batches = first_groups(batches, grouping.results, operator.first, top_bytes)
-                rows = write_groups(part, batches, grouping, list_max, operator.projections)
+                rows = write_groups(part, batches, grouping, list_bytes_max, operator.projections)
     return TaskResult(
         spec.task,
         env.output,
@@ -257,7 +273,11 @@ def run_group_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 def _sorted_groups(
     merging: Merging, states: States, *, folded: bool
 ) -> tuple[Merge | BucketReader, Iterable[memoryview]]:
-    """Returns the reader of the runs, and blocks with a record for each key. ``folded`` merges each key's states."""
+    """Returns a reader of the shuffled runs, and its blocks of group records in key order.
+
+    Args:
+        folded: merge the aggregate states of each key into one state, even if the runs are unsorted buckets.
+    """
     if merging.kind == "states":
         merge = merging.final("records", None)
         return merge, merge
@@ -270,7 +290,13 @@ def _sorted_groups(
 def write_groups(
     part: Part, batches: Iterable[Columns], grouping: Grouping, list_max: int, projections: tuple[Select, ...] = ()
 ) -> int:
-    """Writes all rows and returns their number, which the merge cannot tell: it also counts the records of series."""
+    """Writes the result rows to ``part``, and returns their number.
+
+    The merge cannot supply this number, because it also counts the records that hold a group's individual values.
+
+    Args:
+        list_max: the limit in bytes on the lists of one row, for the error message.
+    """
     form = "tsv" if part.target.form == "typed lines" else part.target.form
     part.line_format = (form, [column.name for column in columns_after(grouping.results, projections)])
     if not grouping.by:
@@ -283,7 +309,7 @@ def write_groups(
             part.add(columns)
             rows += columns.rows
     except OverflowError as error:
-        if isinstance(error.args[0], str):  # of an expression on the results
+        if isinstance(error.args[0], str):  # raised by a projection; an aggregate gives its column index instead
             raise MrcoreError(str(error)) from error
         raise _overflow_error(grouping, error.args[0]) from error
     except MemoryError as error:
@@ -293,26 +319,29 @@ def write_groups(
     return rows
 
 
-def _rows_of(merge: Iterable[memoryview], reader: GroupReader, progress: Callable[[int], None]) -> Iterator[Columns]:
-    for block in merge:
+def _rows_of(blocks: Iterable[memoryview], reader: GroupReader, progress: Callable[[int], None]) -> Iterator[Columns]:
+    """Decodes blocks of merged group records, and yields them as batches of result rows."""
+    for block in blocks:
         yield from reader.read(block)
         progress(0)
     yield from reader.finish()
 
 
-def _overflow_error(grouping: Grouping, result: int) -> MrcoreError:
-    column = grouping.aggregates[result - len(grouping.by)]
-    if column.column.startswith(("value ", "inner ")):  # a temporary column, which no reader knows
-        return MrcoreError(f"a sum overflowed int64: {column.name}: convert its values with cast(float)")
+def _overflow_error(grouping: Grouping, result_index: int) -> MrcoreError:
+    """Returns the error for an overflowed sum in the result column at ``result_index``."""
+    aggregate = grouping.aggregates[result_index - len(grouping.by)]
+    if aggregate.column.startswith(("value ", "inner ")):  # a temporary column, to which --type cannot apply
+        return MrcoreError(f"a sum overflowed int64: {aggregate.name}: convert its values with cast(float)")
     return MrcoreError(
-        f"a sum overflowed int64: {column.name}: read its column as floats, with --type {column.column}=float, "
+        f"a sum overflowed int64: {aggregate.name}: read its column as floats, with --type {aggregate.column}=float, "
         "or convert it with cast(float)"
     )
 
 
-def _list_size_error(grouping: Grouping, result: int, bytes_max: int) -> BudgetError:
+def _list_size_error(grouping: Grouping, result_index: int, bytes_max: int) -> BudgetError:
+    """Returns the error for a row whose lists exceed ``bytes_max`` at the result column ``result_index``."""
     return BudgetError(
-        f"lists and strings exceed {bytes_max:,} bytes in one row: {grouping.results[result].name}: a task needs "
+        f"lists and strings exceed {bytes_max:,} bytes in one row: {grouping.results[result_index].name}: a task needs "
         f"{LIST_SHARE} times as much memory: raise --memory, or lower -j"
     )
 
@@ -321,13 +350,14 @@ def _list_size_error(grouping: Grouping, result: int, bytes_max: int) -> BudgetE
 
 
 class _TableFull(Exception):
-    """The groups of a partition do not fit the memory."""
+    """The groups of a partition do not fit in memory."""
 
 
 def run_partition_groups(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Aggregates partitions of column files one by one, because no group has rows in two of them.
+    """Aggregates column files that are partitioned by the key, one partition at a time and without a shuffle.
 
-    If its table gets full, the task only reports a doubt.
+    This is correct because no group has rows in two partitions. If the group table fills up, the task returns a result
+    with ``doubt="memory"``, and the driver falls back to a shuffle.
     """
     from mrcore.storage.intermediate.column_file import ColumnFile
 
@@ -343,24 +373,25 @@ def run_partition_groups(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     tables = tables_of(source.steps, source.sides, memory, env)
     lookup_bytes = sum(table.memory_bytes for table in tables)
     pipeline = pipeline_of(source.columns, source.steps, source.sides, tables, env)
-    by = [grouping.index_of(name) for name in grouping.by]
+    key_columns = [grouping.index_of(name) for name in grouping.by]
     states = States(layout.states)
-    table = GroupTable(by, states, memory - lookup_bytes, partials=True)
-    reader = GroupReader([grouping.columns[position].type for position in by], states, layout.results)
+    table = GroupTable(key_columns, states, memory - lookup_bytes, partials=True)
+    reader = GroupReader([grouping.columns[position].type for position in key_columns], states, layout.results)
     names = [column.name for column in source.columns]
     batch = Columns([column.type for column in source.columns])
     rows_in = 0
     table_bytes = 0
 
     def groups(files: list[ColumnFile]) -> Iterator[Columns]:
+        """Aggregates each partition across all ``files``, and yields its result rows."""
         nonlocal rows_in, table_bytes
         for partition in range(partition_range.start, partition_range.stop):
             try:
                 for file in files:
                     for rows in file.read_partition(partition):
                         rows_in += rows
-                        for processed in pipeline.run(batch):
-                            if table.add(processed) < processed.rows:
+                        for output_batch in pipeline.run(batch):
+                            if table.add(output_batch) < output_batch.rows:
                                 raise _TableFull
                     env.progress(0)
             except OverflowError as error:

@@ -1,6 +1,6 @@
-"""Lets the reduce tasks of an aggregation drop the groups that the sort and limit after it would not take.
+"""Pushes a sort and limit (top-N) into the preceding aggregation, so that its reduce tasks drop most groups.
 
-The sort stays, and gets few rows. See :mod:`mrcore.stages.aggregate.first_groups`.
+The sort stage remains, but receives few rows. :mod:`mrcore.stages.aggregate.first_groups` does the filtering.
 """
 
 from __future__ import annotations
@@ -21,26 +21,26 @@ if TYPE_CHECKING:
 
 
 def limit_groups(graph: StageGraph) -> StageGraph:
-    """Returns the graph in which aggregations know of a top-N that is their only reader."""
+    """Returns the graph with each top-N pushed into the aggregation of which it is the only consumer."""
     stages = list(graph.stages)
     for index, stage in enumerate(stages):
         reducer = stage.reducer
         if not isinstance(reducer, HashAggregate) or not reducer.grouping.by or reducer.grouping.is_of_pieces:
             continue
-        is_private = not stage.kept and stage.cell is None and index not in graph.ends
-        if not is_private or type(stage.emit) is not Lines or stage.left_columns is None or stage.limit is not None:
+        is_temporary = not stage.kept and stage.cell is None and index not in graph.ends
+        if not is_temporary or type(stage.emit) is not Lines or stage.left_columns is None or stage.limit is not None:
             continue
         sources = [source for reader in graph.readers[index] for source in stages[reader].sources]
         if len(sources) != 1 or decides_parts(graph, index):
             continue
-        first = _first_rows(sources[0], reducer)
-        if first is not None:
-            stages[index] = msgspec.structs.replace(stage, reducer=msgspec.structs.replace(reducer, first=first))
+        top_n = _first_rows(sources[0], reducer)
+        if top_n is not None:
+            stages[index] = msgspec.structs.replace(stage, reducer=msgspec.structs.replace(reducer, first=top_n))
     return msgspec.structs.replace(graph, stages=tuple(stages))
 
 
 def _first_rows(source: Source, aggregation: HashAggregate) -> FirstRows | None:
-    """Returns which groups a source sorts and takes; None if it is no native top-N."""
+    """Returns the sort order and limit that ``source`` applies to the groups, or None if it is not a native top-N."""
     key = source.key
     if (
         key is None
@@ -50,7 +50,7 @@ def _first_rows(source: Source, aggregation: HashAggregate) -> FirstRows | None:
         or not isinstance(source.read, MaterializedRows)
     ):
         return None
-    if ROW_NUMBER in source.read.columns:  # dropped groups would change the numbers of the others
+    if ROW_NUMBER in source.read.columns:  # dropping groups would change the row numbers of the remaining groups
         return None
     steps = source.leading_steps
     if len(steps) != len(source.operators) - 1:

@@ -4,7 +4,7 @@
 
     block = (rows:u32 size:u32 batch)+
 
-A batch is that of a column file (:mod:`mrcore.kernels.formats.chunks`). The rows of a partition stay in their order.
+Batches are encoded as in a column file (:mod:`mrcore.kernels.formats.chunks`). Each partition keeps its row order.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.runfile import RunWriter
 
 HEADER = struct.Struct("<II")
+# Bounds on the bytes that are buffered for one partition before they are written as a block.
 BLOCK_BYTES_MIN = 16 << 10
 BLOCK_BYTES_MAX = 256 << 10
 
@@ -30,10 +31,10 @@ class BlockWriter:
     """Collects the encoded batches of each partition, and writes them as a segment whenever they fill a block.
 
     Args:
-        memory: the approximate bytes that all partitions together may hold.
+        memory: the approximate limit in bytes on the buffers of all partitions together.
 
     Attributes:
-        sizes: the rows of each partition.
+        sizes: the number of rows in each partition.
     """
 
     def __init__(self, run: RunWriter, memory: int) -> None:
@@ -44,7 +45,10 @@ class BlockWriter:
         self.sizes = [0] * run.partitions
 
     def add(self, partition: int, rows: int, batch: memoryview) -> None:
-        """Appends a batch; it is the ``take`` of a :class:`mrcore.kernels.formats.chunks.BatchEncoder`."""
+        """Appends an encoded batch to a partition.
+
+        This is the ``take`` callback of a :class:`mrcore.kernels.formats.chunks.BatchEncoder`.
+        """
         self._blocks.setdefault(partition, []).append(HEADER.pack(rows, len(batch)) + batch)
         self._held_bytes[partition] += len(batch)
         self.sizes[partition] += rows
@@ -57,6 +61,7 @@ class BlockWriter:
             self._write(partition)
 
     def _write(self, partition: int) -> None:
+        """Writes the buffered batches of a partition as one segment of the run file."""
         batches = self._blocks.pop(partition)
         self._held_bytes[partition] = 0
         self._run.segment(partition, [b"".join(batches)], batches.__len__)
@@ -65,10 +70,10 @@ class BlockWriter:
 def read_partition(
     paths: Iterable[bytes], partition: int, types: Sequence[str], progress: Callable[[int], None]
 ) -> Iterator[Columns]:
-    """Yields the batches of a partition, file after file. Each is valid until the next.
+    """Yields the batches of a partition from each run file in turn. A batch is valid only until the next is read.
 
     Raises:
-        CorruptionError, InputError: a file is damaged, or missing.
+        CorruptionError, InputError: a file is corrupt or missing.
     """
     batch = Columns(types)
     decoder = BatchDecoder(batch, len(types), range(len(types)))
@@ -82,7 +87,7 @@ def read_partition(
                         start += HEADER.size
                         is_valid = 0 < rows <= BATCH and start + size <= len(block)
                         if not is_valid or not decoder.decode(block, start, start + size, rows):
-                            raise run.corrupt(segment.offset, "a batch of columns is damaged or cut off")
+                            raise run.corrupt(segment.offset, "a batch of columns is corrupt or truncated")
                         yield batch
                         start += size
                 progress(0)

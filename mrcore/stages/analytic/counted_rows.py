@@ -1,4 +1,4 @@
-"""Rows whose number is known before they are read, so that tasks can take any range of them, and take it again."""
+"""Counts the input rows of an analytic stage in advance, so that tasks can read and reread any range of rows."""
 
 from __future__ import annotations
 
@@ -26,16 +26,16 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.left_parts import LeftPart
     from mrcore.runtime.stages.stage_steps import StageSteps
 
-VALUE_BYTES = 8  # as in LeftPart.raw_bytes
-FILES_MAX = 1000  # the most Parquet files to count by their footers, which the driver reads one after the other
+VALUE_BYTES = 8  # the size counted for each value, as in LeftPart.raw_bytes
+FILES_MAX = 1000  # maximum number of Parquet files to count from their footers, which the driver reads sequentially
 
 
 class CountedRows(NamedTuple):
-    """The rows of a list of column files, Parquet files or Arrow files.
+    """A list of column files, Parquet files or Arrow files whose row counts are known.
 
     Attributes:
         files: the span of each whole file, and its number of rows.
-        raw_bytes: 8 for each value, and those of the strings. Strings of Parquet count as they are encoded.
+        raw_bytes: 8 bytes per value, plus the size of all strings. For Parquet, this uses the strings' encoded size.
     """
 
     files: Sequence[tuple[Span, int]]
@@ -49,13 +49,19 @@ class CountedRows(NamedTuple):
         return sum(rows for _, rows in self.files)
 
     def bytes_of(self, names: Collection[str]) -> int:
-        """Returns an estimated upper bound for the bytes of the named columns. Text is only known as a total."""
+        """Returns an estimated upper bound on the size of the named columns in bytes.
+
+        Only the total size of all text columns is known, so all of it counts if any named column is text.
+        """
         has_text = any(is_text(column) for column in self.columns if column.name in names)
         text_bytes = self.raw_bytes - VALUE_BYTES * self.rows * len(self.columns) if has_text else 0
         return VALUE_BYTES * self.rows * len(names) + max(0, text_bytes)
 
     def ranges(self, count: int) -> list[tuple[Span, ...]]:
-        """Returns the spans of ``count`` ranges with equally many rows. Each span has the rows before its file."""
+        """Divides the rows into ``count`` equal ranges, and returns the spans of each range.
+
+        Each span records the number of rows that precede its file.
+        """
         return even_ranges(self.files, count, narrows_bytes=not isinstance(self.form, ColumnFiles))
 
 
@@ -63,7 +69,10 @@ NO_ROWS = CountedRows((), ColumnFiles(), (), 0)
 
 
 def count_rows(steps: StageSteps, index: int, number: int) -> CountedRows:
-    """Returns the rows of a source without operators. If footers cannot tell their number, a step copies them."""
+    """Returns the files and row counts of source ``number`` of stage ``index``. The source must have no operators.
+
+    If the counts are not available from file footers, first runs a step that copies the rows to column files.
+    """
     read = steps.graph.stages[index].sources[number].read
     if isinstance(read, MaterializedRows):
         return _in_column_files(steps.left.read_by(index, read.stage), read.columns)
@@ -73,7 +82,7 @@ def count_rows(steps: StageSteps, index: int, number: int) -> CountedRows:
         rows = None
     elif isinstance(read.form, Parquet):
         rows = _in_parquet(splits, read)
-    else:  # only a copy tells the exact size of the rows, from which the number of part files follows
+    else:  # Only a copy gives the exact size of the rows, which determines the number of part files.
         rows = None if has_visible_parts(steps.graph, index) else _in_frame(splits, read)
     if rows is not None:
         steps.counters.add_own({"bytes_in": splits.size, "records_in": rows.rows})
@@ -83,14 +92,16 @@ def count_rows(steps: StageSteps, index: int, number: int) -> CountedRows:
 
 
 def _in_column_files(parts: Sequence[LeftPart], columns: tuple[Column, ...]) -> CountedRows:
+    """Returns the row counts of intermediate column files, as reported by the tasks that wrote them."""
     files = [(span_of(part), part.rows) for part in parts]
     return CountedRows(files, ColumnFiles(), columns, sum(part.raw_bytes for part in parts))
 
 
 def _in_parquet(splits: Splits, read: Rows) -> CountedRows | None:
-    """Returns the rows of Parquet files, counted by their footers.
+    """Returns the row counts of Parquet files, read from their footers.
 
-    Returns None if the files are many or remote, if ranges of them are slow to read, or if a task must report an error.
+    Returns None if the files are too many or remote, if reading row ranges from them would be slow, or if a file is
+    invalid, which a task must report.
     """
     from mrcore.engine.scan.parquet_splits import leaves_under
     from mrcore.formats.parquet.parquet_footer import open_footer
@@ -98,7 +109,7 @@ def _in_parquet(splits: Splits, read: Rows) -> CountedRows | None:
     from mrcore.storage.inputs.mapped import open_input
 
     assert isinstance(read.form, Parquet)
-    spans = [span for task in splits.tasks for span in task if not span.start]  # the first one of each file
+    spans = [span for task in splits.tasks for span in task if not span.start]  # the first span of each file
     if splits.needs_pyarrow or len(spans) != len(splits.inputs) or len(spans) > FILES_MAX:
         return None
     files = []
@@ -109,8 +120,8 @@ def _in_parquet(splits: Splits, read: Rows) -> CountedRows | None:
         try:
             with open_input(span.path, span.state) as fd, reading(span.path):
                 footer = open_footer(fd, span.path, read.form)
-                texts = leaves_under(footer, [column for column in read.columns if is_text(column)])
-                raw_bytes += sum(footer.size_of(group, texts) for group in footer.row_groups)
+                text_leaves = leaves_under(footer, [column for column in read.columns if is_text(column)])
+                raw_bytes += sum(footer.size_of(group, text_leaves) for group in footer.row_groups)
         except StoreUnavailableError:
             raise
         except InputError:
@@ -122,7 +133,7 @@ def _in_parquet(splits: Splits, read: Rows) -> CountedRows | None:
 
 
 def _in_frame(splits: Splits, read: Rows) -> CountedRows | None:
-    """Returns the rows of the Arrow file that holds a data frame; None if its footer does not count any."""
+    """Returns the row count of the Arrow file that holds a data frame, or None if its footer reports no rows."""
     from mrcore.formats.arrow.arrow_ipc import ArrowFile
     from mrcore.storage.filesystem.files import reading
     from mrcore.storage.inputs.mapped import open_input
@@ -140,6 +151,7 @@ def _in_frame(splits: Splits, read: Rows) -> CountedRows | None:
 def _copy_to_column_files(
     steps: StageSteps, index: int, sources: Sequence[RowSource], columns: tuple[Column, ...]
 ) -> list[LeftPart]:
+    """Runs a map step that copies each source to an intermediate column file, and returns these files."""
     grant = steps.grant
     specs = [
         TaskSpec(task, source, (WriteRows(),), PartWrite(columns=columns), grant.memory, grant.survives)
@@ -147,7 +159,8 @@ def _copy_to_column_files(
     ]
     results, _ = steps.run(index, Step("map", specs, reads_input=True, stays=True))
     steps.check_skipped(results)
-    if any(isinstance(source.form, Arrow) for source in sources):  # like the stage that copies other Arrow files
+    # Count them as other copies of Arrow files are counted.
+    if any(isinstance(source.form, Arrow) for source in sources):
         steps.counters.add_maps(results, native=False, reads_input=True)
     else:
         steps.counters.add_row_maps(results)
@@ -156,5 +169,5 @@ def _copy_to_column_files(
 
 
 def is_text(column: Column) -> bool:
-    """Whether the values of a column have varying sizes."""
+    """Returns whether a column has variable-length values: strings, binary or nested values."""
     return column.type in ("string", "binary") or is_cell(column.type)

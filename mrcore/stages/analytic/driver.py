@@ -1,6 +1,7 @@
-"""Plans the steps of a stage of window functions or of a single join; see :mod:`mrcore.stages.analytic.tasks`.
+"""The driver side of window functions and single joins (joins with at most one match per left row).
 
-The rows are in column files or in Parquet, so their number is known. It decides how many phases the stage needs:
+:mod:`mrcore.stages.analytic.tasks` describes the three phases. The input is in column files or Parquet, so its row
+count is known, and determines which phases the stage needs:
 
 ==================================================  ======================================
 one range, or a join whose right rows are few       ``attach``
@@ -8,9 +9,9 @@ no key, or operands that one task can hold          ``evaluate``, ``attach``
 otherwise                                           ``distribute``, ``evaluate``, ``attach``
 ==================================================  ======================================
 
-Each choice follows from the plan, the results of earlier steps and :func:`table_limit`, so a resumed job has the same
-steps. The output is a column file for each range. Where a result could show their number, it depends on the rows alone.
-Row steps that follow may take the rows without these files; see :mod:`mrcore.stages.analytic.pipelining`.
+Each choice depends only on the plan, the results of earlier steps and :func:`table_limit`, so a resumed job runs the
+same steps. The output is one column file per row range. If the number of files can affect a result, it depends only on
+the rows. Subsequent row steps may consume the rows without these files; see :mod:`mrcore.stages.analytic.pipelining`.
 """
 
 from __future__ import annotations
@@ -43,13 +44,14 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.runner import StageRunner
 
 WORD_BYTES = 8
-WORK_WORDS = 5  # words that a task holds for each row besides operands and results: its partition, and sort arrays
-MEMORY_MIN = 4 * config.MIB  # the memory that a task is assumed to have at least, as with the smallest budget
-TASK_ROWS_MIN = 1 << 20  # the least rows for another task; fewer take less time than another step does
-PROBE_ROWS_MIN = 1 << 18  # the same for a join that needs no further step
-RANGE_BYTES_MIN = 16 * config.MIB  # the same for the columns that are carried along
+# Words per row that a task needs in addition to operands and results: the partition number and the sort arrays.
+WORK_WORDS = 5
+MEMORY_MIN = 4 * config.MIB  # the minimum assumed memory of a task, as with the smallest budget
+TASK_ROWS_MIN = 1 << 20  # minimum rows per task; fewer rows take less time to process than an extra step costs
+PROBE_ROWS_MIN = 1 << 18  # minimum left rows per task of a broadcast join, which needs no extra step
+RANGE_BYTES_MIN = 16 * config.MIB  # input bytes that justify another task, for copying the other columns
 SHUFFLE_SLOTS_MIN = 4  # with fewer slots, shuffling the operands costs more time than dividing their work saves
-CHUNK_BYTES = 18 << 10  # a distributing task's memory for each column and partition, with its share of a block
+CHUNK_BYTES = 18 << 10  # Memory that a distribute task needs per column and partition, including its share of a block.
 
 
 class AnalyticTasks(StageTasks):
@@ -70,24 +72,29 @@ class AnalyticTasks(StageTasks):
         return PartWrite(columns=self.stage.left_columns)
 
     def run_without_shuffle(self) -> list[TaskResult]:
+        """Counts the input rows, runs the phases that they need, and returns the results of the ``attach`` tasks.
+
+        Returns an empty list if that phase is deferred to the next stage.
+        """
         self._left = count_rows(self.steps, self.index, 0)
         if not isinstance(self._step, Over):
             self._right = count_rows(self.steps, self.index, 1)
         memory = max(MEMORY_MIN, TABLES_SHARE * table_limit(self.steps))
         partitions = self._count_partitions(memory)
-        count = self._count_ranges(partitions, memory)
-        ranges = self._left.ranges(count)
-        if partitions == 1 and (count == 1 or self._is_broadcast()):
+        range_count = self._count_ranges(partitions, memory)
+        ranges = self._left.ranges(range_count)
+        if partitions == 1 and (range_count == 1 or self._is_broadcast()):
+            # Each attach task can compute its own results, so the first two phases are skipped.
             (right_spans,) = self._right.ranges(1)
             attach = AnalyticTask("attach", self._encoded_step)
         else:
             right_spans = ()
             attach = AnalyticTask("attach", self._encoded_step, self._evaluate(ranges, partitions))
-        # A job with a window has the counters of a native shuffle, whether or not it needs one.
+        # A job with a window always reports the counters of a native shuffle, even if it needed no shuffle.
         self.steps.counters.add_maps((), native=True, reads_input=False)
         self.steps.counters.add_reduces((), native=True)
         tasks = [(attach, spans, right_spans) for spans in ranges]
-        if is_pipelined(self.steps, self.index, count, self._left.raw_bytes):
+        if is_pipelined(self.steps, self.index, range_count, self._left.raw_bytes):
             self._defer(self._step_of(tasks, self.target))
             return []
         return self._run(tasks, self.target)
@@ -95,24 +102,29 @@ class AnalyticTasks(StageTasks):
     # ---- choices
 
     def _count_partitions(self, memory: int) -> int:
-        """Returns the number of tasks among which the keys are divided."""
+        """Returns the number of ``evaluate`` tasks among which the keys are divided, given a task's memory in bytes."""
         step = self._step
         if not step.partition_by:
             return 1
+        # Estimate the bytes to load: the operands and results of a window, or the whole right side of a join.
         if isinstance(step, Over):
-            held_rows = self._left
+            loaded_rows = self._left
             names = step.operands
-            held_bytes = held_rows.bytes_of(names) + WORD_BYTES * held_rows.rows * (WORK_WORDS + len(step.functions))
+            loaded_bytes = loaded_rows.bytes_of(names) + WORD_BYTES * loaded_rows.rows * (
+                WORK_WORDS + len(step.functions)
+            )
         else:
-            held_rows = self._right
-            names = max(step.operands, tuple([column.name for column in held_rows.columns]), key=len)
-            held_bytes = held_rows.raw_bytes + WORD_BYTES * held_rows.rows * WORK_WORDS
+            loaded_rows = self._right
+            names = max(step.operands, tuple([column.name for column in loaded_rows.columns]), key=len)
+            loaded_bytes = loaded_rows.raw_bytes + WORD_BYTES * loaded_rows.rows * WORK_WORDS
         slots = self.steps.sizing.slots
-        count = -(-held_bytes // memory)
+        # Use enough partitions for each to fit in memory, and more if parallelism is worth the shuffle.
+        count = -(-loaded_bytes // memory)
         if count > 1 or slots >= SHUFFLE_SLOTS_MIN:
-            count = max(count, min(slots, held_rows.rows // TASK_ROWS_MIN))
-        if count > slots:  # so that the slots end together
+            count = max(count, min(slots, loaded_rows.rows // TASK_ROWS_MIN))
+        if count > slots:  # round up, so that all slots finish together
             count += -count % slots
+        # A distribute task must be able to buffer every column of every partition.
         return max(1, min(count, TASKS_MAX, memory // (CHUNK_BYTES * (len(names) + 1))))
 
     def _count_ranges(self, partitions: int, memory: int) -> int:
@@ -121,10 +133,10 @@ class AnalyticTasks(StageTasks):
         count = fixed_ranges(self.graph, self.index)
         if count is not None:
             return count or config.reducers(left.raw_bytes)
-        is_probed = partitions == 1 and self._is_broadcast()
-        count = max(left.rows // (PROBE_ROWS_MIN if is_probed else TASK_ROWS_MIN), left.raw_bytes // RANGE_BYTES_MIN)
+        is_broadcast = partitions == 1 and self._is_broadcast()
+        count = max(left.rows // (PROBE_ROWS_MIN if is_broadcast else TASK_ROWS_MIN), left.raw_bytes // RANGE_BYTES_MIN)
         count = min(count, self.steps.sizing.slots)
-        if partitions > 1:  # a task places the results of its range in any order, so they should fit its memory
+        if partitions > 1:  # a task stores the results of its range by random access, so they should fit in memory
             results = self._step.results(left.columns, self._right.columns)
             count = max(count, min(TASKS_MAX, -(-2 * WORD_BYTES * left.rows * len(results) // memory)))
         return max(1, count)
@@ -137,18 +149,23 @@ class AnalyticTasks(StageTasks):
     # ---- steps
 
     def _defer(self, step: Step) -> None:
-        """Leaves the last phase to the tasks of the next stage, and keeps its input until these are done."""
+        """Defers the last phase to the next stage's tasks, and keeps the input files until these tasks are done."""
         self.runner.deferred_steps[self.index + 1] = step
         self.steps.left.defer(self.index, stored_rows((), self._left.columns))
 
     def _evaluate(self, ranges: Sequence[tuple[Span, ...]], partitions: int) -> tuple[bytes, ...]:
-        """Returns the names of the run files with the results, which have a partition for each range."""
+        """Runs the ``evaluate`` phase, preceded by ``distribute`` if there are several partitions.
+
+        Returns the names of the run files with the results. Each file has one partition per row range.
+        """
         evaluate = AnalyticTask("evaluate", self._encoded_step)
         if partitions == 1:
+            # A single task reads all ranges directly.
             sizes = tuple([sum(len(range(*span.row_range or (0, 0))) for span in spans) for spans in ranges])
             (right_spans,) = self._right.ranges(1)
             tasks = [(replace(evaluate, sizes=sizes), tuple(itertools.chain(*ranges)), right_spans)]
             return _file_names(self._shuffle(tasks, len(ranges)))
+        # Shuffle the left operands, and the right rows of a join, by key.
         distribute = AnalyticTask("distribute", self._encoded_step)
         tasks = [(distribute, spans, ()) for spans in ranges]
         if self._right.columns:
@@ -157,6 +174,7 @@ class AnalyticTasks(StageTasks):
         runs = self._shuffle(tasks, partitions)
         left_runs = runs[: len(ranges)]
         right_runs = runs[len(ranges) :]
+        # Evaluate each partition, and shuffle the results back to their row ranges.
         evaluate = replace(evaluate, runs=_file_names(left_runs), right_runs=_file_names(right_runs))
         tasks = []
         for partition in range(partitions):
@@ -168,6 +186,7 @@ class AnalyticTasks(StageTasks):
     def _shuffle(
         self, tasks: Sequence[tuple[AnalyticTask, tuple[Span, ...], tuple[Span, ...]]], partitions: int
     ) -> list[TaskResult]:
+        """Runs tasks that write run files with ``partitions`` partitions, and returns their results."""
         compresses = self.steps.sizing.compresses_buckets(self.steps.options)
         runs = self._run(tasks, ShuffleWrite(partitions, compress=compresses))
         self.steps.left.hold(self.index, [run.output for run in runs])
@@ -176,7 +195,7 @@ class AnalyticTasks(StageTasks):
     def _run(
         self, tasks: Sequence[tuple[AnalyticTask, tuple[Span, ...], tuple[Span, ...]]], target: Target
     ) -> list[TaskResult]:
-        """Runs a step. Each task is given with the spans of its left and its right rows."""
+        """Runs ``tasks`` as one step, and returns their results. Each task is (phase, left spans, right spans)."""
         results, _ = self.steps.run(self.index, self._step_of(tasks, target))
         self.steps.counters.add_maps(results, native=False, reads_input=False)
         return results
@@ -184,12 +203,13 @@ class AnalyticTasks(StageTasks):
     def _step_of(
         self, tasks: Sequence[tuple[AnalyticTask, tuple[Span, ...], tuple[Span, ...]]], target: Target
     ) -> Step:
+        """Builds a map step from ``tasks``, each of which is (phase, left spans, right spans)."""
         steps = self.steps
         specs = []
-        for number, (work, spans, right_spans) in enumerate(tasks):
+        for number, (phase, spans, right_spans) in enumerate(tasks):
             sides = (RowSource(right_spans, ColumnFiles(), self._right.columns),) if self._right.columns else ()
             source = RowSource(spans, self._left.form, self._left.columns, sides=sides)
-            specs.append(TaskSpec(number, source, (work,), target, steps.grant.memory, steps.grant.survives))
+            specs.append(TaskSpec(number, source, (phase,), target, steps.grant.memory, steps.grant.survives))
         reads_input = isinstance(target, PartWrite) and not isinstance(self._left.form, ColumnFiles)
         return Step("map", specs, reads_input=reads_input, stays=True)
 

@@ -1,7 +1,8 @@
 """Evaluates window functions and single joins on the rows that one task gets.
 
-The columns that a step looks at are loaded into arrays. Window functions sort them by partition and order, scan them,
-and put the results back into the order of the input. A join sorts only its right rows, and probes them batch by batch.
+The columns that a step uses are loaded into arrays. Window functions sort the arrays by partition and sort key, scan
+them, and restore the input order of the results. A join sorts only its right rows, and probes them with each left
+batch.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ WORD_BYTES = 8
 
 
 class Batches(NamedTuple):
-    """A known number of rows, which can be read once."""
+    """An iterable of batches with a known schema and row count. It can be read only once."""
 
     columns: tuple[Column, ...]
     rows: int
@@ -35,11 +36,12 @@ class Batches(NamedTuple):
 
 
 def compute_window(over: Over, source: Batches, workspace: Workspace, copied: Sequence[str] = ()) -> list[Array]:
-    """Returns the columns ``copied``, and then the results of each function, in the order of the input.
+    """Computes the window functions, and returns arrays of the ``copied`` columns and the results, in input order.
 
     Raises:
         UserCodeError: a sum does not fit its type.
     """
+    # Functions with the same sort keys share one sort.
     by_order: dict[tuple[SortKey, ...], list[WindowFunction]] = {}
     names = list(copied)
     for function in over.functions:
@@ -58,6 +60,7 @@ def compute_window(over: Over, source: Batches, workspace: Workspace, copied: Se
 
 
 def _compute(function: WindowFunction, partitions: Partitions, order: RowOrder, arrays: Mapping[str, Array]) -> Array:
+    """Evaluates one window function on the rows sorted by ``order``, and returns its results in input order."""
     inputs = {name: order.arranged(arrays[name]) if order.moves_rows else arrays[name] for name in function.inputs}
     try:
         results = evaluate(
@@ -79,17 +82,20 @@ def _compute(function: WindowFunction, partitions: Partitions, order: RowOrder, 
         return results
     for array in inputs.values():
         array.free()
-    restored = order.restored(results)
+    results_in_input_order = order.restored(results)
     results.free()
-    return restored
+    return results_in_input_order
 
 
 def build_join(
     join: SingleJoin, right: Batches, left_columns: Sequence[Column], carried: Sequence[str], workspace: Workspace
 ) -> AsofJoin:
-    """Returns a join that turns each batch of left rows into their ``carried`` columns and their partners' columns."""
+    """Loads and sorts the right rows, and returns a join that is ready to be probed with batches of left rows.
+
+    The join outputs the ``carried`` columns of each left row, followed by the columns of its matching right row.
+    """
     asof = join.asof
-    right_names = [old for _, old in join.taken]
+    right_names = [right_name for _, right_name in join.taken]
     array_names = right_names if asof is None else [*right_names, asof.right_on]
     partitions, arrays = _load(right, join.right_by, array_names, workspace)
     names = [column.name for column in left_columns]
@@ -114,7 +120,7 @@ def build_join(
 def _load(
     source: Batches, partition_by: Sequence[str], array_names: Iterable[str], workspace: Workspace
 ) -> tuple[Partitions, dict[str, Array]]:
-    """Returns the partitions of the source's rows, and an array for each column in ``array_names``."""
+    """Reads all of ``source``, and returns its rows' partitions and an array for each column in ``array_names``."""
     names = [column.name for column in source.columns]
     types = [column.type for column in source.columns]
     partitions = Partitions(PartitionKeys(workspace, types, [names.index(name) for name in partition_by]), source.rows)
@@ -128,4 +134,5 @@ def _load(
 
 
 def _local_rows(workspace: Workspace) -> int:
+    """Returns the length up to which an array is permuted by random access. Longer arrays take two passes."""
     return max(LOCAL_BYTES_MIN, workspace.memory) // WORD_BYTES

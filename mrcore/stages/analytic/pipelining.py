@@ -1,7 +1,8 @@
 """Decides whether the row steps after a window run in the window's own tasks, which saves the column file between them.
 
-The window's stage then defers its last phase, and each map task of the next stage computes the rows that it would have
-read. This is a choice at run time, because it depends on the workers and the memory. No result shows it.
+The window's stage then defers its last phase, and each map task of the next stage computes the rows that it would
+otherwise have read. The choice is made at run time, because it depends on the workers and the memory. It never affects
+the result.
 """
 
 from __future__ import annotations
@@ -24,11 +25,17 @@ if TYPE_CHECKING:
 
 
 def is_pipelined(steps: StageSteps, index: int, ranges: int, raw_bytes: int) -> bool:
-    """Whether the next stage takes the rows of a window directly, given its ranges and the size of its input."""
+    """Returns whether the next stage should consume the rows of window stage ``index`` without an intermediate file.
+
+    Args:
+        ranges: the number of row ranges, and thus of tasks, in the window's last phase.
+        raw_bytes: the size of the window's input.
+    """
     graph = steps.graph
-    # A resumed job must have the steps of its first run, and a row is skipped by its position in a file.
+    # A resumed job must repeat the steps of its first run, and skipping a row requires its position in a file.
     if steps.execution.is_resumable or steps.grant.skips or steps.options.task.memory is not None:
         return False
+    # The next stage must be the only consumer, and must only filter, project and write rows in native code.
     if graph.readers[index] != [index + 1] or graph.stages[index].kept or has_visible_parts(graph, index):
         return False
     reader = graph.stages[index + 1]
@@ -45,22 +52,24 @@ def is_pipelined(steps: StageSteps, index: int, ranges: int, raw_bytes: int) -> 
     slots = steps.sizing.slots
     if ranges >= min(slots, config.split_count(raw_bytes, slots)):
         return True
-    # The steps would get fewer tasks, which pays only if they take less time than the column file does.
+    # The row steps would run in fewer tasks, which is worthwhile only if they cost less than the column file.
     writes_text = reader.table is None and reader.left_columns is None
     return not writes_text and not _computes_text(writing)
 
 
 def _computes_text(writing: RowWriting) -> bool:
-    """Whether an expression reads or makes strings or nested values, which is much slower than arithmetic."""
+    """Returns whether an expression reads or produces strings or nested values, which is far slower than arithmetic."""
     columns = writing.columns
     for step in writing.steps:
         results = columns_after(columns, (step,))
-        texts = {column.name for column in (*columns, *results) if is_text(column)}
+        text_columns = {column.name for column in (*columns, *results) if is_text(column)}
         if isinstance(step, Select):
-            used = [(name, *columns_in(value)) for name, value in step.columns if isinstance(value, Call)]
+            columns_per_expression = [
+                (name, *columns_in(value)) for name, value in step.columns if isinstance(value, Call)
+            ]
         else:
-            used = [tuple(step.columns_read or ())]
-        if not all(map(texts.isdisjoint, used)):
+            columns_per_expression = [tuple(step.columns_read or ())]
+        if not all(map(text_columns.isdisjoint, columns_per_expression)):
             return True
         columns = results
     return False

@@ -1,4 +1,4 @@
-"""The reducer of stages of window functions and of joins that give each row one partner."""
+"""The reducer for window functions and single joins (joins with at most one match per left row)."""
 
 from __future__ import annotations
 
@@ -13,9 +13,10 @@ if TYPE_CHECKING:
 
 
 class Analytic(StageKind, frozen=True):
-    """Computes window functions, or joins each row with one partner. It shuffles by itself, if it has to.
+    """Computes window functions, or joins each row with at most one match. Its driver runs any shuffle it needs.
 
-    Its sources are scans without operators. It needs little memory, because its arrays are files if they have to be.
+    Its sources are scans without operators. It needs little memory, because arrays that do not fit are memory-mapped
+    files.
     """
 
     step: AnalyticStep
@@ -38,8 +39,8 @@ class Analytic(StageKind, frozen=True):
 
 
 def fixed_ranges(graph: StageGraph, index: int) -> int | None:
-    """Returns the number of files into which a stage has to divide its rows.
+    """Returns the number of files into which the stage must divide its output.
 
-    Returns 0 if the size of the rows has to decide it, and None if no result depends on it.
+    Returns 0 if the number must be derived from the size of the rows, and None if no result depends on it.
     """
     return (parts_of(graph.files_of(index)) or 0) if has_visible_parts(graph, index) else None

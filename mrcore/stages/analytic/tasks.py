@@ -1,4 +1,6 @@
-"""The tasks of a stage of window functions or of a single join; :mod:`mrcore.stages.analytic.driver` plans them.
+"""The tasks of window functions and single joins (joins with at most one match per left row).
+
+:mod:`mrcore.stages.analytic.driver` plans them. The *operands* are the columns needed to compute the results.
 
 The input is in column files, in Parquet or in a data frame, and is divided into *ranges* of consecutive rows.
 There are three phases:
@@ -52,7 +54,7 @@ if TYPE_CHECKING:
     from mrcore.kernels.values.columns import Columns
 
 BUFFER_BYTES = 2 << 20  # the memory that a task reserves for the batches that it reads and writes
-BLOCKS_SHARE = 4  # the blocks of a shuffle may take a quarter of the memory, beside the encoder's batches
+BLOCKS_SHARE = 4  # shuffle blocks may use a quarter of the memory, in addition to the encoder's batches
 
 
 def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -66,7 +68,10 @@ def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 def run_pipelined(
     spec: TaskSpec, env: TaskEnv, consume: Callable[[tuple[Column, ...], Iterable[Columns]], TaskResult]
 ) -> TaskResult:
-    """Runs the phase ``attach``, which is the spec's last operator, but gives its columns and rows to ``consume``."""
+    """Runs the ``attach`` phase (the spec's last operator), passing its output to ``consume`` instead of a file.
+
+    Returns the result of ``consume``, which receives the output columns and the batches.
+    """
     env.drop()
     with contextlib.ExitStack() as cleanup:
         task = _Task(replace(spec, operators=spec.operators[-1:]), env, cleanup)
@@ -75,6 +80,8 @@ def run_pipelined(
 
 
 class _Task:
+    """One task of a window or single-join stage, with a method for each of the three phases."""
+
     def __init__(self, spec: TaskSpec, env: TaskEnv, cleanup: contextlib.ExitStack) -> None:
         assert isinstance(spec.operator, AnalyticTask) and isinstance(spec.source, RowSource)
         self.work = spec.operator
@@ -89,7 +96,7 @@ class _Task:
             memory -= held_by_reader(self._source.form, self._source.spans, spec.memory)
         if isinstance(spec.target, PartWrite) and spec.target.table is not None:
             memory -= ARROW_MEMORY
-        # Not a method, whose cycle would keep the arrays until the next garbage collection.
+        # A bound method would create a reference cycle, which would keep the arrays until the next garbage collection.
         self._workspace = Workspace(max(0, memory), lambda size: _map_file(size, env, cleanup))
 
     @property
@@ -103,6 +110,7 @@ class _Task:
     # ---- the phases
 
     def distribute(self) -> TaskResult:
+        """Shuffles by key hash either the operands and positions of a range of left rows, or a join's right rows."""
         step = self._step
         if self.work.is_right:
             assert isinstance(step, SingleJoin)
@@ -124,17 +132,18 @@ class _Task:
         return self._shuffle_result(run, blocks)
 
     def evaluate(self) -> TaskResult:
+        """Computes the results of one partition, or of all rows, and shuffles them back to their row ranges."""
         ranges = self._ranges()
         positions = (ROW_NUMBER,) if self.work.runs else ()
         types = _types((*positions, *self._results))
         with self._open_run() as run:
-            blocks = BlockWriter(run, BUFFER_BYTES // BLOCKS_SHARE * run.partitions)  # it holds one range at a time
+            blocks = BlockWriter(run, BUFFER_BYTES // BLOCKS_SHARE * run.partitions)  # buffers one range at a time
 
             def add_batch(range_number: int, partition: int, rows: int, batch: memoryview) -> None:
                 blocks.add(range_number, rows, batch)
 
-            for number, batches in enumerate(self._results_of(ranges, [column.name for column in positions])):
-                encoder = BatchEncoder(types, functools.partial(add_batch, number))
+            for range_index, batches in enumerate(self._results_of(ranges, [column.name for column in positions])):
+                encoder = BatchEncoder(types, functools.partial(add_batch, range_index))
                 for batch in batches:
                     encoder.add(batch)
                 encoder.finish()
@@ -142,6 +151,7 @@ class _Task:
         return self._shuffle_result(run, blocks)
 
     def attach(self) -> TaskResult:
+        """Writes the rows of the task's range, with their result columns, to a part file."""
         spec = self._spec
         assert isinstance(spec.target, PartWrite)
         with open_part(self._env.output, spec.target, sync=spec.sync, disk=self._env.disk) as part:
@@ -163,7 +173,7 @@ class _Task:
     # ---- computing
 
     def _results_of(self, ranges: Sequence[Batches], copied: Sequence[str]) -> Iterator[Iterable[Columns]]:
-        """Yields for each range the batches of its columns ``copied`` and of its results."""
+        """Computes the results, and yields for each range the batches of its ``copied`` columns and result columns."""
         step = self._step
         columns = ranges[0].columns
         if isinstance(step, SingleJoin):
@@ -171,6 +181,7 @@ class _Task:
             for rows in ranges:
                 yield map(join.run, rows.batches)
             return
+        # Window functions need all rows at once. Their results are then sliced back into the ranges.
         batches = itertools.chain.from_iterable([rows.batches for rows in ranges])
         all_rows = Batches(columns, sum(rows.rows for rows in ranges), batches)
         reader = ArrayReader(compute_window(step, all_rows, self._workspace, copied))
@@ -181,16 +192,16 @@ class _Task:
             start = stop
 
     def whole_rows(self) -> Generator[Columns, None, None]:
-        """Yields the kept columns and the results of the task's range."""
+        """Yields the output batches of the task's range: the retained input columns, followed by the results."""
         step = self._step
         spans = self._source.spans
-        unread = step.kept
+        columns_to_scan = step.kept
         if self.work.runs:
             results = self._shuffled_results()
         elif isinstance(step, Over):
             # If the functions load all kept columns anyway, a second scan is not needed.
             are_loaded = {name for function in step.functions for name in function.inputs}.issuperset(step.kept)
-            unread = () if are_loaded else step.kept
+            columns_to_scan = () if are_loaded else step.kept
             operands = self._scan(spans, self._operands(), is_last=are_loaded)
             results = compute_window(step, operands, self._workspace, step.kept if are_loaded else ())
         else:
@@ -198,21 +209,25 @@ class _Task:
             join = build_join(step, self._right_rows(), rows.columns, step.kept, self._workspace)
             yield from map(join.run, rows.batches)
             return
-        kept = self._scan(spans, self._columns(unread), is_last=True)
-        reader = ArrayReader(results, _types(kept.columns), range(len(kept.columns)))
-        if not kept.columns:
-            yield from (reader.read(first, min(BATCH, kept.rows - first)) for first in range(0, kept.rows, BATCH))
+        # Scan the remaining input columns, and append the matching slice of the results to each batch.
+        input_rows = self._scan(spans, self._columns(columns_to_scan), is_last=True)
+        reader = ArrayReader(results, _types(input_rows.columns), range(len(input_rows.columns)))
+        if not input_rows.columns:
+            yield from (
+                reader.read(start, min(BATCH, input_rows.rows - start)) for start in range(0, input_rows.rows, BATCH)
+            )
             return
-        first = 0
-        for batch in kept.batches:
-            yield reader.read(first, batch.rows, batch)
-            first += batch.rows
+        start = 0
+        for batch in input_rows.batches:
+            yield reader.read(start, batch.rows, batch)
+            start += batch.rows
 
     def _shuffled_results(self) -> list[Array]:
-        """Returns the results that tasks of the phase ``evaluate`` have left for this range."""
+        """Reads the results that the ``evaluate`` tasks wrote for this range, and returns them in row order."""
         work = self.work
         spans = self._source.spans
         arrays = [Array(self._workspace, column.type, _count_rows(spans)) for column in self._results]
+        # A single evaluate task writes the results in row order. Several tasks tag each result with its row position.
         has_positions = len(work.runs) > 1
         first_position = _first_position(spans)
         for batch in self._read_runs(work.runs, (ROW_NUMBER, *self._results) if has_positions else self._results):
@@ -226,7 +241,7 @@ class _Task:
     # ---- reading
 
     def _ranges(self) -> list[Batches]:
-        """Returns the operands that a task of the phase ``evaluate`` gets of each range."""
+        """Returns the input of an ``evaluate`` task: its operands from each row range, either shuffled or scanned."""
         work = self.work
         if work.runs:
             columns = (*self._operands(), ROW_NUMBER)
@@ -243,6 +258,7 @@ class _Task:
         return ranges
 
     def _right_rows(self) -> Batches:
+        """Returns the right rows of a join: this task's partition if they were shuffled, otherwise its side input."""
         work = self.work
         if work.right_runs:
             return Batches(self._right_columns, work.right_rows, self._read_runs(work.right_runs, self._right_columns))
@@ -253,6 +269,7 @@ class _Task:
         return self._columns(self._step.operands)
 
     def _columns(self, names: Iterable[str]) -> tuple[Column, ...]:
+        """Returns the input columns with the given names, in that order and without duplicates."""
         columns = {column.name: column for column in self._source.columns}
         return tuple([columns[name] for name in dict.fromkeys(names)])
 
@@ -261,6 +278,7 @@ class _Task:
         return self._read(RowSource(tuple(spans), self._source.form, columns), is_last=is_last)
 
     def _read(self, source: RowSource, *, is_last: bool = False) -> Batches:
+        """Returns lazy batches of ``source`` that verify the row count. Bytes count as progress only if ``is_last``."""
         env = self._env
         rows = _count_rows(source.spans)
 
@@ -276,6 +294,7 @@ class _Task:
         return Batches(source.columns, rows, read())
 
     def _read_runs(self, names: Sequence[bytes], columns: Sequence[Column]) -> Iterator[Columns]:
+        """Yields the batches of this task's partition from the named run files."""
         partition = self._spec.task
         paths = [self._env.run_file(name, partition) for name in names]
         yield from read_partition(paths, partition, _types(columns), self._env.progress)
@@ -310,10 +329,12 @@ class _Task:
 
 
 def _map_file(size: int, env: TaskEnv, cleanup: contextlib.ExitStack) -> mmap.mmap:
-    """Returns a buffer in a file without a name. Its space is reserved, or a write to a full disk would raise SIGBUS.
+    """Returns a writable buffer that is backed by an unnamed temporary file.
+
+    The disk space is allocated up front, because writing to a mapping on a full disk would raise SIGBUS.
 
     Raises:
-        BudgetError, DiskFullError: there is no room for it.
+        BudgetError, DiskFullError: the disk budget or the free space is insufficient.
     """
     if env.disk is not None:
         cleanup.callback(env.disk.give, env.disk.take(size, env.output))
@@ -323,12 +344,13 @@ def _map_file(size: int, env: TaskEnv, cleanup: contextlib.ExitStack) -> mmap.mm
 
 
 def _with_positions(source: Batches, first: int) -> Batches:
-    """Returns the rows with their positions in one more column."""
+    """Returns ``source`` with an extra column of row numbers, starting at ``first``."""
     numbers = RowNumbers(_types(source.columns), first)
     return Batches((*source.columns, ROW_NUMBER), source.rows, map(numbers.add, source.batches))
 
 
 def _first_position(spans: Sequence[Span]) -> int:
+    """Returns the index of the spans' first row within the whole input, or 0 if there are no spans."""
     return spans[0].rows + (spans[0].row_range or (0,))[0] if spans else 0
 
 
