@@ -43,4 +43,6 @@ def fixed_ranges(graph: StageGraph, index: int) -> int | None:
 
     Returns 0 if the number must be derived from the size of the rows, and None if no result depends on it.
     """
-    return (parts_of(graph.files_of(index)) or 0) if has_visible_parts(graph, index) else None
+    if not has_visible_parts(graph, index):
+        return None
+    return parts_of(graph.files_of(index)) or 0

@@ -351,7 +351,11 @@ def _with_positions(source: Batches, first: int) -> Batches:
 
 def _first_position(spans: Sequence[Span]) -> int:
     """Returns the index of the spans' first row within the whole input, or 0 if there are no spans."""
-    return spans[0].rows + (spans[0].row_range or (0,))[0] if spans else 0
+    if not spans:
+        return 0
+    first_span = spans[0]
+    row_in_file = first_span.row_range[0] if first_span.row_range else 0
+    return first_span.rows + row_in_file
 
 
 def _count_rows(spans: Iterable[Span]) -> int:
