@@ -1,13 +1,14 @@
 """The ledger: the part of the scheduler's state that survives a crash.
 
-It holds what the records of the journal say, and nothing else. Only :meth:`Ledger.apply` changes it, in a scheduler
-that runs as in one that recovers, so both have the same ledger by construction. What runs where, which workers live and
-which attempts are slow is not in it: a new coordinator finds that out anew.
+The ledger is derived from the journal records alone. Only :meth:`Ledger.apply` changes it, both in normal operation and
+during recovery, so a recovered ledger equals the original by construction. It does not record which attempts run where,
+which workers are alive or which attempts are slow: a new coordinator rediscovers that.
 
-Each task is a row over several arrays: some 29 bytes, and 8 for each counter. A snapshot has these arrays in
-little-endian order, and the rest in msgpack: see ``_Image``. The five arrays of a stage are the committed attempt (i32,
--1 for none), the index of the holder (i32, -1 for shared storage), the bytes of the output (i64), its checksum (u64)
-and the failures that count (u16). Each counter is an array of i64.
+Task state is stored in parallel arrays: about 29 bytes per task, plus 8 per counter. A snapshot stores these arrays in
+little-endian order and everything else as msgpack (see ``_Image``). The five arrays of a stage are the committed
+attempt (i32, -1 for none), the index of the holder, which is the worker that stores the output (i32, -1 for shared
+storage), the output size in bytes (i64), the output checksum (u64) and the number of failures charged to the task
+(u16). Each counter is an array of i64.
 """
 
 from __future__ import annotations
@@ -41,25 +42,26 @@ from mrcore.scheduler.spec import JobOptions, StageSpec
 from mrcore.scheduler.stage_ledger import NO_ATTEMPT, SHARED, StageLedger
 
 ENDED_MAX = 1000
-"""How many ended jobs and removed datasets are remembered, so that what comes again is not done again."""
+"""How many ended jobs, and how many removed datasets, are remembered in order to recognize duplicate requests."""
 EVICTED_MAX = 1000
 """How many evicted workers are remembered."""
 
 
 class JobLedger:
-    """What is durable of a job.
+    """The durable state of a job.
 
     Attributes:
-        name: of the job.
-        specs: of its stages.
-        stages: their ledgers, in the same order; empty once the job has ended.
-        options: as submitted the last time.
-        payload: the driver's own bytes.
-        counters: sums over the tasks.
-        skipped: how many records its tasks skip, all together.
-        outcome: a final state of the job, or empty.
-        error: of a job that failed.
-        published: for a job that succeeded, by stage, the attempts whose output has a final name; not in a snapshot.
+        name: the job's name.
+        specs: the specification of each stage.
+        stages: the ledger of each stage, in the same order; empty once the job has ended.
+        options: the most recently submitted options.
+        payload: opaque bytes supplied by the driver.
+        counters: counter totals over all tasks.
+        skipped: the total number of bad input records that the tasks skip.
+        outcome: the job's final state, or empty while it runs.
+        error: the error message if the job failed.
+        published: for a successful job, the committed attempt numbers of each final stage, whose outputs have their
+            final names. Snapshots omit this.
     """
 
     __slots__ = (
@@ -79,23 +81,23 @@ class JobLedger:
         self.published: dict[int, array[int]] = {}
 
     def finals(self) -> list[int]:
-        """Returns the stages that no other stage of the job reads."""
-        read = {index for spec in self.specs for index in spec.reads}
-        return [index for index in range(len(self.specs)) if index not in read]
+        """Returns the indexes of the final stages, which no other stage of the job reads."""
+        source_indexes = {index for spec in self.specs for index in spec.reads}
+        return [index for index in range(len(self.specs)) if index not in source_indexes]
 
 
 class Ledger:
-    """Jobs and what is committed of them.
+    """The scheduler's durable state: jobs, their committed attempts, datasets and evicted workers.
 
     Attributes:
-        life: how many coordinators have begun.
-        jobs: by name, the running ones and the last ones that ended; the latter in the order in which they ended.
-        holders: names of workers, by number; forgotten when no job runs.
-        datasets: by name, those that are written and not removed.
-        waiting: jobs of drivers that wait for another driver as long as it takes.
-        past: ids of datasets that were written and removed, the last ones. Who writes one again, has not heard that.
-        evicted: by name, workers that get no attempts any more, with the evidence.
-        lot: that of the last answer.
+        life: the coordinator's incarnation number, which is how many times a coordinator has started.
+        jobs: the running and recently ended jobs, by name. Ended jobs are in the order in which they ended.
+        holders: the names of workers that store outputs, indexed by holder number; cleared when no job is running.
+        datasets: the existing datasets, by name.
+        waiting: the names of jobs whose driver has left and that wait indefinitely for another driver.
+        past: the ids of recently removed datasets. A request to write one of these ids again is a stale retry.
+        evicted: the eviction record, with its evidence, of each worker that no longer gets attempts, by worker name.
+        lot: the seed for choosing verifying workers, from the latest ``AnswerGiven`` record.
     """
 
     __slots__ = (
@@ -112,7 +114,7 @@ class Ledger:
         self.past: dict[str, None] = {}
         self.evicted: dict[str, WorkerEvicted] = {}
         self._numbers: dict[str, int] = {"": SHARED}
-        self._ended = 0  # of jobs
+        self._ended = 0  # number of ended jobs in self.jobs
         self._appliers: dict[type, Any] = {
             AttemptCommitted: self._commit,
             AttemptCharged: self._charge,
@@ -132,25 +134,28 @@ class Ledger:
         }
 
     def apply(self, record: Record) -> None:
-        """Changes the ledger as a record says. It raises an error if a record makes no sense, which is a defect."""
+        """Applies a journal record. A record that contradicts the ledger is a bug and raises an exception."""
         self._appliers[type(record)](record)
 
     def holder_number(self, name: str) -> int | None:
-        """Returns the number of a worker among the holders; None if it has held nothing."""
+        """Returns a worker's index in ``holders``, or None if it has not stored any output."""
         return self._numbers.get(name)
 
     def is_holder(self, worker: str, job: str) -> bool:
-        """Whether a worker holds an output of a job. Cost: a look at each task, some ns."""
+        """Whether a worker stores any output of a job. Scans all tasks, at a few nanoseconds each."""
         number = self._numbers.get(worker)
         return number is not None and any(number in stage.holders for stage in self.jobs[job].stages)
 
     def may_have_output(self, attempt: AttemptId) -> bool:
-        """Whether an attempt's output is that of its task, or was when the job succeeded, as far as this is known."""
+        """Whether an attempt is its task's committed attempt, or was when the job succeeded.
+
+        Also returns True if the job succeeded and its committed attempts are no longer known.
+        """
         job = self.jobs.get(attempt.job)
         if job is None:
             return False
         if job.outcome == "succeeded" and not job.published:
-            return True  # a snapshot does not say
+            return True  # restored from a snapshot, which omits job.published
         stages = {index: stage.attempts for index, stage in enumerate(job.stages)} or job.published
         attempts = stages.get(attempt.stage, ())
         return 0 <= attempt.task < len(attempts) and attempts[attempt.task] == attempt.attempt != NO_ATTEMPT
@@ -167,6 +172,7 @@ class Ledger:
         self.jobs[record.job].options = record.options
 
     def _commit(self, record: AttemptCommitted) -> None:
+        """Stores a committed attempt's output metadata and result, and updates the job's counter totals."""
         job = self.jobs[record.job]
         stage = job.stages[record.stage]
         task = record.task
@@ -176,6 +182,7 @@ class Ledger:
             stage.holders[task] = self._number(record.holder)
         stage.sizes[task] = record.output_bytes
         stage.checks[task] = record.output_check
+        # A recomputed task replaces its earlier counter values, so add only the difference to the totals.
         totals = job.counters
         counters = record.counters
         for name, count in counters.items():
@@ -195,6 +202,7 @@ class Ledger:
             stage.settle(task, record.attempt)
 
     def _lose(self, record: OutputLost) -> None:
+        """Clears a task's committed output, and records that its attempt can never be committed again."""
         stage = self.jobs[record.job].stages[record.stage]
         task = record.task
         assert stage.attempts[task] == record.attempt
@@ -203,7 +211,7 @@ class Ledger:
         stage.sizes[task] = 0
         stage.checks[task] = 0
         stage.digests.pop(task, None)
-        stage.results.pop(task, None)  # its counters stay: there may be no other attempt
+        stage.results.pop(task, None)  # keep the counters, since the task may never run again
         stage.spent.setdefault(task, []).append(record.attempt)
 
     def _share(self, record: OutputShared) -> None:
@@ -212,6 +220,7 @@ class Ledger:
         stage.holders[record.task] = SHARED
 
     def _charge(self, record: AttemptCharged) -> None:
+        """Counts a failure against a task, and against the input record that caused it if that is known."""
         stage = self.jobs[record.job].stages[record.stage]
         stage.failures[record.task] += 1
         stage.spent.setdefault(record.task, []).append(record.attempt)
@@ -224,11 +233,12 @@ class Ledger:
         stage = job.stages[record.stage]
         stage.skipped.setdefault(record.task, []).append(record.record)
         stage.charged.pop((record.task, record.record), None)
-        stage.failures[record.task] = 0  # it gets past the record now, so it may fail again
+        stage.failures[record.task] = 0  # the bad record is skipped from now on, so the task gets all its retries back
         job.skipped += 1
 
     def _end(self, record: JobEnded) -> None:
-        # behind those that ended before it
+        """Records a job's outcome, frees its per-task state, and drops the oldest ended job if too many are kept."""
+        # Reinsert the job to keep ended jobs in the order in which they ended.
         job = self.jobs.pop(record.job)
         self.jobs[record.job] = job
         job.outcome = record.outcome
@@ -236,14 +246,14 @@ class Ledger:
         if record.outcome == "succeeded":
             job.published = {index: job.stages[index].attempts for index in job.finals()}
         job.stages = []
-        # Nobody asks any more where the input of a task was. It takes some 200 bytes a task, and many jobs are kept.
+        # Drop the input sizes and locations: they take about 200 bytes per task, and many ended jobs are kept.
         job.specs = tuple([msgspec.structs.replace(spec, task_bytes=0, hosts=()) for spec in job.specs])
         self._ended += 1
-        if self._ended == len(self.jobs):  # no job runs, so nobody asks for holders
+        if self._ended == len(self.jobs):  # no job is running, so no holder number is in use
             self.holders.clear()
             self._numbers = {"": SHARED}
         if self._ended > ENDED_MAX:
-            del self.jobs[next(name for name, known in self.jobs.items() if known.outcome)]
+            del self.jobs[next(name for name, candidate in self.jobs.items() if candidate.outcome)]
             self._ended -= 1
 
     def _add_dataset(self, record: DatasetWritten) -> None:
@@ -273,6 +283,7 @@ class Ledger:
         self.evicted.pop(record.worker, None)
 
     def _number(self, holder: str) -> int:
+        """Returns a worker's index in ``holders``, appending the worker if it is new."""
         number = self._numbers.get(holder)
         if number is None:
             number = len(self.holders)
@@ -282,6 +293,8 @@ class Ledger:
 
 
 class _StageImage(msgspec.Struct, frozen=True, array_like=True):
+    """The serialized form of a ``StageLedger``."""
+
     arrays: tuple[bytes, bytes, bytes, bytes, bytes]
     counters: tuple[tuple[str, bytes], ...]
     results: tuple[tuple[int, bytes], ...]
@@ -293,11 +306,13 @@ class _StageImage(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _JobImage(msgspec.Struct, frozen=True, array_like=True):
+    """The serialized form of a ``JobLedger``."""
+
     name: str
     specs: tuple[StageSpec, ...]
     options: JobOptions
     payload: bytes
-    counters: tuple[tuple[str, int | str], ...]  # in decimal digits where 64 bits are too few for a sum
+    counters: tuple[tuple[str, int | str], ...]  # a total that exceeds 64 bits is a decimal string
     skipped: int
     outcome: str
     error: str
@@ -305,6 +320,8 @@ class _JobImage(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _Image(msgspec.Struct, frozen=True, array_like=True):
+    """The serialized form of a ``Ledger``: the root of a snapshot."""
+
     life: int
     holders: tuple[str, ...]
     jobs: tuple[_JobImage, ...]
@@ -316,7 +333,7 @@ class _Image(msgspec.Struct, frozen=True, array_like=True):
 
 
 def encode_ledger(ledger: Ledger, only: str = "") -> bytes:
-    """Returns a snapshot, of all or of one job; equal ledgers give equal bytes."""
+    """Returns a snapshot of the ledger, or of just the job named ``only``. Equal ledgers give equal bytes."""
     jobs = tuple(
         _JobImage(
             job.name,
@@ -347,7 +364,7 @@ def encode_ledger(ledger: Ledger, only: str = "") -> bytes:
 
 
 def decode_ledger(snapshot: bytes) -> Ledger:
-    """Returns the ledger of a snapshot.
+    """Restores a ledger from a snapshot.
 
     Raises:
         msgspec.DecodeError: the bytes are not a snapshot.
@@ -357,24 +374,25 @@ def decode_ledger(snapshot: bytes) -> Ledger:
     ledger.life = image.life
     for holder in image.holders:
         ledger._number(holder)
-    for one in image.jobs:
-        job = JobLedger(one.name, one.specs, one.options, one.payload)
-        ledger.jobs[one.name] = job
-        job.counters.update((name, int(total)) for name, total in one.counters)
-        job.skipped = one.skipped
-        job.outcome = one.outcome
-        job.error = one.error
-        job.stages = [_stage_of(stage) for stage in one.stages]
-        ledger._ended += bool(one.outcome)
-    ledger.datasets.update((one.name, one) for one in image.datasets)
+    for job_image in image.jobs:
+        job = JobLedger(job_image.name, job_image.specs, job_image.options, job_image.payload)
+        ledger.jobs[job_image.name] = job
+        job.counters.update((name, int(total)) for name, total in job_image.counters)
+        job.skipped = job_image.skipped
+        job.outcome = job_image.outcome
+        job.error = job_image.error
+        job.stages = [_stage_of(stage) for stage in job_image.stages]
+        ledger._ended += bool(job_image.outcome)
+    ledger.datasets.update((dataset.name, dataset) for dataset in image.datasets)
     ledger.waiting.update(dict.fromkeys(image.waiting))
     ledger.past.update(dict.fromkeys(image.past))
-    ledger.evicted.update((one.worker, one) for one in image.evicted)
+    ledger.evicted.update((eviction.worker, eviction) for eviction in image.evicted)
     ledger.lot = image.lot
     return ledger
 
 
 def _stage_image(stage: StageLedger) -> _StageImage:
+    """Converts a stage's ledger to its serialized form."""
     return _StageImage(
         (
             _packed(stage.attempts),
@@ -394,6 +412,7 @@ def _stage_image(stage: StageLedger) -> _StageImage:
 
 
 def _stage_of(image: _StageImage) -> StageLedger:
+    """Restores a stage's ledger from its serialized form."""
     stage = StageLedger(0)
     columns = (stage.attempts, stage.holders, stage.sizes, stage.checks, stage.failures)
     for column, packed in zip(columns, image.arrays, strict=True):
@@ -411,6 +430,7 @@ def _stage_of(image: _StageImage) -> StageLedger:
 
 
 def _packed(values: array[int]) -> bytes:
+    """Returns the array's contents as little-endian bytes."""
     if sys.byteorder == "big":
         values = values[:]
         values.byteswap()
@@ -418,6 +438,7 @@ def _packed(values: array[int]) -> bytes:
 
 
 def _unpack(values: array[int], packed: bytes) -> None:
+    """Fills the empty array ``values`` from little-endian bytes."""
     values.frombytes(packed)
     if sys.byteorder == "big":
         values.byteswap()

@@ -1,4 +1,4 @@
-"""Makes the ledger that a journal has come to."""
+"""Rebuilds the ledger by replaying a journal."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ if TYPE_CHECKING:
 
 
 def read_ledger(snapshot: bytes | None, records: Iterable[bytes]) -> Ledger:
-    """Returns what a journal has come to.
+    """Returns the ledger that results from replaying journal records on top of a snapshot.
 
     Args:
-        snapshot: None if there is none.
-        records: those after the snapshot, as :func:`mrcore.scheduler.records.encode_record` encoded them.
+        snapshot: the latest snapshot, or None to start from an empty ledger.
+        records: the records written after the snapshot, encoded by :func:`mrcore.scheduler.records.encode_record`.
 
     Raises:
-        msgspec.DecodeError: the snapshot or a record is something else.
+        msgspec.DecodeError: the snapshot or a record is malformed.
     """
     ledger = decode_ledger(snapshot) if snapshot is not None else Ledger()
     for record in records:

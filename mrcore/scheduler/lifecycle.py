@@ -1,7 +1,7 @@
-"""Jobs: how they begin, how their stages open and close, and how they end.
+"""The job lifecycle: admitting a job, opening and completing its stages, and ending it.
 
-A stage may read stages of other jobs. While both jobs run, these are sources and readers like those within a job. A job
-that ends takes those with it that still have to read its outputs.
+A stage may read stages of other jobs. While both jobs run, such stages are linked as source and reader, just like
+stages within one job. When a job ends, every job that still has to read its outputs fails.
 """
 
 from __future__ import annotations
@@ -27,23 +27,30 @@ if TYPE_CHECKING:
 
 
 def submit(core: Core, event: JobSubmitted) -> None:
-    """Admits a new job; reports again how one ended that has; takes over changed options for one that runs."""
-    known = core.ledger.jobs.get(event.job)
-    if known is None:
+    """Handles a job submission, which may be a duplicate.
+
+    A new job is validated and admitted. For a job that has already ended, the outcome is reported again. A running job
+    switches to the submitted options if they are valid.
+    """
+    existing = core.ledger.jobs.get(event.job)
+    if existing is None:
         if error := check_job(event.stages, event.options) or _check_reads(core, event.stages):
             core.actions.append(EndJob(event.job, "failed", error))
             return
         core.journal(JobAdmitted(event.job, event.stages, event.options, event.payload))
         _commit_finished(core, event)
         begin(core, [core.ledger.jobs[event.job]])
-    elif known.outcome:
-        core.actions.append(EndJob(event.job, known.outcome, known.error))
-    elif event.options != known.options and not check_job(known.specs, event.options):
+    elif existing.outcome:
+        core.actions.append(EndJob(event.job, existing.outcome, existing.error))
+    elif event.options != existing.options and not check_job(existing.specs, event.options):
         change_options(core, core.jobs[event.job], event.options)
 
 
 def _commit_finished(core: Core, event: JobSubmitted) -> None:
-    """Commits the first finished attempt of each task. A holder must have a lease, whose end would reveal its loss."""
+    """Commits attempts that finished before the job was submitted, taking the first one for each task.
+
+    An output stored on a worker without a lease is ignored, because no lease expiry would reveal its loss.
+    """
     stages = core.ledger.jobs[event.job].stages
     for record in event.finished:
         holder = core.workers.get(record.holder)
@@ -55,19 +62,19 @@ def _commit_finished(core: Core, event: JobSubmitted) -> None:
 
 
 def change_options(core: Core, job: Job, options: JobOptions) -> None:
-    """Gives a running job other options."""
+    """Replaces the options of a running job, and cancels attempts, reruns tasks or ends the job accordingly."""
     core.journal(OptionsChanged(job.ledger.name, options))
     core.has_new_pending = True
     _leave_builds(core, job)
     for stage in job.stages:
-        if stage.vanished and stage.is_needed():  # the job is no longer held, so all its outputs are wanted
+        if stage.vanished and stage.is_needed():  # without the hold option, all final outputs are needed
             _want_all(core, stage)
             reopen(core, stage)
     _finish(core, job)
 
 
 def _leave_builds(core: Core, job: Job) -> None:
-    """Stops the attempts of a job in workers of a build that it no longer wants."""
+    """Cancels and requeues a job's attempts on workers that lack the software build it now requires."""
     build = job.ledger.options.build
     running = [attempt for stage in job.stages for attempts in stage.running.values() for attempt in attempts]
     for attempt in running:
@@ -77,24 +84,25 @@ def _leave_builds(core: Core, job: Job) -> None:
 
 
 def _check_reads(core: Core, stages: tuple[StageSpec, ...]) -> str | None:
-    """Returns what is wrong with the stages of other jobs that a new job reads, or None."""
+    """Validates a new job's references to stages of other jobs. Returns an error message, or None."""
     for name, index in [read for stage in stages for read in stage.reads_steps]:
         job = core.jobs.get(name)
         if job is None:
-            return _gone(name) if name in core.ledger.jobs else f"it reads job {name}, and nobody has submitted that"
+            return _gone(name) if name in core.ledger.jobs else f"it reads job {name}, which has not been submitted"
         if not 0 <= index < len(job.stages):
             return f"it reads stage {index} of job {name}, which has {len(job.stages)} stages"
     return None
 
 
 def _gone(name: str) -> str:
+    """Returns the error message for a job that depends on the ended job ``name``."""
     return f"it reads job {name}, which has ended: hold a job until no other one reads it"
 
 
 def begin(core: Core, ledgers: list[JobLedger]) -> None:
-    """Begins jobs that are new or that the journal knew: opens their stages as far as their inputs are there.
+    """Starts new or recovered jobs, opening every stage whose inputs are available.
 
-    A job comes behind those that it reads.
+    In ``ledgers``, each job must come after the jobs that it reads.
     """
     jobs = [_make(core, ledger) for ledger in ledgers]
     _mark_unread(jobs)
@@ -105,6 +113,7 @@ def begin(core: Core, ledgers: list[JobLedger]) -> None:
 
 
 def _make(core: Core, ledger: JobLedger) -> Job:
+    """Builds a job's in-memory state from its ledger, adds the job to the scheduler and returns it."""
     core.submitted += 1
     job = Job(ledger, core.submitted)
     core.jobs[ledger.name] = job
@@ -112,8 +121,8 @@ def _make(core: Core, ledger: JobLedger) -> Job:
     for index, spec in enumerate(ledger.specs):
         stage = Stage(job, index, spec, ledger.stages[index])
         job.stages.append(stage)
-        for name, read in spec.reads_steps:
-            _link(core, stage, name, read)
+        for name, source_index in spec.reads_steps:
+            _link(core, stage, name, source_index)
     for stage in job.stages:
         if stage.is_final:
             job.finals += 1
@@ -122,7 +131,7 @@ def _make(core: Core, ledger: JobLedger) -> Job:
 
 
 def _link(core: Core, stage: Stage, name: str, index: int) -> None:
-    """Makes a stage of another job a source."""
+    """Adds stage ``index`` of job ``name`` as a source of ``stage``, or records that this job has ended."""
     job = core.jobs.get(name)
     if job is None:
         stage.gone = name
@@ -135,8 +144,9 @@ def _link(core: Core, stage: Stage, name: str, index: int) -> None:
 
 
 def _begin_stage(core: Core, stage: Stage) -> None:
+    """Moves a stage of a new or recovered job to the state that its committed tasks and its inputs imply."""
     if stage.state == stages_of.COMPLETE:
-        return  # with the last one that it reads
+        return  # it was completed together with its last source
     if stage.state == stages_of.CLOSED and not stage.pending and (stage.committed or stage.gone):
         complete(core, stage, stages_of.RESTORED)
         return
@@ -148,9 +158,10 @@ def _begin_stage(core: Core, stage: Stage) -> None:
 
 
 def _mark_unread(jobs: list[Job]) -> None:
-    """After a recovery, marks lost outputs that nobody has to read any more, so that they are not made again.
+    """After recovery, marks tasks whose lost outputs are no longer needed as vanished, so that they do not rerun.
 
-    A stage that reads a job which has ended was complete then; else its own job would have ended, too.
+    Stages are visited in reverse order, readers before their sources. A stage that reads an ended job needs no rerun
+    either: it was complete when that job ended, or else its own job would have failed.
     """
     done: set[Stage] = set()
     for stage in [stage for job in reversed(jobs) for stage in reversed(job.stages)]:
@@ -167,11 +178,14 @@ def _mark_unread(jobs: list[Job]) -> None:
 
 
 def check(core: Core, stage: Stage) -> None:
-    """Opens a stage whose inputs are there and completes one whose tasks are all committed; then checks its readers."""
-    changed = [stage]  # a loop, not a recursion: a job may be a chain of STAGES_MAX
-    for stage in changed:
+    """Advances a stage as far as possible, and then the stages that depend on it.
+
+    A stage opens once its inputs are available, and completes once all its tasks are committed.
+    """
+    worklist = [stage]  # iterate rather than recurse: a job may be a chain of STAGES_MAX stages
+    for stage in worklist:
         if not stage.job.is_running:
-            continue  # it ended with a job that it reads
+            continue  # the job failed because a job that it reads has ended
         if stage.state == stages_of.CLOSED or stage.state == stages_of.FETCHING:
             if stage.inputs_complete():
                 stage.state = core.stage.step(stage.state, stages_of.INPUTS_COMPLETE)
@@ -181,37 +195,37 @@ def check(core: Core, stage: Stage) -> None:
                 stage.state = core.stage.step(stage.state, stages_of.INPUTS_NEAR)
                 core.has_new_pending = True
         if stage.is_active and stage.is_done:
-            changed += _close(core, stage, stages_of.ALL_COMMITTED)
+            worklist += _close(core, stage, stages_of.ALL_COMMITTED)
 
 
 def complete(core: Core, stage: Stage, event: int = stages_of.ALL_COMMITTED) -> None:
-    """Completes a stage whose tasks are all committed, and checks its readers."""
+    """Completes a stage whose tasks are all committed, and advances the stages that read it."""
     for reader in _close(core, stage, event):
         check(core, reader)
 
 
 def _close(core: Core, stage: Stage, event: int) -> list[Stage]:
-    """Makes a stage complete; returns its readers, which the caller has to check."""
+    """Marks a stage complete. Returns the stages that read it, which the caller must pass to :func:`check`."""
     stage.state = core.stage.step(stage.state, event)
     core.completed = True
     if stage.is_final:
         stage.job.finals -= 1
         _finish(core, stage.job)
-    return list(stage.readers)  # a copy, because jobs that end leave it
+    return list(stage.readers)  # copied, because ending a job removes its stages from this list
 
 
 def _finish(core: Core, job: Job) -> None:
-    """Ends a job that is not held, if its final outputs are all there and none is on a worker's disk alone."""
+    """Ends a job successfully if all its final outputs are committed and published, unless it has the hold option."""
     if not (job.finals or job.unpublished or job.ledger.options.hold) and job.is_running:
         end(core, job, jobs_of.COMPLETED, "")
 
 
 def share(core: Core, event: OutputPublished) -> None:
-    """Notes that an output does not need its holder any more, and tells its readers of the new place."""
+    """Records that an output has moved from its worker to shared storage, and queues a notification for readers."""
     stage = core.stage_of(event.attempt)
     (name, index, task, number) = event.attempt
     if stage is None or number == NO_ATTEMPT or stage.ledger.attempts[task] != number:
-        return  # it was lost meanwhile, and is made again
+        return  # the output has since been lost and is being recomputed
     if stage.ledger.holders[task] == SHARED:
         return
     core.journal(OutputShared(name, index, task, number))
@@ -224,13 +238,13 @@ def share(core: Core, event: OutputPublished) -> None:
 
 
 def reopen(core: Core, stage: Stage) -> None:
-    """Reopens a complete stage that has tasks to do again, and earlier stages whose lost outputs these tasks need."""
-    opened = [stage]
-    for stage in opened:
+    """Reopens a complete stage that has tasks to rerun, and the earlier stages whose lost outputs these tasks need."""
+    worklist = [stage]
+    for stage in worklist:
         if stage.state != stages_of.COMPLETE or not stage.job.is_running:
-            continue  # it is open already: two stages read it
+            continue  # already reopened through another reader, or its job has ended
         if stage.gone:
-            doom(core, stage.job, f"an output is lost, and cannot be made again: {_gone(stage.gone)}")
+            doom(core, stage.job, f"an output is lost and cannot be recomputed: {_gone(stage.gone)}")
             continue
         event = stages_of.OUTPUT_LOST if stage.inputs_complete() else stages_of.BOTH_LOST
         stage.state = core.stage.step(stage.state, event)
@@ -238,11 +252,11 @@ def reopen(core: Core, stage: Stage) -> None:
         for source in stage.sources:
             _want_all(core, source)
             if source.pending:
-                opened.append(source)
+                worklist.append(source)
 
 
 def _want_all(core: Core, stage: Stage) -> None:
-    """Has outputs made again that were lost when nobody had to read them."""
+    """Requeues a stage's vanished tasks, whose outputs were lost at a time when no reader needed them."""
     is_due = stage.vanished and stage.job.is_running
     for task, state in enumerate(stage.tasks if is_due else ()):
         if state == VANISHED:
@@ -252,7 +266,7 @@ def _want_all(core: Core, stage: Stage) -> None:
 
 
 def want(core: Core, stage: Stage, task: int) -> None:
-    """Has one output made again that was lost when nobody had to read it, because somebody asks for it now."""
+    """Requeues a task whose output is needed now, if that output was lost at a time when no reader needed it."""
     if stage.tasks[task] == VANISHED:
         stage.tasks[task] = core.task.step(VANISHED, WANTED)
         stage.vanished -= 1
@@ -261,41 +275,40 @@ def want(core: Core, stage: Stage, task: int) -> None:
 
 
 def cancel(core: Core, event: JobCancelled) -> None:
-    """Cancels a running job; of one that has ended, it reports the end again."""
+    """Cancels a running job. If the job has already ended, reports its outcome again."""
     job = core.jobs.get(event.job)
     if job is not None:
         end(core, job, jobs_of.CANCEL, "")
-    elif (known := core.ledger.jobs.get(event.job)) is not None:
-        core.actions.append(EndJob(event.job, known.outcome, known.error))
+    elif (ended_job := core.ledger.jobs.get(event.job)) is not None:
+        core.actions.append(EndJob(event.job, ended_job.outcome, ended_job.error))
 
 
 def doom(core: Core, job: Job, error: str, by: AttemptId | None = None) -> None:
-    """Fails a job that cannot succeed any more, perhaps because of the attempt ``by``. Only the first reason counts."""
+    """Fails a job unless it has already ended. ``by`` is the attempt that caused the failure, if any."""
     if job.is_running:
         end(core, job, jobs_of.DOOMED, error, by)
 
 
 def end(core: Core, job: Job, event: int, error: str, by: AttemptId | None = None) -> None:
-    """Ends a job, and those that still have to read its outputs.
-
-    It writes that to the journal, tells attempts to stop, and tells those who wait how the job ended.
+    """Ends a job, and fails every job that still has to read its outputs.
 
     Args:
-        core: of the scheduler.
-        job: a running one.
-        event: of the job's table.
-        error: why, if it failed.
-        by: the attempt whose failure ends it.
+        core: the scheduler's state.
+        job: a running job.
+        event: the event of the job state machine that determines the outcome.
+        error: the error message if the job failed.
+        by: the attempt whose failure ends the job, if any.
     """
     _end_alone(core, job, event, error, by)
-    bereft = _unlink(job)
-    for reader in bereft:  # a loop, not a recursion: each job may read the one before it
+    blocked_readers = _unlink(job)
+    for reader in blocked_readers:  # iterate rather than recurse: the chain of dependent jobs may be long
         if reader.job.is_running:
             _end_alone(core, reader.job, jobs_of.DOOMED, _gone(reader.gone))
-            bereft += _unlink(reader.job)
+            blocked_readers += _unlink(reader.job)
 
 
 def _end_alone(core: Core, job: Job, event: int, error: str, by: AttemptId | None = None) -> None:
+    """Journals the end of a job, cancels its attempts and reports its outcome. Dependent jobs are not touched."""
     job.state = core.job.step(job.state, event)
     name = job.ledger.name
     outcome = jobs_of.TABLE.states[job.state]
@@ -312,26 +325,26 @@ def _end_alone(core: Core, job: Job, event: int, error: str, by: AttemptId | Non
 
 
 def _unlink(job: Job) -> list[Stage]:
-    """Parts a job that has ended from those that it reads and that read it.
+    """Removes the links between an ended job's stages and the stages of other jobs.
 
-    Returns the stages that have not read all that they need, and cannot any more.
+    Returns the incomplete stages of other jobs that have thereby lost an input.
     """
-    bereft = []
+    blocked_readers = []
     for stage in job.stages if job.links else ():
         for reader in [reader for reader in stage.readers if reader.job is not job]:
             reader.sources.remove(stage)
             reader.job.links -= 1
             reader.gone = reader.gone or job.ledger.name
             if reader.state != stages_of.COMPLETE:
-                bereft.append(reader)
+                blocked_readers.append(reader)
         for source in [source for source in stage.sources if source.job is not job]:
             source.readers.remove(stage)
             source.job.links -= 1
-    return bereft
+    return blocked_readers
 
 
 def publish_again(core: Core, ledger: JobLedger) -> None:
-    """Publishes committed outputs again after a recovery: the last coordinator may have died before it did."""
+    """Republishes a job's final outputs after recovery, in case the previous coordinator died before publishing."""
     finals = ledger.published or {index: ledger.stages[index].attempts for index in ledger.finals() if ledger.stages}
     for index, attempts in finals.items():
         for task, attempt in enumerate(attempts):

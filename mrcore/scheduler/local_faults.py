@@ -1,10 +1,11 @@
-"""Local faults: failures that say something about a worker's machine, and nothing about the task.
+"""Local faults: failures caused by a worker's machine rather than by the task.
 
-A worker may have lost a mount, lack a library or credentials, or be cut off from a store or from other workers. Its
-attempt is not charged, and the worker gets no tasks of that stage for a while. It still runs other stages.
+A worker may have lost a mount, lack a library or credentials, or be cut off from an object store or from other workers.
+Such a failure does not count against the task, and the worker is temporarily excluded from that stage. It still runs
+other stages.
 
-When no worker is left, the fault is nobody's own: the input is gone, or the store is down. Then the job is
-*interrupted*. It rests with all that is committed, and goes on when it is submitted again.
+When every worker is excluded, the fault is not local after all: the input is gone, or the store is down. The job is
+then *interrupted*: it pauses, keeps its committed outputs, and resumes when it is submitted again.
 """
 
 from __future__ import annotations
@@ -28,36 +29,45 @@ if TYPE_CHECKING:
     from mrcore.scheduler.worker import Worker
 
 SLOW_FAULTS_MAX = 3
-"""Workers on which one task may take longer than a lease to fail. Each of them waits a minute for a store, so the last
-task of a stage must not try a hundred."""
+"""The job is interrupted once one task has failed slowly (after more than a lease period) on this many workers.
+
+Each such attempt waits a minute for an object store, so the last task of a stage must not try a hundred workers in
+turn.
+"""
 
 
 def fail(core: Core, attempt: Attempt, text: str) -> None:
-    """Handles an attempt that has ended with a local fault, and holds no slot any more."""
+    """Requeues a task after a local fault and excludes the worker, or interrupts the job if a retry is pointless.
+
+    The attempt's slot must already have been released.
+    """
     stage = attempt.stage
     core.put_back(attempt)
-    is_hopeless = not attempt.worker.keeps_outputs  # all workers are processes of one machine
+    must_interrupt = not attempt.worker.keeps_outputs  # all workers are processes of one machine
     if core.now_ns - attempt.started_ns > core.config.lease_ns:
         slow_workers = stage.slow_faults.setdefault(attempt.id.task, set())
         slow_workers.add(attempt.worker.name)
-        is_hopeless |= len(slow_workers) >= SLOW_FAULTS_MAX
-    if not exclude(core, stage, attempt.worker) or is_hopeless:
+        must_interrupt |= len(slow_workers) >= SLOW_FAULTS_MAX
+    if not exclude(core, stage, attempt.worker) or must_interrupt:
         _interrupt(core, stage, text, attempt.id)
 
 
 def fail_on_full_disk(core: Core, attempt: Attempt, text: str) -> None:
-    """Moves the task to another disk, or else interrupts the job. A move is charged, so that the moves end."""
+    """Retries a task on a worker with a different disk, or interrupts the job if that is not possible.
+
+    Each retry counts against the task's attempt limit, which bounds the number of retries.
+    """
     if failures.may_move(core, attempt):
         failures.fail(core, attempt, FailureClass.DISK_FULL, text, b"")
         return
     core.put_back(attempt)
-    for stage in attempt.stage.job.stages:  # the user makes room before the job goes on
+    for stage in attempt.stage.job.stages:  # the user frees disk space before resuming the job
         stage.failed_on.clear()
     _interrupt(core, attempt.stage, text, attempt.id)
 
 
 def exclude(core: Core, stage: Stage, worker: Worker) -> bool:
-    """Keeps the tasks of a stage from a worker for a while; returns whether another one may be able to run them."""
+    """Temporarily excludes a worker from a stage. Returns whether another worker may be able to run its tasks."""
     stage.excluded[worker.name] = core.now_ns + core.config.exclude_ns
     return any(
         other.state not in (workers_of.ABSENT, workers_of.LOST, workers_of.DRAINING)
@@ -69,6 +79,7 @@ def exclude(core: Core, stage: Stage, worker: Worker) -> bool:
 
 
 def _interrupt(core: Core, stage: Stage, text: str, by: AttemptId) -> None:
+    """Pauses the stage's job by making it require a build that no worker has, and reports the error ``text``."""
     job = stage.job
     change_options(core, job, msgspec.structs.replace(job.ledger.options, build=NO_BUILD))
     stage.excluded.clear()

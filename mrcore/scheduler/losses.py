@@ -1,14 +1,15 @@
-"""Losses: outputs that were committed and are gone.
+"""Recovery from the loss of committed outputs.
 
-An output on the disk that all workers share is lost when a reader finds it missing or damaged. An output on a worker's
-own disk is also lost when that worker's lease is over; until then the scheduler waits for a worker that has ended. The
-journal forgets a lost output. If somebody still has to read it, its task runs again, and only that one. Otherwise the
-task counts as vanished, and runs again when a reader needs it.
+An output on shared storage is lost when a reader finds it missing or corrupt. An output on the local disk of a worker
+(its *holder*) is also lost when that worker's lease expires; until then, the scheduler waits for an exited worker to
+return. The loss is journaled. If the output is still needed, only the task that produced it runs again. Otherwise the
+task is marked as *vanished*, and runs again when a reader needs it.
 
-A worker may live and yet serve no output, because its port for data is blocked. When several readers say so, or one
-often enough, or one and the coordinator, everything that it holds counts as lost at once, and it gets no work for a
-while. An output that a reader cannot reach is made again on another worker. If the same reader alone cannot reach it
-there either, the fault is the reader's, and its attempts move. An output that is lost again and again ends its job.
+A live worker may be unable to serve any output because its data port is blocked. When several readers report this, or
+one reader does so often enough, or the coordinator confirms a report, all the worker's outputs are declared lost at
+once and it temporarily gets no tasks. An unreachable output is recomputed on another worker. If the same single reader
+cannot reach it there either, the reader is at fault, and its attempts are moved to other workers. A job fails if the
+same output is lost too often.
 """
 
 from __future__ import annotations
@@ -32,31 +33,31 @@ if TYPE_CHECKING:
 
 
 _ALONE = 3
-"""One reader alone has to report an output so many times as often as several, because its own connection may be bad."""
+"""Multiplies the number of fetch failures required if all come from one reader, whose own network may be at fault."""
 
 
 class Report(NamedTuple):
-    """A reader could not reach the holder of an output."""
+    """A report that a reader could not reach the worker that stores an output."""
 
     at_ns: int
-    reader: str  # a worker; empty: whoever submitted the job
-    host: str  # of the reader
+    reader: str  # worker name, or empty for the driver
+    host: str  # the reader's host
     output: AttemptId
 
 
 class Loss(NamedTuple):
     """How an output was lost."""
 
-    holder: str  # empty: the disk that all share
-    reason: LossReason | None  # None: the holder's lease has ended
-    readers: frozenset[str] = frozenset()  # who has reported it; an empty name: whoever submitted the job
+    holder: str  # the worker that stored the output, or empty for shared storage
+    reason: LossReason | None  # None if the holder's lease expired
+    readers: frozenset[str] = frozenset()  # the workers that reported it; an empty name is the driver
 
 
 def report(core: Core, event: FetchFailed) -> None:
     """Handles a reader's report that it could not fetch an output.
 
-    That the output's holder does not answer counts only after several reports. A final output that the coordinator
-    itself reports is made again in any case, because whoever submitted the job wants it.
+    A missing or corrupt output is declared lost at once, an unreachable one only after several reports. A lost final
+    output that the coordinator itself reports is always recomputed, because the driver needs it.
     """
     stage = core.stage_of(event.output)
     task = event.output.task
@@ -66,22 +67,23 @@ def report(core: Core, event: FetchFailed) -> None:
     if event.output.attempt == NO_ATTEMPT or stage.ledger.attempts[task] != event.output.attempt:
         if is_wanted:
             want(core, stage, task)
-        return  # this output is known to be lost; the reader is told of its successor
-    number = stage.ledger.holders[task]
-    holder = "" if number == SHARED else core.ledger.holders[number]
+        return  # already known to be lost; the reader will be notified of the replacement
+    holder_number = stage.ledger.holders[task]
+    holder = "" if holder_number == SHARED else core.ledger.holders[holder_number]
+    # Only connection failures need corroboration. For other reasons, the list of reports stays empty.
     reports = _add_report(core, event, holder) if event.reason is LossReason.UNREACHABLE else []
-    readers = [each.reader for each in reports if each.output == event.output] or [event.worker]
+    readers = [failure.reader for failure in reports if failure.output == event.output] or [event.worker]
     loss = Loss(holder, event.reason, frozenset(readers))
-    is_dark = bool(reports and holder) and (event.is_sure or _is_dark(core, holder))
-    if reports and not is_dark and not _is_enough(core, readers):
+    is_holder_unreachable = bool(reports and holder) and (event.is_sure or _is_dark(core, holder))
+    if reports and not is_holder_unreachable and not _is_enough(core, readers):
         return
     if reports and _is_readers_fault(stage, task, loss):
         _move_readers(core, stage, core.workers[event.worker], loss)
         return
-    if is_dark:
+    if is_holder_unreachable:
         _give_up(core, loss)
     else:
-        # A holder of a corrupt output may have changed the file.
+        # Recompute on another worker if the holder is unreachable, or may have tampered with a verified output.
         if (reports and holder) or (event.reason is LossReason.CORRUPT and task in stage.ledger.answers):
             stage.failed_on.setdefault(task, {})[holder] = core.now_ns + core.config.report_age_ns
         lose(core, stage, task, loss, is_wanted=is_wanted)
@@ -89,10 +91,10 @@ def report(core: Core, event: FetchFailed) -> None:
 
 
 def _add_report(core: Core, event: FetchFailed, holder: str) -> list[Report]:
-    """Adds a report to those about the same holder, and returns them all; old ones are forgotten."""
+    """Records a failure to reach ``holder`` and drops expired reports. Returns all current reports about it."""
     reader = core.workers.get(event.worker)
     since_ns = core.now_ns - core.config.report_age_ns
-    reports = [each for each in core.reports.get(holder, ()) if each.at_ns > since_ns]
+    reports = [failure for failure in core.reports.get(holder, ()) if failure.at_ns > since_ns]
     host = event.worker if reader is None else reader.host or reader.name
     reports.append(Report(core.now_ns, event.worker, host, event.output))
     core.reports[holder] = reports
@@ -100,60 +102,70 @@ def _add_report(core: Core, event: FetchFailed, holder: str) -> list[Report]:
 
 
 def _is_enough(core: Core, readers: list[str]) -> bool:
-    """Whether so many readers, some of them perhaps the same, are enough to take an output for lost."""
-    enough = core.config.output_reports_max
-    return len(readers) >= (enough if len(set(readers)) > 1 else _ALONE * enough)
+    """Whether there are enough reports to declare an output lost. ``readers`` has the sender of each report."""
+    threshold = core.config.output_reports_max
+    return len(readers) >= (threshold if len(set(readers)) > 1 else _ALONE * threshold)
 
 
 def _is_dark(core: Core, holder: str) -> bool:
-    """Whether a holder serves nobody: readers on two hosts could not get several outputs, or one reader tried often.
+    """Whether the fetch failure reports show that a worker cannot serve any of its outputs.
 
-    A reader alone that does not reach other holders either may be cut off itself, and must not take all of them away.
+    That is the case if readers on at least two hosts failed to fetch several outputs, or if a single reader failed many
+    times. A single reader that cannot reach other workers either is ignored: it may be cut off itself, and must not
+    invalidate every worker's outputs.
     """
-    enough = core.config.output_reports_max
+    threshold = core.config.output_reports_max
     reports = core.reports[holder]
-    if len({each.host for each in reports}) > 1:
-        return len({each.output for each in reports}) >= enough
-    if len({each.reader for each in reports}) > 1 or len(reports) < _ALONE * enough:
+    if len({failure.host for failure in reports}) > 1:
+        return len({failure.output for failure in reports}) >= threshold
+    if len({failure.reader for failure in reports}) > 1 or len(reports) < _ALONE * threshold:
         return False
     reader = reports[-1].reader
     since_ns = core.now_ns - core.config.report_age_ns
-    others = [each for name, about in core.reports.items() if name != holder for each in about]
-    return not any(each.reader == reader and each.at_ns > since_ns for each in others)
+    other_reports = [
+        failure for name, holder_reports in core.reports.items() if name != holder for failure in holder_reports
+    ]
+    return not any(failure.reader == reader and failure.at_ns > since_ns for failure in other_reports)
 
 
 def _is_readers_fault(stage: Stage, task: int, loss: Loss) -> bool:
-    """Whether one worker alone has failed to reach an output, as it has before when another worker held it."""
+    """Whether a single worker reported this loss, and was also alone in failing to reach an earlier holder."""
     if len(loss.readers) > 1 or "" in loss.readers:
         return False
-    earlier = [one for one in stage.losses.get(task, ()) if one.reason is LossReason.UNREACHABLE]
-    return any(one.readers == loss.readers and one.holder != loss.holder for one in earlier)
+    earlier_losses = [previous for previous in stage.losses.get(task, ()) if previous.reason is LossReason.UNREACHABLE]
+    return any(previous.readers == loss.readers and previous.holder != loss.holder for previous in earlier_losses)
 
 
 def _move_readers(core: Core, source: Stage, reader: Worker, loss: Loss) -> None:
-    """Has others run the attempts that wait on a worker for the outputs of a stage."""
+    """Requeues the attempts on ``reader`` that read ``source``, and excludes that worker from their stages.
+
+    Fails the job if no other worker can run them.
+    """
     for attempt in list(reader.attempts.values()):
         if attempt.stage in source.readers and attempt.stopped_for is None:
             core.put_back(attempt)
             core.cancel(attempt, CancelReason.MOVED)
             if not local_faults.exclude(core, attempt.stage, reader):
-                doom(core, attempt.stage.job, f"no worker can fetch the outputs of others: {_explained(core, loss)}")
+                doom(
+                    core, attempt.stage.job, f"no worker can fetch outputs from other workers: {_explained(core, loss)}"
+                )
 
 
 def _explained(core: Core, loss: Loss) -> str:
-    """Returns the cause of a loss with a remedy."""
+    """Returns the cause of a lost output and a remedy, for use in an error message."""
     holder = _shown_worker(core, loss.holder)
     if loss.reason is None:
-        return f"{holder} was lost: check why workers lose their connection, in their logs"
+        return f"{holder} was lost: check the workers' logs for why they lose their connection"
     if loss.reason is LossReason.UNREACHABLE:
         readers = ", ".join([_shown_worker(core, name) for name in sorted(loss.readers)])
-        how = "open the data ports, or correct --advertise; mrcore doctor --cluster tries them"
-        return f"{readers} cannot reach {holder}: {how}"
-    where = f" on {holder}" if loss.holder else ""
-    return f"it was {loss.reason.value}{where}: check the disk, and what else removes or changes files there"
+        remedy = "open the data ports, or correct --advertise; mrcore doctor --cluster tries them"
+        return f"{readers} cannot reach {holder}: {remedy}"
+    location = f" on {holder}" if loss.holder else ""
+    return f"it was {loss.reason.value}{location}: check the disk, and what else removes or changes files there"
 
 
 def _shown_worker(core: Core, name: str) -> str:
+    """Returns a worker's name and host for an error message. An empty name stands for the driver."""
     if not name:
         return "the driver"
     worker = core.workers.get(name)
@@ -161,18 +173,20 @@ def _shown_worker(core: Core, name: str) -> str:
 
 
 def _give_up(core: Core, loss: Loss) -> None:
-    """Takes all outputs of a worker for lost, though it lives, and gives it no work for a while."""
-    del core.reports[loss.holder][:-1]  # the last one shows whom its reader did not reach
+    """Declares all outputs of a live but unreachable worker lost, and temporarily gives that worker no tasks."""
+    del core.reports[loss.holder][:-1]  # keep the last report as evidence that its reader may be cut off
     lose_all_of(core, {loss.holder}, loss)
     if (worker := core.workers.get(loss.holder)) is not None:
         failures.avoid(core, worker)
 
 
 def lose_all_of(core: Core, workers: set[str], loss: Loss | None = None) -> None:
-    """Takes everything for lost that only these workers held. Cost: one pass over all tasks, however many workers.
+    """Declares lost every output that is stored only on the given workers.
+
+    Takes one pass over all tasks, regardless of the number of workers.
 
     Args:
-        loss: why, unless their leases have ended.
+        loss: the cause, or None if the workers' leases expired.
     """
     losses = {number: loss or Loss(name, None) for number, name in enumerate(core.ledger.holders) if name in workers}
     if not losses:
@@ -180,12 +194,15 @@ def lose_all_of(core: Core, workers: set[str], loss: Loss | None = None) -> None
     for job in list(core.jobs.values()):
         for stage in job.stages:
             for task in [task for task, holder in enumerate(stage.ledger.holders) if holder in losses]:
-                if job.is_running:  # a loss may end jobs
+                if job.is_running:  # an earlier loss may have failed the job
                     lose(core, stage, task, losses[stage.ledger.holders[task]])
 
 
 def lose(core: Core, stage: Stage, task: int, loss: Loss, is_wanted: bool = False) -> None:
-    """Takes an output for lost, and has its task run again if somebody still has to read the output."""
+    """Declares a task's output lost, and requeues the task if the output is still needed or ``is_wanted`` is set.
+
+    Fails the job if the output has been lost more than ``recomputations_max`` times.
+    """
     job = stage.job
     ledger = stage.ledger
     job.unpublished -= stage.is_final and ledger.holders[task] != SHARED
@@ -205,11 +222,11 @@ def lose(core: Core, stage: Stage, task: int, loss: Loss, is_wanted: bool = Fals
     history = stage.losses.setdefault(task, [])
     history.append(loss)
     if len(history) > core.config.recomputations_max:
-        what = f"the output of task {stage.index}/{task} was lost {len(history)} times"
-        doom(core, job, f"{what}; the last time, {_explained(core, loss)}")
+        problem = f"the output of task {stage.index}/{task} was lost {len(history)} times"
+        doom(core, job, f"{problem}; the last time, {_explained(core, loss)}")
 
 
 def holders(core: Core) -> list[str]:
-    """Returns the workers that alone hold outputs of running jobs."""
+    """Returns the workers that store outputs of running jobs that are not on shared storage."""
     numbers = {number for job in core.jobs.values() for stage in job.stages for number in stage.ledger.holders}
     return [name for number, name in enumerate(core.ledger.holders) if number in numbers]

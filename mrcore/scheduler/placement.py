@@ -1,18 +1,18 @@
-"""Placement: which task a free slot gets.
+"""Placement: choosing the task for a free slot.
 
-Jobs share the slots: the job that holds the fewest for its weight is served first (max-min fairness: Bertsekas and
-Gallager, Data Networks, section 6.5.2). Jobs that hold equally many take turns, so that none waits for the end of
-another (stride scheduling: Waldspurger and Weihl, MIT/LCS/TM-528, section 2). Tasks that wait for inputs only get slots
-that nobody has a better use for.
+Jobs share the slots: the job with the fewest slots relative to its weight is served first (max-min fairness: Bertsekas
+and Gallager, Data Networks, section 6.5.2). Jobs with equal shares take turns, so that no job has to wait for another
+to end (stride scheduling: Waldspurger and Weihl, MIT/LCS/TM-528, section 2). Tasks that would wait for inputs only get
+slots that no runnable task can use.
 
-Within a job, earlier stages come first, so that tasks that wait for inputs only get slots that no task before them can
-use. Within a stage, tasks that were tried before come first, then those whose input is on the worker's host (Dean and
-Ghemawat, MapReduce, OSDI 2004, section 3.4), then the others in their order. A task whose input is on the host of a
-live worker is left to that host for a while, and then goes to whoever has had nothing else to do (delay scheduling:
-Zaharia et al., EuroSys 2010). A task that failed on a worker is kept from it for a while if there is another worker.
+Within a job, earlier stages come first. Within a stage, retried tasks come first, then tasks whose input is on the
+worker's host (Dean and Ghemawat, MapReduce, OSDI 2004, section 3.4), then the rest in index order. A task whose input
+is on the host of a live worker is reserved for that host, until another worker has had nothing else to do for a while
+(delay scheduling: Zaharia et al., EuroSys 2010). A task that failed on a worker temporarily avoids that worker if
+another one is available.
 
-The scheduler looks at a slot when it becomes free, and at all free slots when tasks become pending. So tasks that
-cannot be placed cost nothing between two ticks.
+The scheduler tries to fill a slot when it becomes free, and all free slots when tasks become pending. Tasks that cannot
+be placed therefore cost nothing between ticks.
 """
 
 from __future__ import annotations
@@ -36,16 +36,15 @@ if TYPE_CHECKING:
     from mrcore.scheduler.worker import Worker
 
 STRIDE = 1 << 40
-"""By how much the turn of a job of weight 1 grows with each attempt."""
+"""The stride of a job of weight 1: each started attempt advances a job's ``turn`` by this divided by its weight."""
 LOOKS_MAX = 16
-"""How many tasks that were tried before are considered for a free slot, before it gets a new one. The others are
-considered next time."""
+"""How many requeued tasks are considered for a free slot before a new task is chosen. The rest come up next time."""
 
 
 def place(core: Core) -> None:
-    """Fills the slots that the present event has freed, or all free ones if it made tasks pending.
+    """Fills the slots that the current event has freed, or all free slots if the event made tasks pending.
 
-    Workers take turns: each gets one task at a time.
+    Tasks are assigned round-robin, one per worker in each round.
     """
     workers = list(core.free.values()) if core.has_new_pending else core.newly_free
     core.has_new_pending = False
@@ -58,7 +57,10 @@ def place(core: Core) -> None:
 
 
 def _has_work(core: Core, job: Job) -> bool:
-    """Whether a job has a task to start now. Complete jobs are no longer asked, until a task is pending again."""
+    """Whether a job has a task that can start now.
+
+    As a side effect, removes a complete job from ``core.working``. Requeuing one of its tasks adds it back.
+    """
     is_complete = True
     for stage in job.stages:
         if stage.pending and stage.is_active:
@@ -69,18 +71,21 @@ def _has_work(core: Core, job: Job) -> bool:
     return False
 
 
-def _start_one(core: Core, worker: Worker, jobs: list[Job], full: set[tuple[int, int, str]]) -> bool:
-    """Starts a task of one of the jobs in a worker; returns whether it did and the worker may take another one.
+def _start_one(core: Core, worker: Worker, jobs: list[Job], unusable_capacities: set[tuple[int, int, str]]) -> bool:
+    """Starts at most one task on a worker. Returns True if a task was started and the worker has another free slot.
 
-    ``full`` collects builds with amounts of free memory and processors that are of no use to any of the tasks, because
-    thousands of idle workers may have the same.
+    ``unusable_capacities`` caches the (free memory, free CPU, build) combinations that fit no pending task, because
+    thousands of idle workers may have the same one.
     """
-    room = worker.free_memory_bytes, worker.free_cpu_milli, worker.build
-    if not worker.free_slots or room in full:  # no slot: a worker is listed once for each slot that was freed
+    capacity = worker.free_memory_bytes, worker.free_cpu_milli, worker.build
+    # A worker is listed once per freed slot, so its slots may all be taken by now.
+    if not worker.free_slots or capacity in unusable_capacities:
         return False
+    # Order jobs by weighted share of slots, then by turn. The max() stops an idle job from saving up turns.
     if len(jobs) > 1:
         turn = core.turn
         jobs.sort(key=lambda job: (job.running / job.ledger.options.weight, max(job.turn, turn), job.turn))
+    # Try the runnable tasks of all jobs before any task that would wait for inputs.
     for waits in (False, True):
         for job in filter(_has_waiting, jobs) if waits else jobs:
             if _start_of(core, job, worker, waits=waits):
@@ -91,32 +96,33 @@ def _start_one(core: Core, worker: Worker, jobs: list[Job], full: set[tuple[int,
                 del core.free[worker.name]
                 return False
     if not any(stage.pending and stage.is_active and fits(stage, worker) for job in jobs for stage in job.stages):
-        full.add(room)
+        unusable_capacities.add(capacity)
     return False
 
 
 def _has_waiting(job: Job) -> bool:
-    """Whether a job has a task to start that would wait for inputs."""
+    """Whether a job has a pending task that could start but would then wait for inputs."""
     return any(stage.state == stages_of.FETCHING and stage.pending for stage in job.stages)
 
 
 def _start_of(core: Core, job: Job, worker: Worker, *, waits: bool) -> bool:
-    """Starts a task of a job in a worker, one that waits for inputs or one that does not.
+    """Starts one of a job's tasks on a worker. Returns whether a task was started.
 
-    Returns whether there was one for it. Tasks that wait do not take the room that tasks before them need.
+    ``waits`` selects either the stages whose inputs are still incomplete, or the stages that can run at once. A task
+    that would wait for inputs only starts if it leaves the worker enough capacity for pending upstream tasks.
     """
-    awaited: list[Stage] = []
+    earlier_stages: list[Stage] = []
     for stage in job.stages:
         if not (stage.pending and stage.is_active):
             continue
-        may_wait = stage.state != stages_of.FETCHING or all(
-            _leaves_room(worker, stage, other) for other in (*awaited, *_awaited_abroad(stage))
+        leaves_capacity = stage.state != stages_of.FETCHING or all(
+            _leaves_room(worker, stage, upstream) for upstream in (*earlier_stages, *_awaited_abroad(stage))
         )
-        awaited.append(stage)
-        if may_wait and (stage.state == stages_of.FETCHING) == waits and fits(stage, worker):
+        earlier_stages.append(stage)
+        if leaves_capacity and (stage.state == stages_of.FETCHING) == waits and fits(stage, worker):
             task = _pick(core, stage, worker)
             if task >= 0 and stage.numbers[task] >= ATTEMPTS_PER_LIFE:
-                doom(core, job, f"task {stage.index}/{task}: {ATTEMPTS_PER_LIFE} attempts, and none came to an end")
+                doom(core, job, f"task {stage.index}/{task} did not complete in {ATTEMPTS_PER_LIFE} attempts")
                 return False
             if task >= 0:
                 stage.pending -= 1
@@ -126,43 +132,46 @@ def _start_of(core: Core, job: Job, worker: Worker, *, waits: bool) -> bool:
 
 
 def _awaited_abroad(stage: Stage) -> list[Stage]:
-    """Returns the stages of other jobs that a stage waits for, directly or not, and that have tasks to start."""
+    """Returns the stages of other jobs that a stage transitively depends on and that have tasks to start."""
     return [
         source
-        for source in _linked(stage, lambda one: one.sources)
+        for source in _linked(stage, lambda current: current.sources)
         if source.job is not stage.job and source.pending and source.is_active
     ]
 
 
-def _linked(stage: Stage, linked: Callable[[Stage], list[Stage]]) -> list[Stage]:
-    """Returns the stages that are not complete among those that a stage reads, or that read it, directly or not."""
+def _linked(stage: Stage, neighbors: Callable[[Stage], list[Stage]]) -> list[Stage]:
+    """Returns the incomplete stages reachable from ``stage`` through ``neighbors``, in breadth-first order.
+
+    Returns an empty list if the stage's job has no links to other jobs.
+    """
     if not stage.job.links:
         return []
     found = {stage: None}
     for one in (order := [stage]):
-        for other in linked(one):
+        for other in neighbors(one):
             if other not in found and other.state != stages_of.COMPLETE:
                 found[other] = None
                 order.append(other)
     return order[1:]
 
 
-def _leaves_room(worker: Worker, stage: Stage, awaited: Stage) -> bool:
-    """Whether a worker will have room for a task of ``awaited`` beside one of ``stage``.
+def _leaves_room(worker: Worker, stage: Stage, upstream: Stage) -> bool:
+    """Whether a worker could still fit a task of ``upstream`` after starting a task of ``stage``.
 
-    That is: once all its attempts have ended that do not wait for inputs.
+    Only attempts that wait for inputs are counted, because all others eventually free their resources.
     """
     waiting = [stage, *(attempt.stage for attempt in worker.attempts.values())]
     waiting = [one for one in waiting if one.state == stages_of.FETCHING]
     return (
         worker.slots > len(waiting)
-        and worker.memory_bytes - sum(one.spec.memory_bytes for one in waiting) >= awaited.spec.memory_bytes
-        and worker.cpu_milli - sum(one.spec.cpu_milli for one in waiting) >= awaited.spec.cpu_milli
+        and worker.memory_bytes - sum(one.spec.memory_bytes for one in waiting) >= upstream.spec.memory_bytes
+        and worker.cpu_milli - sum(one.spec.cpu_milli for one in waiting) >= upstream.spec.cpu_milli
     )
 
 
 def fits(stage: Stage, worker: Worker) -> bool:
-    """Whether a worker has room for a task of a stage, and the build that its job wants."""
+    """Whether a worker has enough free resources for a task of a stage, and the build that the job requires."""
     spec = stage.spec
     build = stage.job.ledger.options.build
     return (
@@ -182,66 +191,78 @@ def is_large_enough(worker: Worker, stage: Stage) -> bool:
 
 
 def _pick(core: Core, stage: Stage, worker: Worker) -> int:
-    """Takes a pending task for a worker from one of the queues; returns -1 if there is none.
+    """Dequeues and returns the stage's best pending task for a worker, or -1 if there is none.
 
-    Other queues may still have an entry for the task, which is stale then.
+    A task may be in several queues. Its other entries become stale, and are skipped when they are reached.
     """
     tasks = stage.tasks
     requeued = stage.requeued
     if stage.excluded and _is_excluded(core, stage, worker.name):
         return -1
+    # 1. A task whose result this worker was chosen to verify.
     if stage.checks and (task := take(stage, worker)) >= 0:
         return task
+    # 2. A requeued task.
     for _ in range(min(len(requeued), LOOKS_MAX)):
         task = requeued.popleft()
         if tasks[task] == PENDING:
             if not is_barred(core, stage, task, worker):
                 return task
             requeued.append(task)
+    # 3. A new task whose input is on this worker's host.
     local = stage.local.get(worker.host)
     while local:
         task = local.popleft()
         if tasks[task] == PENDING and task not in stage.failed_on:
             return task
+    # 4. A new task with no preferred host.
     hosts = stage.spec.hosts
     for task in range(stage.cursor, len(tasks)):
         if tasks[task] == PENDING and task not in stage.failed_on and not (hosts and hosts[task]):
-            stage.cursor = task + 1  # those that failed are among the requeued
+            stage.cursor = task + 1  # failed tasks that the cursor passes are retried through the requeued queue
             return task
     stage.cursor = len(tasks)
+    # 5. A task whose input is on another host, or else a verification assigned to another worker.
     task = _pick_far(core, stage, worker) if stage.local else -1
     return take_over(core, stage, worker) if task < 0 and stage.checks else task
 
 
 def _is_excluded(core: Core, stage: Stage, worker: str) -> bool:
-    """Whether a worker has had a local fault in a stage not long ago; see :mod:`mrcore.scheduler.local_faults`."""
+    """Whether a worker is excluded from a stage after a recent fault (see :mod:`mrcore.scheduler.local_faults`)."""
     return stage.excluded.get(worker, 0) > core.now_ns
 
 
 def _hosts_for(core: Core, stage: Stage) -> set[str]:
     """Returns the hosts with live workers that could take a task of a stage."""
     live = [worker for worker in core.workers.values() if worker.state == workers_of.LIVE]
-    able = [worker for worker in live if is_large_enough(worker, stage) and not _is_excluded(core, stage, worker.name)]
-    return {worker.host for worker in able}
+    eligible = [
+        worker for worker in live if is_large_enough(worker, stage) and not _is_excluded(core, stage, worker.name)
+    ]
+    return {worker.host for worker in eligible}
 
 
 def _pick_far(core: Core, stage: Stage, worker: Worker) -> int:
-    """Takes a task whose input is on another host, from the one that has most of them left; -1: there is none."""
-    is_due = core.now_ns - max(worker.idle_ns, stage.opened_ns) >= core.config.locality_ns
-    live = () if is_due else _hosts_for(core, stage)
+    """Dequeues and returns a task whose input is on another host, or -1 if there is none.
+
+    The host with the longest queue is tried first. Hosts that can run their own tasks are skipped until this worker has
+    waited for ``locality_ns``.
+    """
+    has_waited = core.now_ns - max(worker.idle_ns, stage.opened_ns) >= core.config.locality_ns
+    reserved_hosts = () if has_waited else _hosts_for(core, stage)
     for host in sorted(stage.local, key=lambda host: (-len(stage.local[host]), host)):
-        left = stage.local[host]
-        while left and host not in live:
-            task = left.pop()  # its own host begins at the other end
+        queue = stage.local[host]
+        while queue and host not in reserved_hosts:
+            task = queue.pop()  # steal from the back, since the host's own workers take from the front
             if stage.tasks[task] == PENDING and task not in stage.failed_on:
                 return task
     return -1
 
 
 def is_barred(core: Core, stage: Stage, task: int, worker: Worker) -> bool:
-    """Whether a task is kept from a worker.
+    """Whether a task must not run on a worker at present.
 
-    That is if it failed there not long ago, and another worker could take it, or if the worker has answered it already.
+    That is the case if the worker is excluded from the stage, if it would verify its own result, or if the task
+    recently failed on it and another worker could take the task.
     """
     failed_on = stage.failed_on.get(task)
     if _is_excluded(core, stage, worker.name) or (task in stage.ledger.answers and not may_run(stage, task, worker)):
@@ -261,14 +282,14 @@ def is_barred(core: Core, stage: Stage, task: int, worker: Worker) -> bool:
 
 
 def start(core: Core, stage: Stage, task: int, worker: Worker, is_speculative: bool) -> None:
-    """Has a worker run a task."""
+    """Creates an attempt of a task, reserves a slot on the worker and emits a ``StartAttempt`` action."""
     spec = stage.spec
     job = stage.job
     number = stage.numbers[task]
     stage.numbers[task] = number + 1
-    # Numbers are unique over all lives of the coordinator, because files bear them.
-    first_of_life = (core.ledger.life - 1) * ATTEMPTS_PER_LIFE
-    attempt_id = AttemptId(job.ledger.name, stage.index, task, first_of_life + number)
+    # Attempt numbers appear in file names, so they must be unique across coordinator restarts.
+    base_number = (core.ledger.life - 1) * ATTEMPTS_PER_LIFE
+    attempt_id = AttemptId(job.ledger.name, stage.index, task, base_number + number)
     attempt = Attempt(attempt_id, stage, worker, core.now_ns, is_speculative)
     core.hold(attempt)
     job.running += 1
@@ -279,7 +300,7 @@ def start(core: Core, stage: Stage, task: int, worker: Worker, is_speculative: b
         stage.running[task].append(attempt)
     else:
         stage.running[task] = [attempt]
-    skip = stage.ledger.skipped.get(task)
+    skipped_records = stage.ledger.skipped.get(task)
     core.actions.append(
         StartAttempt(
             worker.name,
@@ -289,71 +310,74 @@ def start(core: Core, stage: Stage, task: int, worker: Worker, is_speculative: b
             is_speculative,
             inputs_of(attempt) if stage.sources else (),
             sum(source.spec.tasks for source in stage.sources) if stage.sources else 0,
-            tuple(skip) if skip else (),
+            tuple(skipped_records) if skipped_records else (),
             task in stage.ledger.answers,
         )
     )
 
 
 def inputs_of(attempt: Attempt) -> tuple[InputRange, ...]:
-    """Returns what the attempt has not yet been told of each stage that it reads, and counts it as told."""
+    """Returns the ranges of committed inputs that have not been sent to an attempt yet, and marks them as sent."""
     sources = attempt.stage.sources
-    told = attempt.cursors or [0] * len(sources)
+    old_cursors = attempt.cursors or [0] * len(sources)
     attempt.cursors = [len(source.log) for source in sources]
     return tuple(
         InputRange(source.job.ledger.name, source.index, start, stop)
-        for source, start, stop in zip(sources, told, attempt.cursors, strict=True)
+        for source, start, stop in zip(sources, old_cursors, attempt.cursors, strict=True)
         if start < stop
     )
 
 
 def tell_inputs(core: Core) -> None:
-    """Tells running attempts of the inputs that were committed since they were told last."""
+    """Notifies running attempts of the inputs that were committed since their last notification."""
     for job in core.working.values():
         for stage in job.stages:
-            known = sum([len(source.log) for source in stage.sources]) if stage.running else 0
-            if known <= stage.inputs_sent:
+            input_count = sum([len(source.log) for source in stage.sources]) if stage.running else 0
+            if input_count <= stage.inputs_sent:
                 continue
-            stage.inputs_sent = known
+            stage.inputs_sent = input_count
             for attempts in stage.running.values():
                 for attempt in attempts:
-                    if added := inputs_of(attempt):
+                    if new_inputs := inputs_of(attempt):
                         worker = attempt.worker
-                        core.actions.append(AddInputs(worker.name, worker.generation, attempt.id, added))
+                        core.actions.append(AddInputs(worker.name, worker.generation, attempt.id, new_inputs))
 
 
 def yield_slots(core: Core) -> None:
-    """Takes slots from attempts that wait for inputs, if the tasks that make those inputs have none, or other jobs.
+    """Preempts attempts that wait for inputs, if upstream tasks or tasks of other jobs cannot get a slot.
 
-    It does so at once if nothing else of these jobs runs, because then no slot will become free by itself; otherwise
-    after the time of a lease.
+    Preemption is immediate if the jobs involved run nothing else, because no slot would ever become free. Otherwise it
+    happens after the pending tasks have been starved for one lease period.
     """
-    waiting = [stage for job in core.working.values() for stage in job.stages if stage.state == stages_of.FETCHING]
-    for job in core.jobs.values() if waiting else ():
+    fetching_stages = [
+        stage for job in core.working.values() for stage in job.stages if stage.state == stages_of.FETCHING
+    ]
+    for job in core.jobs.values() if fetching_stages else ():
         starved = next((stage for stage in job.stages if stage.pending and stage.is_active), None)
         if starved is None:
             continue
-        readers = _linked(starved, lambda one: one.readers) if starved.state == stages_of.OPEN else []
-        abroad = [stage for stage in readers if stage.job is not job]
-        held = _waiting_attempts((*job.stages[starved.index + 1 :], *abroad), starved)
-        if not held and starved.state == stages_of.OPEN:
-            abroad = [stage for stage in waiting if stage.job is not job]
-            held = _waiting_attempts(abroad, starved)
-        if not held:
+        # Prefer attempts downstream of the starved stage. Failing that, use waiting attempts of any other job.
+        readers = _linked(starved, lambda current: current.readers) if starved.state == stages_of.OPEN else []
+        external_stages = [stage for stage in readers if stage.job is not job]
+        victims = _waiting_attempts((*job.stages[starved.index + 1 :], *external_stages), starved)
+        if not victims and starved.state == stages_of.OPEN:
+            external_stages = [stage for stage in fetching_stages if stage.job is not job]
+            victims = _waiting_attempts(external_stages, starved)
+        if not victims:
             continue
         starved.starved_ns = starved.starved_ns or core.now_ns
-        running = sum(one.running for one in dict.fromkeys([job, *(stage.job for stage in abroad)]))
-        if running > len(held) and core.now_ns - starved.starved_ns < core.config.lease_ns:
+        running = sum(one.running for one in dict.fromkeys([job, *(stage.job for stage in external_stages)]))
+        if running > len(victims) and core.now_ns - starved.starved_ns < core.config.lease_ns:
             continue
-        held.sort(key=lambda attempt: (attempt.started_ns, attempt.id))
-        for attempt in held[-starved.pending :]:  # the last to start have read the least
+        victims.sort(key=lambda attempt: (attempt.started_ns, attempt.id))
+        for attempt in victims[-starved.pending :]:  # the newest attempts have fetched the least
             core.put_back(attempt)
             core.cancel(attempt, CancelReason.MOVED)
-        starved.starved_ns = core.now_ns  # the slots become free when these attempts have stopped
+        starved.starved_ns = core.now_ns  # restart the timer: the slots are free only once these attempts stop
 
 
 def _waiting_attempts(stages: Iterable[Stage], starved: Stage) -> list[Attempt]:
-    """Returns the attempts of stages that wait for inputs, in workers that could take a task of ``starved`` instead."""
+    """Returns the attempts of ``stages`` that wait for inputs on a worker that could run a task of ``starved``."""
     return [
         attempt
         for stage in stages

@@ -1,7 +1,7 @@
-"""Records of the journal: all that a scheduler must know after a crash.
+"""Journal records: everything that a scheduler needs in order to recover from a crash.
 
-:meth:`mrcore.scheduler.ledger.Ledger.apply` makes the state that survives from these records, one after the other;
-nothing else changes the ledger. Fields are only ever added at the end, with a default.
+:meth:`mrcore.scheduler.ledger.Ledger.apply` builds the durable state by applying these records in order, and nothing
+else changes the ledger. New fields must be added at the end of a record and have a default.
 """
 
 import msgspec
@@ -15,9 +15,10 @@ class _Record(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class LifeBegan(_Record, frozen=True, tag="epoch"):
-    """A coordinator started. Numbers of generations and of attempts depend on its life, so none is given twice.
+    """A coordinator started, with the incarnation number ``life``.
 
-    Generations of workers start at ``life << 32``, and attempts at ``(life - 1) * 1000``.
+    Its worker generations start at ``life << 32`` and its attempt numbers at ``(life - 1) * 1000``, so no number is
+    reused after a restart.
     """
 
     life: int
@@ -33,29 +34,29 @@ class JobAdmitted(_Record, frozen=True, tag="job"):
 
 
 class OptionsChanged(_Record, frozen=True, tag="options"):
-    """A running job has other options from now on."""
+    """The options of a running job were replaced."""
 
     job: str
     options: JobOptions
 
 
 class AttemptCommitted(_Record, frozen=True, tag="commit"):
-    """This attempt's output is the task's output."""
+    """An attempt was committed: its output is now the task's output."""
 
     job: str
     stage: int
     task: int
     attempt: int
-    holder: str  # the worker on whose disk it is; empty: the disk that all share
+    holder: str  # the worker that stores the output, or empty for shared storage
     output_bytes: int
     output_check: int
     counters: dict[str, int]
     result: bytes
-    output_digest: bytes = b""  # if workers say digests
+    output_digest: bytes = b""  # empty unless the job requires output digests
 
     @property
     def id(self) -> AttemptId:
-        """The attempt."""
+        """The id of the committed attempt."""
         return AttemptId(self.job, self.stage, self.task, self.attempt)
 
 
@@ -69,7 +70,7 @@ class OutputLost(_Record, frozen=True, tag="lost"):
 
 
 class OutputShared(_Record, frozen=True, tag="shared"):
-    """The output of a committed attempt needs its holder no more: it is where all who want it can have it."""
+    """A committed output is now on shared storage, and no longer depends on the worker that stored it."""
 
     job: str
     stage: int
@@ -84,11 +85,11 @@ class AttemptCharged(_Record, frozen=True, tag="charge"):
     stage: int
     task: int
     attempt: int
-    record: bytes = b""  # the one that it failed on, if that is known
+    record: bytes = b""  # identifies the input record that caused the failure, if known
 
 
 class RecordSkipped(_Record, frozen=True, tag="skip"):
-    """Attempts of this task skip a record from now on."""
+    """Future attempts of this task skip a bad input record."""
 
     job: str
     stage: int
@@ -97,7 +98,7 @@ class RecordSkipped(_Record, frozen=True, tag="skip"):
 
 
 class AnswerGiven(_Record, frozen=True, tag="answer"):
-    """A worker has run a task whose result is to be checked. Others have to give the same answer."""
+    """A worker reported its result (its *answer*) for a task that other workers must verify."""
 
     job: str
     stage: int
@@ -105,33 +106,33 @@ class AnswerGiven(_Record, frozen=True, tag="answer"):
     attempt: int
     worker: str
     host: str
-    digest: bytes  # of all that counts of the answer
-    output_digest: bytes  # of the output alone
-    lot: int  # decides who checks it
+    digest: bytes  # covers the output, the counters and the result
+    output_digest: bytes  # covers only the output
+    lot: int  # the seed for choosing the worker that verifies this answer
 
 
 class WorkerEvicted(_Record, frozen=True, tag="evict"):
-    """A worker gets no attempts any more, because it gave another answer for a task than enough others."""
+    """A worker is banned because its result for a task differed from the result of a quorum of other workers."""
 
     worker: str
     job: str
     stage: int
     task: int
-    attempt: int  # its own
-    digest: bytes  # of its answer
-    others_digest: bytes  # of the answer of the others
-    others: tuple[tuple[int, str], ...]  # their attempts and names
+    attempt: int  # the evicted worker's attempt
+    digest: bytes  # digest of the evicted worker's answer
+    others_digest: bytes  # digest of the quorum's answer
+    others: tuple[tuple[int, str], ...]  # (attempt number, worker name) for each member of the quorum
 
 
 class WorkerReadmitted(_Record, frozen=True, tag="readmit"):
-    """An evicted worker gets attempts again, because the task gives another result each time."""
+    """An eviction was revoked, because the task turned out to be nondeterministic."""
 
     worker: str
-    job: str  # for which it was evicted
+    job: str  # the job that evicted the worker
 
 
 class JobEnded(_Record, frozen=True, tag="end"):
-    """A job is over."""
+    """A job succeeded, failed or was cancelled."""
 
     job: str
     outcome: str
@@ -139,39 +140,39 @@ class JobEnded(_Record, frozen=True, tag="end"):
 
 
 class DatasetPart(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A part of a dataset, which is one file."""
+    """One file of a dataset."""
 
-    name: str  # relative, with folders if it has some
+    name: str  # relative path, which may include directories
     size_bytes: int
     check: int  # XXH3-64 of its bytes
-    packing: str = ""  # the format in which it is compressed, if it is
+    packing: str = ""  # compression format, or empty if uncompressed
 
 
 class DatasetWritten(_Record, frozen=True, tag="dataset"):
-    """A dataset is there, whole. Its parts are on the disks of workers, who say themselves which of them they have."""
+    """A dataset was written completely. The locations of its parts are not journaled: the workers report them."""
 
     name: str
-    id: str  # of the attempt to write it; no two datasets have the same
-    replicas: int  # on how many hosts each part is to be
-    written_ms: int  # since 1970; for people, and to tell its files from those of an earlier dataset
+    id: str  # identifies the write attempt; unique across datasets
+    replicas: int  # the number of hosts that should store each part
+    written_ms: int  # Unix time; for display, and to distinguish its files from an earlier dataset's
     parts: tuple[DatasetPart, ...]
 
 
 class DatasetRemoved(_Record, frozen=True, tag="no_dataset"):
-    """Nobody needs a dataset any more, and its name is free."""
+    """A dataset was removed, and its name can be reused."""
 
     name: str
 
 
 class DriverLeft(_Record, frozen=True, tag="driver"):
-    """A driver has left its job. The job waits for another one as long as it takes, or waits no more."""
+    """A driver disconnected from its job. ``waits`` is whether the job now waits indefinitely for another driver."""
 
-    job: str  # the driver's; those of its steps begin with it
+    job: str  # the driver's job name, which is the prefix of its steps' job names
     waits: bool
 
 
 Loose = DatasetWritten | DatasetRemoved | DriverLeft
-"""Records that the scheduler keeps for others."""
+"""Records that the scheduler journals on behalf of other components."""
 
 Record = (
     LifeBegan

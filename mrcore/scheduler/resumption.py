@@ -1,15 +1,15 @@
-"""Resumption: a worker whose connection broke, or whose coordinator was started anew, goes on with its attempts.
+"""Resumption: a worker continues its attempts after a broken connection or a coordinator restart.
 
-A worker that registers names the attempts that it has. This includes those that have ended, if the coordinator may not
-have heard that; the worker will say their ends again. The scheduler decides on each:
+When a worker registers, it lists its attempts. These include ended attempts whose outcome the coordinator may have
+missed; the worker resends those outcomes. For each listed attempt, the scheduler decides:
 
-- It still has the attempt among those of the worker's last generation: the attempt goes on under the new one.
-- An earlier coordinator started the attempt, and nobody has the task now: this one adopts the attempt.
-- The attempt's output is the task's: nothing has to be done.
-- Otherwise, the worker has to stop the attempt and remove its file.
+- If the attempt belongs to the worker's previous generation, it continues under the new generation.
+- If an earlier coordinator started the attempt and its task is still pending, this coordinator adopts it.
+- If the attempt is already committed, there is nothing to do.
+- Otherwise, the worker must stop the attempt and remove its output file.
 
-Attempts that the worker does not name are over: the message to start them was lost on its way. What the coordinator
-said last may be lost, too, so it says again which inputs there are, and which attempts have to stop.
+Attempts that the worker does not list are treated as lost, since their start message never arrived. Other recent
+messages may be lost too, so the coordinator resends the available inputs and any cancellations.
 """
 
 from __future__ import annotations
@@ -30,60 +30,76 @@ if TYPE_CHECKING:
 
 
 def move(core: Core, old: Worker, worker: Worker, event: WorkerRegistered) -> None:
-    """Moves the attempts that a worker names from its old generation to the new one.
+    """Transfers the attempts that a reconnected worker lists from its old generation to the new one.
 
-    It must go on from the old generation, or from the one before that if it never heard of the old one. If it has less
-    room than before, it begins anew.
+    The worker must be resuming the old generation, or the one before if it never learned of the old one. Nothing is
+    transferred if the worker has fewer resources than before.
     """
     is_smaller = worker.slots < old.slots or worker.memory_bytes < old.memory_bytes or worker.cpu_milli < old.cpu_milli
     if not event.resumes or event.resumes not in (old.generation, old.resumed) or is_smaller:
         return
     silent_ns = core.now_ns - (old.expires_ns - core.config.lease_ns)
-    for name, progress_bytes in event.running:
-        attempt = old.attempts.get(name)
+    for attempt_id, progress_bytes in event.running:
+        attempt = old.attempts.get(attempt_id)
         if attempt is not None:
-            del old.attempts[name]
-            attempt.progress_ns = min(attempt.progress_ns + silent_ns, core.now_ns)  # nobody could say that it went on
+            del old.attempts[attempt_id]
+            # The worker could not report progress while disconnected, so that time does not count towards a timeout.
+            attempt.progress_ns = min(attempt.progress_ns + silent_ns, core.now_ns)
             _continue(core, attempt, worker, progress_bytes)
 
 
 def adopt_or_stop(core: Core, worker: Worker, event: WorkerRegistered) -> None:
-    """Adopts attempts of an earlier coordinator whose tasks nobody has, and stops those that are no longer wanted."""
-    is_of_earlier_life = 0 < event.resumes >> LIFE_SHIFT < core.ledger.life
-    for name, progress_bytes in event.running:
-        if name in worker.attempts:
+    """Adopts a registering worker's attempts from an earlier coordinator where possible, and cancels unwanted ones."""
+    is_from_earlier_coordinator = 0 < event.resumes >> LIFE_SHIFT < core.ledger.life
+    for attempt_id, progress_bytes in event.running:
+        if attempt_id in worker.attempts:
             continue
-        adopted = _adopt(core, worker, name) if is_of_earlier_life else None
+        adopted = _adopt(core, worker, attempt_id) if is_from_earlier_coordinator else None
         if adopted is not None:
             _continue(core, adopted, worker, progress_bytes)
-        elif not core.ledger.may_have_output(name):
-            core.actions.append(CancelAttempt(worker.name, worker.generation, name, CancelReason.UNKNOWN))
+        elif not core.ledger.may_have_output(attempt_id):
+            core.actions.append(CancelAttempt(worker.name, worker.generation, attempt_id, CancelReason.UNKNOWN))
 
 
-def _adopt(core: Core, worker: Worker, name: AttemptId) -> Attempt | None:
-    """Returns an attempt of an earlier coordinator as one of ours, if its task is pending and the worker has room."""
-    job = core.jobs.get(name.job)
-    if job is None or not 0 <= name.stage < len(job.stages) or not 0 <= name.task < job.stages[name.stage].spec.tasks:
+def _adopt(core: Core, worker: Worker, attempt_id: AttemptId) -> Attempt | None:
+    """Registers an attempt that an earlier coordinator started, and returns it.
+
+    Returns None if it cannot be adopted, for example because the task is not pending or the worker has no free
+    capacity.
+    """
+    job = core.jobs.get(attempt_id.job)
+    if (
+        job is None
+        or not 0 <= attempt_id.stage < len(job.stages)
+        or not 0 <= attempt_id.task < job.stages[attempt_id.stage].spec.tasks
+    ):
         return None
-    stage = job.stages[name.stage]
-    task = name.task
-    is_ours = name.attempt >= (core.ledger.life - 1) * ATTEMPTS_PER_LIFE
-    is_spent = name.attempt in stage.ledger.spent.get(task, ())
-    if stage.tasks[task] != PENDING or not stage.is_active or is_ours or is_spent or not fits(stage, worker):
+    stage = job.stages[attempt_id.stage]
+    task = attempt_id.task
+    is_from_this_coordinator = attempt_id.attempt >= (core.ledger.life - 1) * ATTEMPTS_PER_LIFE
+    has_ended = attempt_id.attempt in stage.ledger.spent.get(task, ())
+    if (
+        stage.tasks[task] != PENDING
+        or not stage.is_active
+        or is_from_this_coordinator
+        or has_ended
+        or not fits(stage, worker)
+    ):
         return None
-    if task in stage.ledger.answers or worker.name in core.ledger.evicted:  # nobody knows who was to check that task
+    # The worker that was chosen to verify a task is not journaled, so a verification cannot be adopted.
+    if task in stage.ledger.answers or worker.name in core.ledger.evicted:
         return None
     stage.tasks[task] = core.task.step(stage.tasks[task], STARTED)
     stage.pending -= 1
     stage.starved_ns = 0
     job.running += 1
-    attempt = Attempt(name, stage, worker, core.now_ns, False)
+    attempt = Attempt(attempt_id, stage, worker, core.now_ns, False)
     stage.running[task] = [attempt]
     return attempt
 
 
 def _continue(core: Core, attempt: Attempt, worker: Worker, progress_bytes: int) -> None:
-    """Gives an attempt a slot of the new generation, and has the worker told what it may have missed."""
+    """Gives an attempt a slot in its worker's new generation, and resends its inputs or its cancellation."""
     stage = attempt.stage
     attempt.worker = worker
     core.hold(attempt)
