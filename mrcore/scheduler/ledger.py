@@ -349,18 +349,19 @@ def encode_ledger(ledger: Ledger, only: str = "") -> bytes:
         for job in ledger.jobs.values()
         if only in ("", job.name)
     )
-    loose = (
-        ()
-        if only
-        else (
-            tuple(ledger.datasets.values()),
-            tuple(ledger.waiting),
-            tuple(ledger.past),
-            tuple(ledger.evicted.values()),
-            ledger.lot,
-        )
+    if only:
+        return msgspec.msgpack.encode(_Image(ledger.life, tuple(ledger.holders), jobs))
+    image = _Image(
+        ledger.life,
+        tuple(ledger.holders),
+        jobs,
+        tuple(ledger.datasets.values()),
+        tuple(ledger.waiting),
+        tuple(ledger.past),
+        tuple(ledger.evicted.values()),
+        ledger.lot,
     )
-    return msgspec.msgpack.encode(_Image(ledger.life, tuple(ledger.holders), jobs, *loose))
+    return msgspec.msgpack.encode(image)
 
 
 def decode_ledger(snapshot: bytes) -> Ledger:

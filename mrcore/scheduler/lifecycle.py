@@ -150,10 +150,12 @@ def _begin_stage(core: Core, stage: Stage) -> None:
     if stage.state == stages_of.CLOSED and not stage.pending and (stage.committed or stage.gone):
         complete(core, stage, stages_of.RESTORED)
         return
-    for source in stage.sources.copy() if stage.spec.reads_steps else ():
-        _want_all(core, source)  # what was lost when no present job had to read it
-        if source.pending:
-            reopen(core, source)
+    if stage.spec.reads_steps:
+        # Recompute inputs that were lost while no running job needed them.
+        for source in stage.sources.copy():
+            _want_all(core, source)
+            if source.pending:
+                reopen(core, source)
     check(core, stage)
 
 
@@ -257,8 +259,9 @@ def reopen(core: Core, stage: Stage) -> None:
 
 def _want_all(core: Core, stage: Stage) -> None:
     """Requeues a stage's vanished tasks, whose outputs were lost at a time when no reader needed them."""
-    is_due = stage.vanished and stage.job.is_running
-    for task, state in enumerate(stage.tasks if is_due else ()):
+    if not stage.vanished or not stage.job.is_running:
+        return
+    for task, state in enumerate(stage.tasks):
         if state == VANISHED:
             stage.tasks[task] = core.task.step(state, WANTED)
             stage.vanished -= 1
@@ -329,8 +332,10 @@ def _unlink(job: Job) -> list[Stage]:
 
     Returns the incomplete stages of other jobs that have thereby lost an input.
     """
+    if not job.links:
+        return []
     blocked_readers = []
-    for stage in job.stages if job.links else ():
+    for stage in job.stages:
         for reader in [reader for reader in stage.readers if reader.job is not job]:
             reader.sources.remove(stage)
             reader.job.links -= 1
@@ -345,7 +350,9 @@ def _unlink(job: Job) -> list[Stage]:
 
 def publish_again(core: Core, ledger: JobLedger) -> None:
     """Republishes a job's final outputs after recovery, in case the previous coordinator died before publishing."""
-    finals = ledger.published or {index: ledger.stages[index].attempts for index in ledger.finals() if ledger.stages}
+    finals = ledger.published
+    if not finals and ledger.stages:
+        finals = {index: ledger.stages[index].attempts for index in ledger.finals()}
     for index, attempts in finals.items():
         for task, attempt in enumerate(attempts):
             if attempt != NO_ATTEMPT:

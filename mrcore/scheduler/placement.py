@@ -49,11 +49,19 @@ def place(core: Core) -> None:
     workers = list(core.free.values()) if core.has_new_pending else core.newly_free
     core.has_new_pending = False
     core.newly_free = []
-    full: set[tuple[int, int, str]] = set()
-    while workers and (jobs := [job for job in list(core.working.values()) if _has_work(core, job)]):
-        workers = [
-            worker for worker in workers if worker.state == workers_of.LIVE and _start_one(core, worker, jobs, full)
-        ]
+    unusable_capacities: set[tuple[int, int, str]] = set()
+    while workers:
+        jobs = [job for job in list(core.working.values()) if _has_work(core, job)]
+        if not jobs:
+            break
+        next_round: list[Worker] = []
+        for worker in workers:
+            if worker.state != workers_of.LIVE:
+                continue
+            can_take_more = _start_one(core, worker, jobs, unusable_capacities)
+            if can_take_more:
+                next_round.append(worker)
+        workers = next_round
 
 
 def _has_work(core: Core, job: Job) -> bool:
@@ -87,7 +95,8 @@ def _start_one(core: Core, worker: Worker, jobs: list[Job], unusable_capacities:
         jobs.sort(key=lambda job: (job.running / job.ledger.options.weight, max(job.turn, turn), job.turn))
     # Try the runnable tasks of all jobs before any task that would wait for inputs.
     for waits in (False, True):
-        for job in filter(_has_waiting, jobs) if waits else jobs:
+        candidates = filter(_has_waiting, jobs) if waits else jobs
+        for job in candidates:
             if _start_of(core, job, worker, waits=waits):
                 core.turn = max(job.turn, core.turn)
                 job.turn = core.turn + max(1, STRIDE // job.ledger.options.weight)
@@ -147,13 +156,14 @@ def _linked(stage: Stage, neighbors: Callable[[Stage], list[Stage]]) -> list[Sta
     """
     if not stage.job.links:
         return []
-    found = {stage: None}
-    for one in (order := [stage]):
-        for other in neighbors(one):
-            if other not in found and other.state != stages_of.COMPLETE:
-                found[other] = None
-                order.append(other)
-    return order[1:]
+    visited = {stage: None}
+    queue = [stage]
+    for current in queue:
+        for neighbor in neighbors(current):
+            if neighbor not in visited and neighbor.state != stages_of.COMPLETE:
+                visited[neighbor] = None
+                queue.append(neighbor)
+    return queue[1:]
 
 
 def _leaves_room(worker: Worker, stage: Stage, upstream: Stage) -> bool:
@@ -161,12 +171,12 @@ def _leaves_room(worker: Worker, stage: Stage, upstream: Stage) -> bool:
 
     Only attempts that wait for inputs are counted, because all others eventually free their resources.
     """
-    waiting = [stage, *(attempt.stage for attempt in worker.attempts.values())]
-    waiting = [one for one in waiting if one.state == stages_of.FETCHING]
+    stages = [stage, *(attempt.stage for attempt in worker.attempts.values())]
+    waiting_specs = [candidate.spec for candidate in stages if candidate.state == stages_of.FETCHING]
     return (
-        worker.slots > len(waiting)
-        and worker.memory_bytes - sum(one.spec.memory_bytes for one in waiting) >= upstream.spec.memory_bytes
-        and worker.cpu_milli - sum(one.spec.cpu_milli for one in waiting) >= upstream.spec.cpu_milli
+        worker.slots > len(waiting_specs)
+        and worker.memory_bytes - sum(spec.memory_bytes for spec in waiting_specs) >= upstream.spec.memory_bytes
+        and worker.cpu_milli - sum(spec.cpu_milli for spec in waiting_specs) >= upstream.spec.cpu_milli
     )
 
 
@@ -352,7 +362,9 @@ def yield_slots(core: Core) -> None:
     fetching_stages = [
         stage for job in core.working.values() for stage in job.stages if stage.state == stages_of.FETCHING
     ]
-    for job in core.jobs.values() if fetching_stages else ():
+    if not fetching_stages:
+        return
+    for job in core.jobs.values():
         starved = next((stage for stage in job.stages if stage.pending and stage.is_active), None)
         if starved is None:
             continue
@@ -366,7 +378,8 @@ def yield_slots(core: Core) -> None:
         if not victims:
             continue
         starved.starved_ns = starved.starved_ns or core.now_ns
-        running = sum(one.running for one in dict.fromkeys([job, *(stage.job for stage in external_stages)]))
+        involved_jobs = dict.fromkeys([job, *(stage.job for stage in external_stages)])
+        running = sum(involved_job.running for involved_job in involved_jobs)
         if running > len(victims) and core.now_ns - starved.starved_ns < core.config.lease_ns:
             continue
         victims.sort(key=lambda attempt: (attempt.started_ns, attempt.id))
