@@ -3,6 +3,7 @@
 #include "aggregates/mr_hyperloglog.h"
 #include "values/mr_ordered.h"
 
+/* Writes the task number, row number and value, so that keys sort in input order. Returns the end of the output. */
 static uint8_t *put_in_input_order(const mr_series *series, const mr_column *column, size_t row, uint8_t *out)
 {
     out = mr_ordered_put_int(out, (int64_t)series->task);
@@ -15,14 +16,14 @@ static uint8_t *put_in_input_order(const mr_series *series, const mr_column *col
     return out + 8;
 }
 
-/* Writes which register of a sketch the value would raise, and to what. */
+/* Writes the HyperLogLog register index and rank of a value. Returns the end of the output. */
 static uint8_t *put_in_sketch(const mr_column *column, size_t row, uint8_t *out)
 {
     const uint8_t *end = mr_ordered_put(column, row, 1, out);
     uint64_t hash = mr_hash_xxh3(out, (size_t)(end - out), 0);
-    uint64_t place = hash >> (64 - MR_SERIES_PRECISION);
-    out[0] = (uint8_t)(place >> 8);
-    out[1] = (uint8_t)place;
+    uint64_t register_index = hash >> (64 - MR_SERIES_PRECISION);
+    out[0] = (uint8_t)(register_index >> 8);
+    out[1] = (uint8_t)register_index;
     out[2] = mr_hyperloglog_rank(hash, MR_SERIES_PRECISION);
     return out + 3;
 }

@@ -8,26 +8,28 @@
 #include "shuffle/mr_record.h"
 #include "aggregates/mr_top.h"
 
-/* Returns the number of nulls of a state. */
-static uint64_t nulls_of(const mr_states *states, const mr_state *state, const uint64_t *row)
+/* Returns the value of a null-count state in a packed or unpacked state row. */
+static uint64_t null_count(const mr_states *states, const mr_state *state, const uint64_t *row)
 {
     return states->packed ? row[state->at] >> state->shift & 0xFFFFFFFF : row[state->at];
 }
 
 /* ---- adding rows ----------------------------------------------------------------------- */
 
-static uint64_t *take_words(mr_state_arena *arena, size_t words)
+static uint64_t *allocate_words(mr_state_arena *arena, size_t words)
 {
-    uint64_t *taken = arena->at;
+    uint64_t *memory = arena->at;
     arena->at += words;
-    return taken;
+    return memory;
 }
 
+/* Adds the double `bits` to the exact sum stored in `words`, widening the sum into the arena if necessary. */
 static inline __attribute__((always_inline)) void add_to_sum(uint64_t *words, uint64_t bits, mr_state_arena *arena)
 {
-    mr_sum *sum = (mr_sum *)(void *)words; /* a copy would stall: its wide load cannot be forwarded from two stores */
+    /* Update in place: copying would need a wide load of two recent stores, which stalls store forwarding. */
+    mr_sum *sum = (mr_sum *)(void *)words;
     if (__builtin_expect(mr_sum_add(sum, bits) != MR_OK, 0)) {
-        mr_sum_widen(sum, take_words(arena, MR_SUM_LIMBS));
+        mr_sum_widen(sum, allocate_words(arena, MR_SUM_LIMBS));
         mr_sum_add(sum, bits);
     }
 }
@@ -38,69 +40,77 @@ static void add_128(uint64_t *sum, uint64_t low, uint64_t high)
     sum[1] += high + (sum[0] < low);
 }
 
-static uint64_t ordered(mr_type type, uint64_t number)
+/* Maps an int, or the bits of a float, to an unsigned word that sorts as the value does. */
+static uint64_t normalize_number(mr_type type, uint64_t number)
 {
     return type == MR_TYPE_FLOAT ? mr_ordered_of_float(number) : number ^ MR_ORDERED_SIGN;
 }
 
-/* Whether a row with this number comes before the one that has the first value so far, or behind that with the last. */
-static int takes_place(const mr_state *state, uint64_t *words, uint64_t number)
+/* For a first or last ordered by another column: returns whether a row with `order_key` should replace the current
+ * value, and if so stores the key. */
+static int update_order_key(const mr_state *state, uint64_t *words, uint64_t order_key)
 {
-    if (words[0] && (state->kind == MR_STATE_FIRST ? number >= words[2] : number <= words[2]))
+    if (words[0] && (state->kind == MR_STATE_FIRST ? order_key >= words[2] : order_key <= words[2]))
         return 0;
-    words[2] = number;
+    words[2] = order_key;
     return 1;
 }
 
-/* Whether the new value of a min, max, first or last replaces the old one, given how the two compare. */
-static int replaces(const mr_state *state, int order)
+/* Returns whether a new value replaces the current value of a min, max, first or last. `order` is negative if the new
+ * value is smaller. For a state with an order key, the caller has already checked the key. */
+static int should_replace(const mr_state *state, int order)
 {
     mr_state_kind kind = state->kind;
     return kind == MR_STATE_LAST || (kind == MR_STATE_MIN && order < 0) || (kind == MR_STATE_MAX && order > 0) ||
            mr_state_is_placed(state);
 }
 
-static void add_number(const mr_state *state, uint64_t *words, uint64_t number)
+/* Updates a numeric min, max, first or last. words[0] is its has-value flag and words[1] its value. */
+static void update_selected_number(const mr_state *state, uint64_t *words, uint64_t number)
 {
     if (state->type == MR_TYPE_FLOAT && (state->kind == MR_STATE_MIN || state->kind == MR_STATE_MAX))
-        number = mr_float_of_ordered(mr_ordered_of_float(number)); /* one zero and one NaN, whichever comes first */
+        /* Canonicalize zero and NaN, so that the result does not depend on row order. */
+        number = mr_float_of_ordered(mr_ordered_of_float(number));
     if (words[0]) {
-        uint64_t now = ordered(state->type, words[1]), later = ordered(state->type, number);
-        if (!replaces(state, (later > now) - (later < now)))
+        uint64_t current = normalize_number(state->type, words[1]), candidate = normalize_number(state->type, number);
+        if (!should_replace(state, (candidate > current) - (candidate < current)))
             return;
     }
     words[0] = 1;
     words[1] = number;
 }
 
-static int is_wanted_string(const mr_state *state, const uint64_t *words, mr_string text)
+/* Returns whether `text` replaces the current string of a min, max, first or last. */
+static int should_replace_string(const mr_state *state, const uint64_t *words, mr_string text)
 {
-    const uint8_t *now = (const uint8_t *)(uintptr_t)words[0];
-    return !now || replaces(state, mr_bytes_compare(text.at, text.size, now, (size_t)words[1]));
+    const uint8_t *current = (const uint8_t *)(uintptr_t)words[0];
+    return !current || should_replace(state, mr_bytes_compare(text.at, text.size, current, (size_t)words[1]));
 }
 
-/* Keeps a copy of a string: in the place of the old one if it fits there. */
-static void keep_string(uint64_t *words, mr_string text, mr_state_arena *arena)
+/* Stores a copy of `text`, with its address in words[0] and its size in words[1]. Reuses the previous string's memory
+ * if it is large enough. */
+static void store_string(uint64_t *words, mr_string text, mr_state_arena *arena)
 {
-    uint8_t *place = (uint8_t *)(uintptr_t)words[0];
-    if (!place || mr_state_words(text.size) > mr_state_words((size_t)words[1]))
-        place = (uint8_t *)take_words(arena, mr_state_words(text.size));
+    uint8_t *buffer = (uint8_t *)(uintptr_t)words[0];
+    if (!buffer || mr_state_words(text.size) > mr_state_words((size_t)words[1]))
+        buffer = (uint8_t *)allocate_words(arena, mr_state_words(text.size));
     if (text.size)
-        memcpy(place, text.at, text.size);
-    words[0] = (uint64_t)(uintptr_t)place;
+        memcpy(buffer, text.at, text.size);
+    words[0] = (uint64_t)(uintptr_t)buffer;
     words[1] = text.size;
 }
 
+/* Adds one row's value to a top-k state. A string is copied if it is among the k largest. */
 static void add_to_top(const mr_state *state, const mr_column *column, uint64_t *words, size_t row,
                        mr_state_arena *arena)
 {
     if (!mr_type_is_text(state->type)) {
-        mr_top_add_number(words, state->limit, ordered(state->type, column->numbers[row]));
+        mr_top_add_number(words, state->limit, normalize_number(state->type, column->numbers[row]));
         return;
     }
-    uint64_t *place = mr_top_place(words, state->limit, column->strings[row]);
-    if (place)
-        keep_string(place, column->strings[row], arena);
+    uint64_t *slot = mr_top_place(words, state->limit, column->strings[row]);
+    if (slot)
+        store_string(slot, column->strings[row], arena);
 }
 
 static mr_factor factor_of(const mr_column *column, size_t row)
@@ -109,29 +119,32 @@ static mr_factor factor_of(const mr_column *column, size_t row)
     return column->type == MR_TYPE_FLOAT ? mr_factor_of_double(number) : mr_factor_of_int((int64_t)number);
 }
 
+/* Adds a * b to the exact sum of products stored in `words`, widening the sum into the arena if necessary. */
 static void add_product(uint64_t *words, mr_factor a, mr_factor b, mr_state_arena *arena)
 {
     mr_products *sum = (mr_products *)(void *)words;
     if (__builtin_expect(mr_products_add(sum, a, b) != MR_OK, 0)) {
-        mr_products_widen(sum, take_words(arena, MR_PRODUCTS_LIMBS));
+        mr_products_widen(sum, allocate_words(arena, MR_PRODUCTS_LIMBS));
         mr_products_add(sum, a, b);
     }
 }
 
+/* Adds the product of two signed ints to the exact sum stored in `words`, widening the sum if necessary. */
 static void add_int_product(uint64_t *words, uint64_t a, uint64_t b, mr_state_arena *arena)
 {
     mr_products *sum = (mr_products *)(void *)words;
     if (__builtin_expect(mr_products_add_ints(sum, (int64_t)a, (int64_t)b) != MR_OK, 0)) {
-        mr_products_widen(sum, take_words(arena, MR_PRODUCTS_LIMBS));
+        mr_products_widen(sum, allocate_words(arena, MR_PRODUCTS_LIMBS));
         mr_products_add_ints(sum, (int64_t)a, (int64_t)b);
     }
 }
 
+/* Adds one non-null row to the state stored in `words`. Handles every kind of state except counts. */
 static void add_value(const mr_state *state, const mr_column *columns, uint64_t *words, size_t row,
                       mr_state_arena *arena)
 {
     const mr_column *column = &columns[state->column];
-    if (mr_state_is_placed(state) && !takes_place(state, words, columns[state->other].numbers[row]))
+    if (mr_state_is_placed(state) && !update_order_key(state, words, columns[state->other].numbers[row]))
         return;
     if (mr_state_is_products(state)) {
         const mr_column *other = state->kind == MR_STATE_PRODUCTS ? &columns[state->other] : column;
@@ -145,9 +158,9 @@ static void add_value(const mr_state *state, const mr_column *columns, uint64_t 
         else
             add_to_sum(words, number, arena);
     } else if (!mr_type_is_text(state->type)) {
-        add_number(state, words, column->numbers[row]);
-    } else if (is_wanted_string(state, words, column->strings[row])) {
-        keep_string(words, column->strings[row], arena);
+        update_selected_number(state, words, column->numbers[row]);
+    } else if (should_replace_string(state, words, column->strings[row])) {
+        store_string(words, column->strings[row], arena);
     }
 }
 
@@ -155,42 +168,43 @@ void mr_state_add(const mr_state *state, const mr_column *columns, uint64_t *con
                   mr_state_arena *arena)
 {
     const mr_column *column = &columns[state->column], *other = &columns[state->other];
-    uint32_t at = state->at, nulls = column->nulls + other->nulls;
+    uint32_t offset = state->at, nulls = column->nulls + other->nulls;
     if (state->kind == MR_STATE_ROWS) {
         for (size_t i = from; i < to; i++)
-            groups[i][at]++;
+            groups[i][offset]++;
     } else if (state->kind == MR_STATE_NULLS) {
         for (size_t i = from; nulls && i < to; i++)
-            groups[i][at] += (uint64_t)(mr_is_null(column, i) | mr_is_null(other, i)) << state->shift;
+            groups[i][offset] += (uint64_t)(mr_is_null(column, i) | mr_is_null(other, i)) << state->shift;
     } else if (nulls) {
         for (size_t i = from; i < to; i++)
             if (!mr_is_null(column, i) && !mr_is_null(other, i))
-                add_value(state, columns, groups[i] + at, i, arena);
-    } else if (state->kind == MR_STATE_SUM && state->type != MR_TYPE_FLOAT) { /* these loops are worth their lines */
+                add_value(state, columns, groups[i] + offset, i, arena);
+    } else if (state->kind == MR_STATE_SUM && state->type != MR_TYPE_FLOAT) { /* specialized loops for common states */
         for (size_t i = from; i < to; i++) {
             uint64_t number = column->numbers[i];
-            add_128(groups[i] + at, number, number & MR_ORDERED_SIGN ? ~(uint64_t)0 : 0);
+            add_128(groups[i] + offset, number, number & MR_ORDERED_SIGN ? ~(uint64_t)0 : 0);
         }
     } else if (state->kind == MR_STATE_SUM) {
         for (size_t i = from; i < to; i++)
-            add_to_sum(groups[i] + at, column->numbers[i], arena);
+            add_to_sum(groups[i] + offset, column->numbers[i], arena);
     } else if (mr_state_is_products(state) && column->type != MR_TYPE_FLOAT && other->type != MR_TYPE_FLOAT) {
-        const mr_column *factor = state->kind == MR_STATE_PRODUCTS ? other : column; /* a pair has squares, too */
+        /* A sum of squares may also have a second column, but does not multiply by it. */
+        const mr_column *factor = state->kind == MR_STATE_PRODUCTS ? other : column;
         for (size_t i = from; i < to; i++)
-            add_int_product(groups[i] + at, column->numbers[i], factor->numbers[i], arena);
+            add_int_product(groups[i] + offset, column->numbers[i], factor->numbers[i], arena);
     } else if ((state->kind == MR_STATE_MIN || state->kind == MR_STATE_MAX) && !mr_type_is_text(state->type) &&
                state->type != MR_TYPE_FLOAT) {
         int is_min = state->kind == MR_STATE_MIN;
         for (size_t i = from; i < to; i++) {
-            uint64_t *words = groups[i] + at;
-            int64_t value = (int64_t)column->numbers[i], now = (int64_t)words[1];
-            if (!words[0] || (is_min ? value < now : value > now))
+            uint64_t *words = groups[i] + offset;
+            int64_t value = (int64_t)column->numbers[i], current = (int64_t)words[1];
+            if (!words[0] || (is_min ? value < current : value > current))
                 words[1] = (uint64_t)value;
             words[0] = 1;
         }
     } else {
         for (size_t i = from; i < to; i++)
-            add_value(state, columns, groups[i] + at, i, arena);
+            add_value(state, columns, groups[i] + offset, i, arena);
     }
 }
 
@@ -198,8 +212,8 @@ int mr_state_add_all(const mr_state *state, const mr_column *columns, uint64_t *
 {
     if (state->kind != MR_STATE_SUM || state->type == MR_TYPE_FLOAT || state->other != state->column)
         return 0;
-    /* A null is 0. With its sign bit flipped, an int is unsigned and too large by 2^63; a batch of halves cannot
-     * overflow. */
+    /* Nulls are stored as 0 and need no check. Flipping the sign bit makes an int unsigned by adding 2^63, which is
+     * subtracted at the end. The 32-bit halves are summed separately, so one batch cannot overflow them. */
     const uint64_t *numbers = columns[state->column].numbers;
     uint64_t lower = 0, upper = 0;
     for (size_t i = from; i < to; i++) {
@@ -211,7 +225,7 @@ int mr_state_add_all(const mr_state *state, const mr_column *columns, uint64_t *
     return 1;
 }
 
-/* ---- bytes ----------------------------------------------------------------------------- */
+/* ---- encoding and decoding ------------------------------------------------------------- */
 
 size_t mr_states_size(const mr_states *states, const uint64_t *row)
 {
@@ -230,18 +244,21 @@ size_t mr_states_size(const mr_states *states, const uint64_t *row)
     return size;
 }
 
+/* Encodes an exact float sum as a list of doubles, or as its raw limbs if the list would be too long. Returns the end
+ * of the output. */
 static uint8_t *put_float_sum(const uint64_t *words, uint8_t *out)
 {
     const mr_sum *sum = (const mr_sum *)(const void *)words;
-    uint64_t found[MR_SUM_TERMS];
-    unsigned count = mr_sum_expand(sum, found);
+    uint64_t terms[MR_SUM_TERMS];
+    unsigned count = mr_sum_expand(sum, terms);
     out = mr_varint_put(out, (uint64_t)count << 3 | sum->flags);
-    const uint64_t *stored = count > MR_SUM_TERMS ? (const uint64_t *)(uintptr_t)sum->low : found;
+    const uint64_t *payload = count > MR_SUM_TERMS ? (const uint64_t *)(uintptr_t)sum->low : terms;
     for (unsigned i = 0; i < (count > MR_SUM_TERMS ? MR_SUM_LIMBS : count); i++)
-        out = mr_double_put(out, stored[i]);
+        out = mr_double_put(out, payload[i]);
     return out;
 }
 
+/* Encodes one state other than a null count, in the format described in mr_state.h. Returns the end of the output. */
 static uint8_t *put_state(const mr_state *state, const uint64_t *words, uint8_t *out)
 {
     if (state->kind == MR_STATE_ROWS)
@@ -253,10 +270,12 @@ static uint8_t *put_state(const mr_state *state, const uint64_t *words, uint8_t 
     if (mr_state_is_float_sum(state))
         return put_float_sum(words, out);
     if (state->kind == MR_STATE_SUM) {
+        /* 128-bit zigzag encoding. */
         uint64_t sign = 0 - (words[1] >> 63);
         out = mr_varint_put(out, (words[0] << 1) ^ sign);
         return mr_varint_put(out, (words[1] << 1 | words[0] >> 63) ^ sign);
     }
+    /* The remaining kinds are min, max, first and last. A single 0 byte means no value. */
     if (!words[0]) {
         *out = 0;
         return out + 1;
@@ -279,175 +298,190 @@ uint8_t *mr_states_encode(const mr_states *states, const uint64_t *row, uint8_t 
 {
     for (uint32_t i = 0; i < states->count; i++) {
         const mr_state *state = &states->state[i];
-        out = state->kind == MR_STATE_NULLS ? mr_varint_put(out, nulls_of(states, state, row))
+        out = state->kind == MR_STATE_NULLS ? mr_varint_put(out, null_count(states, state, row))
                                             : put_state(state, row + state->at, out);
     }
     return out;
 }
 
-/* Merges a sum that is stored as its limbs, because its expansion would be too long. */
-static __attribute__((noinline)) const uint8_t *merge_limbs(const uint8_t *at, const uint8_t *end, uint64_t head,
+/* Adds a float sum that is encoded as raw limbs to `sum`, or skips it if `sum` is NULL. Returns a pointer past it, or
+ * NULL if it is corrupt. */
+static __attribute__((noinline)) const uint8_t *merge_limbs(const uint8_t *cursor, const uint8_t *end, uint64_t header,
                                                             mr_sum *sum, mr_state_arena *arena)
 {
     uint64_t limbs[MR_SUM_LIMBS];
-    if (head >> 3 != MR_SUM_TERMS + 1 || (size_t)(end - at) < sizeof limbs)
+    if (header >> 3 != MR_SUM_TERMS + 1 || (size_t)(end - cursor) < sizeof limbs)
         return 0;
-    for (unsigned i = 0; i < MR_SUM_LIMBS; i++, at += 8)
-        limbs[i] = mr_double_get(at);
-    const mr_sum more = {(uint64_t)(uintptr_t)limbs, 0, MR_SUM_WIDE, (uint32_t)head & 7};
-    while (sum && mr_sum_merge(sum, &more) != MR_OK)
-        mr_sum_widen(sum, take_words(arena, MR_SUM_LIMBS));
-    return at;
+    for (unsigned i = 0; i < MR_SUM_LIMBS; i++, cursor += 8)
+        limbs[i] = mr_double_get(cursor);
+    const mr_sum addend = {(uint64_t)(uintptr_t)limbs, 0, MR_SUM_WIDE, (uint32_t)header & 7};
+    while (sum && mr_sum_merge(sum, &addend) != MR_OK)
+        mr_sum_widen(sum, allocate_words(arena, MR_SUM_LIMBS));
+    return cursor;
 }
 
-static const uint8_t *merge_float_sum(const uint8_t *at, const uint8_t *end, uint64_t *words, mr_state_arena *arena)
+/* Adds an encoded float sum to `words`, or skips it if `words` is NULL. Returns a pointer past it, or NULL if it is
+ * corrupt. */
+static const uint8_t *merge_float_sum(const uint8_t *cursor, const uint8_t *end, uint64_t *words, mr_state_arena *arena)
 {
-    uint64_t head;
-    at = mr_varint_get(at, end, &head);
-    if (at && head >> 3 > MR_SUM_TERMS)
-        return merge_limbs(at, end, head, (mr_sum *)(void *)words, arena);
-    if (!at || (size_t)(end - at) < 8 * (head >> 3))
+    /* The header is (number of doubles << 3 | flags). */
+    uint64_t header;
+    cursor = mr_varint_get(cursor, end, &header);
+    if (cursor && header >> 3 > MR_SUM_TERMS)
+        return merge_limbs(cursor, end, header, (mr_sum *)(void *)words, arena);
+    if (!cursor || (size_t)(end - cursor) < 8 * (header >> 3))
         return 0;
-    for (; words && head >> 3; head -= 8, at += 8)
-        add_to_sum(words, mr_double_get(at), arena);
+    for (; words && header >> 3; header -= 8, cursor += 8)
+        add_to_sum(words, mr_double_get(cursor), arena);
     if (words)
-        ((mr_sum *)(void *)words)->flags |= (uint32_t)head & 7;
-    return at + 8 * (head >> 3);
+        ((mr_sum *)(void *)words)->flags |= (uint32_t)header & 7;
+    return cursor + 8 * (header >> 3);
 }
 
-static const uint8_t *merge_int_sum(const uint8_t *at, const uint8_t *end, uint64_t *words)
+/* Adds a zigzag-encoded 128-bit sum to `words`, or skips it if `words` is NULL. Returns a pointer past it, or NULL if
+ * it is corrupt. */
+static const uint8_t *merge_int_sum(const uint8_t *cursor, const uint8_t *end, uint64_t *words)
 {
     uint64_t low, high;
-    at = mr_varint_get(at, end, &low);
-    at = at ? mr_varint_get(at, end, &high) : 0;
-    if (at && words) {
+    cursor = mr_varint_get(cursor, end, &low);
+    cursor = cursor ? mr_varint_get(cursor, end, &high) : 0;
+    if (cursor && words) {
         uint64_t sign = 0 - (low & 1);
         add_128(words, (low >> 1 | high << 63) ^ sign, high >> 1 ^ sign);
     }
-    return at;
+    return cursor;
 }
 
-static const uint8_t *merge_string(const mr_state *state, const uint8_t *at, const uint8_t *end, uint64_t *words)
+/* Merges an encoded string min, max, first or last into `words` without copying the string, or skips it if `words` is
+ * NULL. Returns a pointer past it, or NULL if it is corrupt. */
+static const uint8_t *merge_string(const mr_state *state, const uint8_t *cursor, const uint8_t *end, uint64_t *words)
 {
-    uint64_t size;
-    at = mr_varint_get(at, end, &size);
-    if (!at || !size)
-        return at;
-    if (size - 1 > (uint64_t)(end - at))
+    uint64_t size_plus_one;
+    cursor = mr_varint_get(cursor, end, &size_plus_one);
+    if (!cursor || !size_plus_one)
+        return cursor;
+    if (size_plus_one - 1 > (uint64_t)(end - cursor))
         return 0;
-    mr_string text = {at, (size_t)size - 1};
-    if (words && is_wanted_string(state, words, text)) {
+    mr_string text = {cursor, (size_t)size_plus_one - 1};
+    if (words && should_replace_string(state, words, text)) {
         words[0] = (uint64_t)(uintptr_t)text.at;
         words[1] = text.size;
     }
-    return at + text.size;
+    return cursor + text.size;
 }
 
-/* Reads one state and, if there are words for it, adds it to them. */
-static const uint8_t *merge_state(const mr_state *state, const uint8_t *at, const uint8_t *end, uint64_t *words,
+/* Merges one encoded state into `words`, or skips it if `words` is NULL. Returns a pointer past it, or NULL if it is
+ * corrupt. */
+static const uint8_t *merge_state(const mr_state *state, const uint8_t *cursor, const uint8_t *end, uint64_t *words,
                                   mr_state_arena *arena)
 {
     uint64_t number = 0;
     if (state->kind == MR_STATE_ROWS || state->kind == MR_STATE_NULLS) {
-        at = mr_varint_get(at, end, &number);
-        if (at && words)
+        cursor = mr_varint_get(cursor, end, &number);
+        if (cursor && words)
             words[0] += number;
-        return at;
+        return cursor;
     }
     if (mr_state_is_products(state))
-        return mr_products_merge((mr_products *)(void *)words, at, end, words ? &arena->at : 0);
+        return mr_products_merge((mr_products *)(void *)words, cursor, end, words ? &arena->at : 0);
     if (state->kind == MR_STATE_TOP)
-        return mr_top_merge(words, state->limit, mr_type_is_text(state->type), at, end);
+        return mr_top_merge(words, state->limit, mr_type_is_text(state->type), cursor, end);
     if (state->kind == MR_STATE_SUM)
-        return state->type == MR_TYPE_FLOAT ? merge_float_sum(at, end, words, arena) : merge_int_sum(at, end, words);
+        return state->type == MR_TYPE_FLOAT ? merge_float_sum(cursor, end, words, arena)
+                                            : merge_int_sum(cursor, end, words);
+    /* The remaining kinds are min, max, first and last. If the order key does not win, the value is only skipped. */
     if (mr_state_is_placed(state)) {
-        at = mr_varint_get(at, end, &number);
-        if (!at || !number)
-            return at;
-        words = words && takes_place(state, words, number - 1) ? words : 0;
+        cursor = mr_varint_get(cursor, end, &number);
+        if (!cursor || !number)
+            return cursor;
+        words = words && update_order_key(state, words, number - 1) ? words : 0;
     }
     if (mr_type_is_text(state->type))
-        return merge_string(state, at, end, words);
-    if (at == end || !*at)
-        return at == end ? 0 : at + 1;
+        return merge_string(state, cursor, end, words);
+    if (cursor == end || !*cursor)
+        return cursor == end ? 0 : cursor + 1;
     if (state->type == MR_TYPE_FLOAT) {
-        if (end - at < 9)
+        if (end - cursor < 9)
             return 0;
-        number = mr_double_get(at + 1);
-        at += 9;
+        number = mr_double_get(cursor + 1);
+        cursor += 9;
     } else {
-        at = mr_varint_get(at + 1, end, &number);
+        cursor = mr_varint_get(cursor + 1, end, &number);
         number = (uint64_t)mr_unzigzag(number);
     }
-    if (at && words)
-        add_number(state, words, number);
-    return at;
+    if (cursor && words)
+        update_selected_number(state, words, number);
+    return cursor;
 }
 
-const uint8_t *mr_states_merge(const mr_states *states, const uint8_t *at, const uint8_t *end, uint64_t *row,
+const uint8_t *mr_states_merge(const mr_states *states, const uint8_t *cursor, const uint8_t *end, uint64_t *row,
                                mr_state_arena *arena)
 {
-    for (uint32_t i = 0; at && i < states->count; i++)
-        at = merge_state(&states->state[i], at, end, row ? row + states->state[i].at : 0, arena);
-    return at;
+    for (uint32_t i = 0; cursor && i < states->count; i++)
+        cursor = merge_state(&states->state[i], cursor, end, row ? row + states->state[i].at : 0, arena);
+    return cursor;
 }
 
-/* The groups of mr_states_load_all() that have states left. */
+/* The groups for which mr_states_load_all() still has input to decode. */
 typedef struct {
     const uint8_t *at[MR_STATES_LOADED], *end[MR_STATES_LOADED];
     uint64_t *row[MR_STATES_LOADED];
     size_t count;
 } unread_groups;
 
-/* Reads one state of each group. Counts and small sums of ints, which nearly all groups have, take no call. */
-static int merge_of_all(const mr_state *state, unread_groups *groups, mr_state_arena *arena)
+/* Decodes one state from each group's input and merges it into the group's row. Small counts and small integer sums,
+ * the common cases, are decoded inline. Returns 0 if the input is corrupt or a sum becomes wide. */
+static int merge_state_of_each_group(const mr_state *state, unread_groups *groups, mr_state_arena *arena)
 {
-    const uint64_t *unused = arena->at;
+    const uint64_t *arena_start = arena->at;
     const int is_count = state->kind <= MR_STATE_NULLS;
     const int is_int_sum = state->kind == MR_STATE_SUM && state->type != MR_TYPE_FLOAT;
     const size_t count = groups->count, first_word = state->at;
     for (size_t i = 0; i < count; i++) {
-        const uint8_t *at = groups->at[i], *end = groups->end[i];
+        const uint8_t *cursor = groups->at[i], *end = groups->end[i];
         uint64_t *words = groups->row[i] + first_word;
-        if (is_count && at < end && *at < 0x80) {
-            words[0] += *at++;
-        } else if (is_int_sum && end - at >= 2 && at[at[0] >> 7] < 0x80 && end - at > 1 + (at[0] >> 7) &&
-                   !at[1 + (at[0] >> 7)]) { /* a lower half of one byte or two, and an upper one of 0 */
-            int64_t number = mr_unzigzag((at[0] & 0x7Fu) | (uint64_t)at[1] << 7); /* behind one byte is the 0 */
+        if (is_count && cursor < end && *cursor < 0x80) {
+            words[0] += *cursor++;
+        } else if (is_int_sum && end - cursor >= 2 && cursor[cursor[0] >> 7] < 0x80 &&
+                   end - cursor > 1 + (cursor[0] >> 7) &&
+                   !cursor[1 + (cursor[0] >> 7)]) { /* the low half has one or two bytes, and the high half is 0 */
+            /* If the low half has only one byte, cursor[1] is the high half and adds 0. */
+            int64_t number = mr_unzigzag((cursor[0] & 0x7Fu) | (uint64_t)cursor[1] << 7);
             add_128(words, (uint64_t)number, (uint64_t)(number >> 63));
-            at += 2 + (at[0] >> 7);
-        } else if (!(at = merge_state(state, at, end, words, arena)) || arena->at != unused) {
-            return 0; /* the arena has the limbs of only one group */
+            cursor += 2 + (cursor[0] >> 7);
+        } else if (!(cursor = merge_state(state, cursor, end, words, arena)) || arena->at != arena_start) {
+            return 0; /* the arena has space for the wide sums of only one group */
         }
-        groups->at[i] = at;
+        groups->at[i] = cursor;
     }
     return 1;
 }
 
-int mr_states_load_all(const mr_state_folder *folder, const uint8_t *const *at, const uint8_t *const *end, size_t count,
-                       uint64_t *rows)
+int mr_states_load_all(const mr_state_folder *folder, const uint8_t *const *start, const uint8_t *const *end,
+                       size_t count, uint64_t *rows)
 {
     const mr_states *states = folder->states;
     mr_state_arena arena = {folder->limbs, folder->limbs + states->limbs};
     unread_groups groups;
     memset(rows, 0, count * states->words * sizeof *rows);
     for (size_t i = 0; i < count; i++) {
-        groups.at[i] = at[i];
+        groups.at[i] = start[i];
         groups.end[i] = end[i];
         groups.row[i] = rows + i * states->words;
     }
+    /* Each round merges one encoded state row per group, then drops the groups whose input is exhausted. */
     for (groups.count = count; groups.count;) {
         for (uint32_t s = 0; s < states->count; s++)
-            if (!merge_of_all(&states->state[s], &groups, &arena))
+            if (!merge_state_of_each_group(&states->state[s], &groups, &arena))
                 return 0;
-        size_t left = 0;
+        size_t remaining = 0;
         for (size_t i = 0; i < groups.count; i++) {
-            groups.at[left] = groups.at[i];
-            groups.end[left] = groups.end[i];
-            groups.row[left] = groups.row[i];
-            left += groups.at[i] != groups.end[i];
+            groups.at[remaining] = groups.at[i];
+            groups.end[remaining] = groups.end[i];
+            groups.row[remaining] = groups.row[i];
+            remaining += groups.at[i] != groups.end[i];
         }
-        groups.count = left;
+        groups.count = remaining;
     }
     return 1;
 }

@@ -1,38 +1,40 @@
-/* States of aggregates over columns: what a group keeps of its rows, exact in any order and grouping.
+/* Aggregate states over columns. A state summarizes the rows of a group exactly, however the rows are ordered or
+ * divided among partial states.
  *
- * A group has one state for each aggregate, side by side in words of 64 bits, which is its *row of states*:
+ * A group has one state per aggregate. They are stored in consecutive 64-bit words, called the group's *state row*:
  *
- *   rows          1 word: number of rows. It is always the first state.
- *   nulls         1 word, or half of one: number of rows whose value is null
- *   sum           of ints 2 words, a sum in 128 bits; of floats 3 words, an mr_sum (mr_sum.h)
- *   min, max,     2 words: whether there is a value, and the value; or the address of a string, 0 if there is none,
- *   first, last   and its size. A third word, if the first or the last is wanted as another column counts: its number
+ *   rows          1 word: the row count. This is always the first state.
+ *   nulls         1 word or half a word: the number of rows whose value is null
+ *   sum           ints: 2 words, a 128-bit sum. Floats: 3 words, an mr_sum (mr_sum.h)
+ *   min, max,     2 words. Numbers: a has-value flag and the value. Strings: the address (0 if none) and the size.
+ *   first, last   A first or last that is ordered by another column has a third word: that column's value.
  *   squares,      5 words, an mr_products (mr_products.h)
  *   products
  *   top           the largest values, see mr_top.h
  *
- * A state may belong to a pair of columns, of which `other` is the second. It then takes only rows in which neither is
- * null, and so does the number of nulls that belongs to it. The first of such a pair is the value in the row in which
- * the other column is least, and the last that in which it is greatest, in whatever order rows and states come.
+ * A state may have a second input column, `other`. It then skips the rows in which either column is null, and its null
+ * count counts those rows. For first and last, `other` is a non-negative order key: they keep the value from the row
+ * with the smallest or the largest key, in whatever order rows and states arrive.
  *
- * In a group table, whose speed is that of the cache, two numbers of nulls share a word; so a table must be emptied
- * before it has taken 2^32 rows. Nulls count as rows and nothing else. The least and the largest of floats are those of
- * mr_ordered.h, where NaN is above infinity. Zeroed words are the states of no rows.
+ * A group table is limited by cache speed, so it uses the *packed* layout, in which two null counts share a word. It
+ * must therefore be flushed before it reaches 2^32 rows. Null values affect only the counts. Min and max order floats
+ * as mr_ordered.h does, with NaN above infinity. An all-zero state row represents an empty group.
  *
- * In a run file, the states of a group are:
+ * In a run file, the states of a group are encoded as:
  *
  *   states := state*
+ *           | 00 LEB128                                instead of states: how often a value occurs (mr_series.h)
  *   state  := LEB128                                   rows, nulls
- *           | LEB128 of low, LEB128 of high            sum of ints: the halves of its zigzag form
- *           | LEB128 of (count << 3 | flags), double*  sum of floats: its expansion, and MR_SUM_HAS_... flags
- *           | LEB128 of (42 << 3 | flags), u64{34}     the same as its limbs, if the expansion has over 41 terms
- *           | 00 | 01 LEB128 (zigzag int) | 01 double  min, max, first, last
- *           | LEB128 of (size + 1) | 00, string        the same of strings
- *           | 00 | LEB128 of (number + 1), state       first and last as another column counts, which has no negative
- * ones | products (mr_products.h) | top (mr_top.h) | 00 LEB128                                instead of all states:
- * how often a value occurs (mr_series.h)
+ *           | LEB128 of low, LEB128 of high            int sum: the halves of its zigzag form
+ *           | LEB128 of (count << 3 | flags), double*  float sum: its expansion and MR_SUM_HAS_... flags
+ *           | LEB128 of (42 << 3 | flags), u64{34}     float sum as limbs, if the expansion has over 41 terms
+ *           | 00 | 01 LEB128 (zigzag int) | 01 double  min, max, first or last of numbers
+ *           | 00 | LEB128 of (size + 1), string        min, max, first or last of strings
+ *           | 00 | LEB128 of (order key + 1), state    first or last ordered by another column
+ *           | products                                 see mr_products.h
+ *           | top                                      see mr_top.h
  *
- * Equal states have equal bytes, and the bytes of several groups, one after the other, can be folded into one.
+ * Equal states have equal encodings, and several concatenated encodings can be folded into one.
  */
 #ifndef MR_STATE_H
 #define MR_STATE_H
@@ -52,26 +54,26 @@ typedef enum {
     MR_STATE_LAST = 6,
     MR_STATE_TOP = 7,
     MR_STATE_SQUARES = 8,
-    MR_STATE_PRODUCTS = 9, /* of the column and the other one */
+    MR_STATE_PRODUCTS = 9, /* sum of `column` * `other` */
     MR_STATES = 10
 } mr_state_kind;
 
 typedef struct {
     mr_state_kind kind;
-    mr_type type;    /* of the column */
-    uint32_t column; /* its index in a batch */
-    uint32_t other;  /* of a pair of columns: the second one; else the same */
-    uint32_t limit;  /* of MR_STATE_TOP: how many values */
-    uint32_t at;     /* index of the state's first word */
-    uint32_t shift;  /* of nulls that share a word: 0 or 32 */
+    mr_type type;    /* type of the input column */
+    uint32_t column; /* index of the input column in a batch */
+    uint32_t other;  /* index of the second input column; equals `column` if there is none */
+    uint32_t limit;  /* for MR_STATE_TOP: how many values to keep */
+    uint32_t at;     /* index of the state's first word in the state row */
+    uint32_t shift;  /* for a packed null count: its bit offset in the word, 0 or 32 */
 } mr_state;
 
 typedef struct {
     mr_state *state;
     uint32_t count;
-    uint32_t words; /* of a row of states */
-    uint32_t limbs; /* words that exact sums may need somewhere, if all of them become wide */
-    int packed;     /* numbers of nulls take half a word */
+    uint32_t words; /* size of a state row */
+    uint32_t limbs; /* arena words needed to widen all exact sums of one group */
+    int packed;     /* whether null counts take half a word */
 } mr_states;
 
 static inline int mr_state_is_float_sum(const mr_state *state)
@@ -79,82 +81,86 @@ static inline int mr_state_is_float_sum(const mr_state *state)
     return state->kind == MR_STATE_SUM && state->type == MR_TYPE_FLOAT;
 }
 
+/* Returns whether the state is a sum of squares or of products. */
 static inline int mr_state_is_products(const mr_state *state)
 {
     return state->kind >= MR_STATE_SQUARES;
 }
 
-/* Whether it is the first or the last value as another column counts. */
+/* Returns whether the state is a first or last that is ordered by another column. */
 static inline int mr_state_is_placed(const mr_state *state)
 {
     return (state->kind == MR_STATE_FIRST || state->kind == MR_STATE_LAST) && state->other != state->column;
 }
 
-/* Returns the words that a string takes in an arena. */
+/* Returns the number of arena words that a string of `bytes` bytes occupies. */
 static inline size_t mr_state_words(size_t bytes)
 {
     return (bytes + 7) / 8;
 }
 
-/* Sets the places of the states, and the numbers that follow from them. The caller has set `packed`. */
+/* Computes the layout of a state row: each state's offset, and the totals `words` and `limbs`. The caller must have set
+ * `packed`. */
 void mr_states_place(mr_states *states);
 
-/* Memory for what does not fit a row of states: strings and wide sums. */
+/* A bump allocator for data stored outside the state rows: strings and wide sums. [at, end) is free. */
 typedef struct {
     uint64_t *at, *end;
 } mr_state_arena;
 
-/* Returns the most words that adding these rows may take from the arena for one state. */
+/* Returns an upper bound on the arena words needed to add rows [from, to) to one state. */
 size_t mr_state_room(const mr_state *state, const mr_column *columns, size_t from, size_t to);
 
-/* Adds rows [from, to) of a batch to one state of their groups: row i to the row of states at groups[i]. The arena must
- * have the room that mr_state_room() returns. */
+/* Updates one aggregate with rows [from, to) of a batch. Row i updates the state row at groups[i]. The arena must have
+ * at least mr_state_room() free words. */
 void mr_state_add(const mr_state *state, const mr_column *columns, uint64_t *const *groups, size_t from, size_t to,
                   mr_state_arena *arena);
 
-/* Does the same for rows that all belong to one group, if that is faster for this state. Returns whether it did. */
+/* Fast path of mr_state_add() for rows that all belong to one group. Returns 0, and adds nothing, if the state has no
+ * such path. */
 int mr_state_add_all(const mr_state *state, const mr_column *columns, uint64_t *group, size_t from, size_t to);
 
-/* Returns the most bytes that the states of a group take, when encoded. */
+/* Returns an upper bound on the encoded size of a group's states, in bytes. */
 size_t mr_states_size(const mr_states *states, const uint64_t *row);
 
-/* Encodes the states of a group. Returns the byte after them. */
+/* Encodes the states of a group. Returns the end of the output. */
 uint8_t *mr_states_encode(const mr_states *states, const uint64_t *row, uint8_t *out);
 
-/* Adds encoded states to a row of states that is not packed, whose strings then point into these bytes. Without a row
- * it only skips them. Returns the byte after them, or NULL if they are corrupt. The arena must have room for the limbs
- * of all exact sums, unless they are wide already. */
-const uint8_t *mr_states_merge(const mr_states *states, const uint8_t *at, const uint8_t *end, uint64_t *row,
+/* Merges the encoded states at `cursor` into an unpacked state row, or only skips them if `row` is NULL. Strings in the
+ * row then point into the input. Returns a pointer past the states, or NULL if they are corrupt. The arena must have
+ * space to widen all exact sums that are not yet wide. */
+const uint8_t *mr_states_merge(const mr_states *states, const uint8_t *cursor, const uint8_t *end, uint64_t *row,
                                mr_state_arena *arena);
 
-/* Whether mr_states_join() can add these states. */
+/* Returns whether mr_states_join() supports all the states. It supports counts, sums, min and max. */
 int mr_states_can_join(const mr_states *states);
 
-/* Adds a row of states to another one. Both are packed, and have less than 2^32 rows together. Strings stay where they
- * are. The arena must have room for the limbs of all exact sums. */
+/* Merges the state row `from` into `into`. Both must be packed, and together cover fewer than 2^32 rows. Strings are
+ * not copied. The arena must have space to widen all exact sums. */
 void mr_states_join(const mr_states *states, const uint64_t *from, uint64_t *into, mr_state_arena *arena);
 
-/* Folds encoded states of one or several groups. */
+/* Working memory for merging (folding) concatenated encoded states. */
 typedef struct {
     const mr_states *states;
-    uint64_t *row;   /* room for a row of states */
-    uint64_t *limbs; /* room for the limbs of all exact sums */
+    uint64_t *row;   /* space for one state row */
+    uint64_t *limbs; /* space to widen all exact sums of that row */
 } mr_state_folder;
 
-#define MR_STATE_FOLD_SLACK 560 /* bytes per state that the result may have more than what was folded */
+#define MR_STATE_FOLD_SLACK 560 /* bytes per state by which a fold's result may exceed its input */
 
-/* Folds value[0, len) in place, and returns the new size; 0: the bytes are corrupt. There must be room for the result
- * at `value`, and again at `spare`. */
-size_t mr_states_fold(const mr_state_folder *folder, uint8_t *value, size_t len, uint8_t *spare);
+/* Merges the concatenated encoded states in value[0, len) into one encoding, in place. Returns the new size, or 0 if
+ * the input is corrupt. Both `value` and `scratch` must be large enough for the result. */
+size_t mr_states_fold(const mr_state_folder *folder, uint8_t *value, size_t len, uint8_t *scratch);
 
-/* Sets the folder's row to the states of value[0, len). Returns 0 if the bytes are corrupt. */
+/* Sets folder->row to the merge of the encoded states in value[0, len). Returns 0 if the input is corrupt. */
 int mr_states_load(const mr_state_folder *folder, const uint8_t *value, size_t len);
 
-#define MR_STATES_LOADED 128 /* most groups of mr_states_load_all() */
+#define MR_STATES_LOADED 128 /* maximum number of groups per call of mr_states_load_all() */
 
-/* Sets `count` rows of states, one behind the other, to the states in at[i] up to end[i]. It takes one state of all
- * groups at a time. Returns 0 if it meets corrupt bytes or wide sums: load these groups one by one then. */
-int mr_states_load_all(const mr_state_folder *folder, const uint8_t *const *at, const uint8_t *const *end, size_t count,
-                       uint64_t *rows);
+/* Decodes `count` groups into consecutive state rows. Row i is the merge of the encoded states in [start[i], end[i]).
+ * Each state is decoded for all groups before the next state. Returns 0 if the input is corrupt or a sum becomes wide;
+ * the caller must then load these groups individually. */
+int mr_states_load_all(const mr_state_folder *folder, const uint8_t *const *start, const uint8_t *const *end,
+                       size_t count, uint64_t *rows);
 
 #endif

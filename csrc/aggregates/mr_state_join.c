@@ -11,7 +11,8 @@ int mr_states_can_join(const mr_states *states)
     return 1;
 }
 
-static void join_sums(const uint64_t *from, uint64_t *into, mr_state_arena *arena)
+/* Adds the exact float sum `from` to `into`, widening `into` into the arena if necessary. */
+static void combine_float_sums(const uint64_t *from, uint64_t *into, mr_state_arena *arena)
 {
     mr_sum sum, other;
     memcpy(&sum, into, sizeof sum);
@@ -24,7 +25,8 @@ static void join_sums(const uint64_t *from, uint64_t *into, mr_state_arena *aren
     memcpy(into, &sum, sizeof sum);
 }
 
-static int compare(const mr_state *state, const uint64_t *a, const uint64_t *b)
+/* Compares the values of two non-empty min or max states. The result has the sign convention of memcmp(). */
+static int compare_values(const mr_state *state, const uint64_t *a, const uint64_t *b)
 {
     if (mr_type_is_text(state->type))
         return mr_bytes_compare((const uint8_t *)(uintptr_t)a[0], (size_t)a[1], (const uint8_t *)(uintptr_t)b[0],
@@ -35,11 +37,12 @@ static int compare(const mr_state *state, const uint64_t *a, const uint64_t *b)
     return (left > right) - (left < right);
 }
 
-static void join_extremes(const mr_state *state, const uint64_t *from, uint64_t *into)
+/* Merges the min or max state `from` into `into`. A state whose first word is 0 has no value. */
+static void combine_min_max(const mr_state *state, const uint64_t *from, uint64_t *into)
 {
     if (!from[0])
         return;
-    int order = into[0] ? compare(state, from, into) : 0;
+    int order = into[0] ? compare_values(state, from, into) : 0;
     if (!into[0] || (state->kind == MR_STATE_MIN ? order < 0 : order > 0))
         memcpy(into, from, 2 * sizeof *into);
 }
@@ -48,19 +51,19 @@ void mr_states_join(const mr_states *states, const uint64_t *from, uint64_t *int
 {
     for (uint32_t i = 0; i < states->count; i++) {
         const mr_state *state = &states->state[i];
-        const uint64_t *added = from + state->at;
+        const uint64_t *source = from + state->at;
         uint64_t *words = into + state->at;
         if (state->kind == MR_STATE_ROWS) {
-            *words += *added;
-        } else if (state->kind == MR_STATE_NULLS) { /* two numbers may share a word, but the sum of neither overflows */
-            *words += *added & (uint64_t)0xFFFFFFFF << state->shift;
+            *words += *source;
+        } else if (state->kind == MR_STATE_NULLS) { /* two counts may share a word, but neither overflows its half */
+            *words += *source & (uint64_t)0xFFFFFFFF << state->shift;
         } else if (mr_state_is_float_sum(state)) {
-            join_sums(added, words, arena);
+            combine_float_sums(source, words, arena);
         } else if (state->kind == MR_STATE_SUM) {
-            words[0] += added[0];
-            words[1] += added[1] + (words[0] < added[0]);
+            words[0] += source[0];
+            words[1] += source[1] + (words[0] < source[0]);
         } else {
-            join_extremes(state, added, words);
+            combine_min_max(state, source, words);
         }
     }
 }

@@ -1,7 +1,8 @@
 #include "aggregates/mr_state.h"
 #include "aggregates/mr_top.h"
 
-static uint32_t words_of(const mr_state *state)
+/* Returns the number of words that a state occupies in an unpacked state row. */
+static uint32_t row_words(const mr_state *state)
 {
     if (state->kind == MR_STATE_ROWS || state->kind == MR_STATE_NULLS)
         return 1;
@@ -12,30 +13,30 @@ static uint32_t words_of(const mr_state *state)
     return mr_state_is_float_sum(state) || mr_state_is_placed(state) ? 3 : 2;
 }
 
-/* Returns the most words that a state needs besides its own. */
-static uint32_t limbs_of(const mr_state *state)
+/* Returns the arena words that a state needs if its exact sum becomes wide, or 0 if it has no such sum. */
+static uint32_t wide_sum_words(const mr_state *state)
 {
     return mr_state_is_products(state) ? MR_PRODUCTS_LIMBS : mr_state_is_float_sum(state) ? MR_SUM_LIMBS : 0;
 }
 
 void mr_states_place(mr_states *states)
 {
-    uint32_t half = 0; /* a word of which the upper half is free, behind the first state */
+    uint32_t half_free_word = 0; /* index of a word whose upper half is free; 0 (the row count) means none */
     states->words = states->limbs = 0;
     for (uint32_t i = 0; i < states->count; i++) {
         mr_state *state = &states->state[i];
-        int halved = states->packed && state->kind == MR_STATE_NULLS;
-        state->at = halved && half ? half : states->words;
-        state->shift = halved && half ? 32 : 0;
-        states->words += halved && half ? 0 : words_of(state);
-        half = halved && !half ? state->at : halved ? 0 : half;
-        states->limbs += limbs_of(state);
+        int is_half_word = states->packed && state->kind == MR_STATE_NULLS;
+        state->at = is_half_word && half_free_word ? half_free_word : states->words;
+        state->shift = is_half_word && half_free_word ? 32 : 0;
+        states->words += is_half_word && half_free_word ? 0 : row_words(state);
+        half_free_word = is_half_word && !half_free_word ? state->at : is_half_word ? 0 : half_free_word;
+        states->limbs += wide_sum_words(state);
     }
 }
 
 size_t mr_state_room(const mr_state *state, const mr_column *columns, size_t from, size_t to)
 {
-    size_t words = (to - from) * limbs_of(state);
+    size_t words = (to - from) * wide_sum_words(state);
     if (state->kind >= MR_STATE_MIN && mr_type_is_text(state->type))
         for (size_t i = from; i < to; i++)
             words += mr_state_words(columns[state->column].strings[i].size);

@@ -6,96 +6,105 @@ typedef unsigned __int128 uint128;
 
 #define HEADROOM 42 /* free bits above the values in a new window: for 2^42 more values, or larger ones */
 
-static unsigned length_of(uint128 size) /* in bits; the length of 0 is 0 */
+/* Returns the number of significant bits in `value`: 0 for 0. */
+static unsigned bit_length(uint128 value)
 {
-    uint64_t high = (uint64_t)(size >> 64), low = (uint64_t)size;
+    uint64_t high = (uint64_t)(value >> 64), low = (uint64_t)value;
     return high ? 128 - (unsigned)__builtin_clzll(high) : low ? 64 - (unsigned)__builtin_clzll(low) : 0;
 }
 
-static unsigned zeros_below(uint128 size) /* `size` must not be 0 */
+/* Returns the number of trailing zero bits in `value`, which must not be 0. */
+static unsigned trailing_zeros(uint128 value)
 {
-    uint64_t high = (uint64_t)(size >> 64), low = (uint64_t)size;
+    uint64_t high = (uint64_t)(value >> 64), low = (uint64_t)value;
     return low ? (unsigned)__builtin_ctzll(low) : 64 + (unsigned)__builtin_ctzll(high);
 }
 
 /* ---- the window ------------------------------------------------------------------------ */
 
-static uint128 window_size(const mr_sum *sum)
+/* Returns the absolute value of the sum's 128-bit window. */
+static uint128 window_magnitude(const mr_sum *sum)
 {
     uint128 window = (uint128)sum->high << 64 | sum->low;
     return sum->high & MR_SUM_SIGN ? -window : window;
 }
 
-static void set_window(mr_sum *sum, uint128 size, int negative)
+/* Stores `value`, negated if `negative`, in the sum's 128-bit window. */
+static void set_window(mr_sum *sum, uint128 value, int negative)
 {
-    size = negative ? -size : size;
-    sum->low = (uint64_t)size;
-    sum->high = (uint64_t)(size >> 64);
+    value = negative ? -value : value;
+    sum->low = (uint64_t)value;
+    sum->high = (uint64_t)(value >> 64);
 }
 
 /* ---- limbs: a number in two's complement, lowest word first ------------------------------ */
 
+/* Returns the limbs of a wide sum. */
 static uint64_t *limbs_of(const mr_sum *sum)
 {
     return (uint64_t *)(uintptr_t)sum->low;
 }
 
-/* Adds or subtracts size * 2^at. */
-static void add_to_limbs(uint64_t *limbs, uint128 size, unsigned at, int negative)
+/* Adds magnitude * 2^exponent to the limbs of a wide sum, or subtracts it if `negative`. */
+static void add_to_limbs(uint64_t *limbs, uint128 magnitude, unsigned exponent, int negative)
 {
-    unsigned by = at % 64;
-    uint128 shifted = size << by;
-    uint64_t words[3] = {(uint64_t)shifted, (uint64_t)(shifted >> 64), by ? (uint64_t)(size >> 64) >> (64 - by) : 0};
+    unsigned shift = exponent % 64;
+    uint128 shifted = magnitude << shift;
+    uint64_t words[3] = {(uint64_t)shifted, (uint64_t)(shifted >> 64),
+                         shift ? (uint64_t)(magnitude >> 64) >> (64 - shift) : 0};
     uint64_t carry = 0;
-    for (unsigned i = at / 64, n = 0; i < MR_SUM_LIMBS && (n < 3 || carry); i++, n++) {
-        uint64_t word = n < 3 ? words[n] : 0, before = limbs[i];
-        limbs[i] = negative ? before - word - carry : before + word + carry;
-        carry =
-            negative ? before < word || (carry && before == word) : limbs[i] < before || (carry && limbs[i] == before);
+    for (unsigned i = exponent / 64, n = 0; i < MR_SUM_LIMBS && (n < 3 || carry); i++, n++) {
+        uint64_t word = n < 3 ? words[n] : 0, old_limb = limbs[i];
+        limbs[i] = negative ? old_limb - word - carry : old_limb + word + carry;
+        carry = negative ? old_limb < word || (carry && old_limb == word)
+                         : limbs[i] < old_limb || (carry && limbs[i] == old_limb);
     }
 }
 
-/* Writes the absolute value to `size`, and returns whether the number is negative. */
-static int size_of_limbs(const uint64_t *limbs, uint64_t *size)
+/* Writes the absolute value of a wide sum's limbs to `magnitude`. Returns whether the sum is negative. */
+static int limbs_magnitude(const uint64_t *limbs, uint64_t *magnitude)
 {
     int negative = (limbs[MR_SUM_LIMBS - 1] & MR_SUM_SIGN) != 0;
     uint64_t carry = (uint64_t)negative;
     for (unsigned i = 0; i < MR_SUM_LIMBS; i++) {
-        size[i] = (negative ? ~limbs[i] : limbs[i]) + carry;
-        carry = carry && !size[i];
+        magnitude[i] = (negative ? ~limbs[i] : limbs[i]) + carry;
+        carry = carry && !magnitude[i];
     }
     return negative;
 }
 
 /* ---- adding ---------------------------------------------------------------------------- */
 
-/* Adds size * 2^at. The window moves so that it holds the bits of both. */
-static mr_status add_scaled(mr_sum *sum, uint128 size, unsigned at, int negative)
+/* Adds magnitude * 2^(exponent - 1074) to the sum, or subtracts it if `negative`. Moves the 128-bit window to cover
+ * both operands. Returns MR_NEED_ROOM, and changes nothing, if no window can. */
+static mr_status add_scaled(mr_sum *sum, uint128 magnitude, unsigned exponent, int negative)
 {
-    if (!size)
+    if (!magnitude)
         return MR_OK;
     if (sum->anchor == MR_SUM_WIDE) {
-        add_to_limbs(limbs_of(sum), size, at, negative);
+        add_to_limbs(limbs_of(sum), magnitude, exponent, negative);
         return MR_OK;
     }
-    uint128 window = window_size(sum);
-    unsigned lowest = at + zeros_below(size), end = at + length_of(size);
+    /* Find the range of bits [lowest, end) that the result may occupy. */
+    uint128 window = window_magnitude(sum);
+    unsigned lowest = exponent + trailing_zeros(magnitude), end = exponent + bit_length(magnitude);
     if (window) {
-        unsigned window_lowest = sum->anchor + zeros_below(window), window_end = sum->anchor + length_of(window);
+        unsigned window_lowest = sum->anchor + trailing_zeros(window), window_end = sum->anchor + bit_length(window);
         lowest = window_lowest < lowest ? window_lowest : lowest;
         end = (window_end > end ? window_end : end) + 1; /* the sum may be one bit longer */
     }
+    /* Choose a new anchor that leaves headroom above this range but cuts off no set bit. */
     unsigned anchor = end > 127 - HEADROOM ? end - (127 - HEADROOM) : 0;
     anchor = anchor < lowest ? anchor : lowest;
     anchor = anchor < MR_SUM_ANCHOR_MAX ? anchor : MR_SUM_ANCHOR_MAX;
     if (end > anchor + 127)
         return MR_NEED_ROOM;
-    /* A shift to the right drops only zeros, because no set bit is below `lowest`. */
-    size = at >= anchor ? size << (at - anchor) : size >> (anchor - at);
+    /* Align both operands to the new anchor. A right shift drops only zeros, because no set bit is below `lowest`. */
+    magnitude = exponent >= anchor ? magnitude << (exponent - anchor) : magnitude >> (anchor - exponent);
     if (window)
         window = sum->anchor >= anchor ? window << (sum->anchor - anchor) : window >> (anchor - sum->anchor);
     window = sum->high & MR_SUM_SIGN ? -window : window;
-    set_window(sum, negative ? window - size : window + size, 0);
+    set_window(sum, negative ? window - magnitude : window + magnitude, 0);
     sum->anchor = anchor;
     return MR_OK;
 }
@@ -111,18 +120,19 @@ mr_status mr_sum_add_any(mr_sum *sum, uint64_t bits)
     }
     if (exponent) /* not subnormal */
         fraction |= (uint64_t)1 << MR_SUM_FRACTION_BITS;
-    /* Two cases that are common where stored sums are merged: the first value, and a small term of an expansion. */
-    const unsigned below = 127 - HEADROOM - (MR_SUM_FRACTION_BITS + 1), anchor = exponent - 1 - below;
+    /* Two shortcuts for cases that are common when merging encoded sums. First, the sum is still 0. */
+    const unsigned spare_low_bits = 127 - HEADROOM - (MR_SUM_FRACTION_BITS + 1), anchor = exponent - 1 - spare_low_bits;
     if (!(sum->low | sum->high) && anchor <= MR_SUM_ANCHOR_MAX) {
-        set_window(sum, (uint128)fraction << below, negative);
+        set_window(sum, (uint128)fraction << spare_low_bits, negative);
         sum->anchor = anchor;
         return MR_OK;
     }
-    const uint64_t dropped = (uint64_t)sum->anchor - (exponent - 1);
+    /* Second, a small expansion term extends below the window, but only with zero bits. */
+    const uint64_t bits_below_window = (uint64_t)sum->anchor - (exponent - 1);
     __int128 window = (__int128)((uint128)sum->high << 64 | sum->low);
-    /* The sign is a factor, because a branch on it would be mispredicted for values of both signs. */
-    if (exponent && dropped <= (unsigned)__builtin_ctzll(fraction) &&
-        !__builtin_add_overflow(window, (int64_t)(fraction >> dropped) * (1 - 2 * negative), &window)) {
+    /* Multiply by the sign, because a branch would be mispredicted on values of mixed signs. */
+    if (exponent && bits_below_window <= (unsigned)__builtin_ctzll(fraction) &&
+        !__builtin_add_overflow(window, (int64_t)(fraction >> bits_below_window) * (1 - 2 * negative), &window)) {
         set_window(sum, (uint128)window, 0);
         return MR_OK;
     }
@@ -138,16 +148,16 @@ mr_status mr_sum_merge(mr_sum *sum, const mr_sum *other)
 {
     if (other->anchor != MR_SUM_WIDE) {
         sum->flags |= other->flags;
-        return add_scaled(sum, window_size(other), other->anchor, (other->high & MR_SUM_SIGN) != 0);
+        return add_scaled(sum, window_magnitude(other), other->anchor, (other->high & MR_SUM_SIGN) != 0);
     }
     if (sum->anchor != MR_SUM_WIDE)
         return MR_NEED_ROOM;
     sum->flags |= other->flags;
-    uint64_t carry = 0, *limbs = limbs_of(sum), *more = limbs_of(other);
+    uint64_t carry = 0, *limbs = limbs_of(sum), *other_limbs = limbs_of(other);
     for (unsigned i = 0; i < MR_SUM_LIMBS; i++) {
-        uint128 added = (uint128)limbs[i] + more[i] + carry;
-        limbs[i] = (uint64_t)added;
-        carry = (uint64_t)(added >> 64);
+        uint128 limb_sum = (uint128)limbs[i] + other_limbs[i] + carry;
+        limbs[i] = (uint64_t)limb_sum;
+        carry = (uint64_t)(limb_sum >> 64);
     }
     return MR_OK;
 }
@@ -155,7 +165,7 @@ mr_status mr_sum_merge(mr_sum *sum, const mr_sum *other)
 void mr_sum_widen(mr_sum *sum, uint64_t *limbs)
 {
     memset(limbs, 0, MR_SUM_LIMBS * sizeof *limbs);
-    add_to_limbs(limbs, window_size(sum), sum->anchor, (sum->high & MR_SUM_SIGN) != 0);
+    add_to_limbs(limbs, window_magnitude(sum), sum->anchor, (sum->high & MR_SUM_SIGN) != 0);
     sum->low = (uint64_t)(uintptr_t)limbs;
     sum->high = 0;
     sum->anchor = MR_SUM_WIDE;
@@ -163,63 +173,67 @@ void mr_sum_widen(mr_sum *sum, uint64_t *limbs)
 
 /* ---- rounding -------------------------------------------------------------------------- */
 
-/* Returns the bits of the double that is nearest to size * 2^at, ties to even. If the number is too large, these are
- * the bits of infinity or larger. With `more`, the number is a little larger than that, by less than one unit of
- * `size`, which then has at least 55 bits.
+/* Returns the bits of the double nearest to magnitude * 2^(exponent - 1074), with ties to even. On overflow, the result
+ * is at least the bit pattern of infinity. `sticky` means that nonzero bits below `magnitude` were discarded;
+ * `magnitude` must then have at least 55 bits.
  *
- * Below 2^53 units, the bits are the number itself, because the smallest normal doubles follow the subnormal ones.
- * Above that, each doubling adds one to the exponent field, and so does a round-up that carries out of the fraction. */
-static uint64_t nearest(uint128 size, int at, int more)
+ * Below 2^53 units of 2^-1074, the bit pattern equals the number of units, because the smallest normal doubles directly
+ * follow the subnormals. Above that, each doubling adds 1 to the exponent field, as does a rounding carry out of the
+ * fraction.
+ */
+static uint64_t round_to_double(uint128 magnitude, int exponent, int sticky)
 {
-    if (!size)
+    if (!magnitude)
         return 0;
-    int lowest = at + (int)length_of(size) - 1 - MR_SUM_FRACTION_BITS; /* lowest bit that is kept */
+    int lowest = exponent + (int)bit_length(magnitude) - 1 - MR_SUM_FRACTION_BITS; /* lowest bit that is kept */
     lowest = lowest > 0 ? lowest : 0;
-    int cut = lowest - at;
-    if (cut <= 0)
-        return ((uint64_t)lowest << MR_SUM_FRACTION_BITS) + ((uint64_t)size << -cut);
-    if (cut > 128)
+    int excess_bits = lowest - exponent;
+    if (excess_bits <= 0)
+        return ((uint64_t)lowest << MR_SUM_FRACTION_BITS) + ((uint64_t)magnitude << -excess_bits);
+    if (excess_bits > 128)
         return 0;
-    uint128 kept = cut < 128 ? size >> cut : 0, half = (uint128)1 << (cut - 1);
-    int up = (size & half) && ((kept & 1) || (size & (half - 1)) || more);
-    return ((uint64_t)lowest << MR_SUM_FRACTION_BITS) + (uint64_t)kept + (uint64_t)up;
+    uint128 significand = excess_bits < 128 ? magnitude >> excess_bits : 0, half = (uint128)1 << (excess_bits - 1);
+    int round_up = (magnitude & half) && ((significand & 1) || (magnitude & (half - 1)) || sticky);
+    return ((uint64_t)lowest << MR_SUM_FRACTION_BITS) + (uint64_t)significand + (uint64_t)round_up;
 }
 
-/* The same for a number in limbs, by its highest 65 to 128 bits. */
-static uint64_t nearest_to_limbs(const uint64_t *size, int more)
+/* Returns the bits of the double nearest to the magnitude of a wide sum. Rounds the top two limbs (65 to 128 bits); the
+ * lower limbs only contribute to the sticky bit. */
+static uint64_t round_limbs_to_double(const uint64_t *magnitude, int sticky)
 {
     unsigned words = MR_SUM_LIMBS;
-    while (words > 2 && !size[words - 1])
+    while (words > 2 && !magnitude[words - 1])
         words--;
     for (unsigned i = 0; i < words - 2; i++)
-        more |= size[i] != 0;
-    return nearest((uint128)size[words - 1] << 64 | size[words - 2], (int)(words - 2) * 64, more);
+        sticky |= magnitude[i] != 0;
+    return round_to_double((uint128)magnitude[words - 1] << 64 | magnitude[words - 2], (int)(words - 2) * 64, sticky);
 }
 
 int mr_sum_take(mr_sum *sum, uint64_t *bits)
 {
-    uint64_t size[MR_SUM_LIMBS], found;
+    uint64_t magnitude[MR_SUM_LIMBS], term;
     int wide = sum->anchor == MR_SUM_WIDE, negative = (sum->high & MR_SUM_SIGN) != 0;
-    uint128 window = wide ? 0 : window_size(sum);
+    uint128 window = wide ? 0 : window_magnitude(sum);
     if (wide) {
-        negative = size_of_limbs(limbs_of(sum), size);
-        found = nearest_to_limbs(size, 0);
+        negative = limbs_magnitude(limbs_of(sum), magnitude);
+        term = round_limbs_to_double(magnitude, 0);
     } else {
-        found = nearest(window, (int)sum->anchor, 0);
+        term = round_to_double(window, (int)sum->anchor, 0);
     }
-    if (!found)
+    if (!term)
         return 0;
-    if (found >= MR_SUM_INFINITY)
-        found = MR_SUM_INFINITY - 1; /* the largest double */
-    *bits = found | (negative ? MR_SUM_SIGN : 0);
+    if (term >= MR_SUM_INFINITY)
+        term = MR_SUM_INFINITY - 1; /* the largest double */
+    *bits = term | (negative ? MR_SUM_SIGN : 0);
     if (wide) {
         mr_sum_add_any(sum, *bits ^ MR_SUM_SIGN);
-    } else if (length_of(window) <= 1 + MR_SUM_FRACTION_BITS) { /* the sum was exactly that double */
+    } else if (bit_length(window) <= 1 + MR_SUM_FRACTION_BITS) { /* the sum was exactly that double */
         set_window(sum, 0, 0);
     } else {
-        /* The double may be 2^127, which the window itself could not hold. The rest may have the opposite sign. */
-        uint64_t fraction = found & (((uint64_t)1 << MR_SUM_FRACTION_BITS) - 1);
-        unsigned shift = (unsigned)(found >> MR_SUM_FRACTION_BITS) - 1 - sum->anchor;
+        /* Subtract magnitudes, because the term may have rounded up to 2^127, which the signed window cannot hold. The
+         * remainder may have the opposite sign. */
+        uint64_t fraction = term & (((uint64_t)1 << MR_SUM_FRACTION_BITS) - 1);
+        unsigned shift = (unsigned)(term >> MR_SUM_FRACTION_BITS) - 1 - sum->anchor;
         set_window(sum, window - ((uint128)(fraction | (uint64_t)1 << MR_SUM_FRACTION_BITS) << shift), negative);
     }
     return 1;
@@ -235,66 +249,73 @@ unsigned mr_sum_expand(const mr_sum *sum, uint64_t terms[MR_SUM_TERMS])
             rest.low = (uint64_t)(uintptr_t)memcpy(limbs, limbs_of(sum), sizeof limbs);
         while (count < MR_SUM_TERMS && mr_sum_take(&rest, &terms[count]))
             count++;
-        uint64_t more;
-        return count + (count == MR_SUM_TERMS && mr_sum_take(&rest, &more));
+        uint64_t extra_term;
+        return count + (count == MR_SUM_TERMS && mr_sum_take(&rest, &extra_term));
     }
+    /* Fast path: round the top 53 bits of the window to a term, and repeat with the rounding error. */
     uint64_t sign = sum->high & MR_SUM_SIGN;
-    for (uint128 size = window_size(sum); size;) {
-        const int cut = (int)length_of(size) - (MR_SUM_FRACTION_BITS + 1);
-        if (cut <= 0) {
-            terms[count++] = nearest(size, (int)sum->anchor, 0) | sign;
+    for (uint128 magnitude = window_magnitude(sum); magnitude;) {
+        const int excess_bits = (int)bit_length(magnitude) - (MR_SUM_FRACTION_BITS + 1);
+        if (excess_bits <= 0) {
+            terms[count++] = round_to_double(magnitude, (int)sum->anchor, 0) | sign;
             break;
         }
-        const uint128 unit = (uint128)1 << cut, rest = size & (unit - 1);
-        const uint64_t kept = (uint64_t)(size >> cut), up = rest + (kept & 1) > unit / 2;
-        terms[count++] = (((uint64_t)(sum->anchor + (unsigned)cut) << MR_SUM_FRACTION_BITS) + kept + up) | sign;
-        size = ((rest ^ -(uint128)up) + up) & (unit - 1); /* unit - rest after rounding up, with the opposite sign */
-        sign ^= up << 63;
+        const uint128 ulp = (uint128)1 << excess_bits, rest = magnitude & (ulp - 1);
+        const uint64_t significand = (uint64_t)(magnitude >> excess_bits),
+                       round_up = rest + (significand & 1) > ulp / 2;
+        terms[count++] =
+            (((uint64_t)(sum->anchor + (unsigned)excess_bits) << MR_SUM_FRACTION_BITS) + significand + round_up) | sign;
+        /* After rounding up, the error is ulp - rest, with the opposite sign. */
+        magnitude = ((rest ^ -(uint128)round_up) + round_up) & (ulp - 1);
+        sign ^= round_up << 63;
     }
     return count;
 }
 
-/* Divides a number of `words` words, and returns whether there is a rest. */
-static int divide(uint64_t *size, unsigned words, uint64_t divisor)
+/* Divides the unsigned integer in limbs[0, count) by `divisor`, in place. Returns whether there is a remainder. */
+static int divide_limbs(uint64_t *limbs, unsigned count, uint64_t divisor)
 {
-    uint64_t rest = 0;
-    for (unsigned i = words; i-- > 0;) {
-        uint128 part = (uint128)rest << 64 | size[i];
-        size[i] = (uint64_t)(part / divisor);
-        rest = (uint64_t)(part % divisor);
+    uint64_t remainder = 0;
+    for (unsigned i = count; i-- > 0;) {
+        uint128 dividend = (uint128)remainder << 64 | limbs[i];
+        limbs[i] = (uint64_t)(dividend / divisor);
+        remainder = (uint64_t)(dividend % divisor);
     }
-    return rest != 0;
+    return remainder != 0;
 }
 
 mr_status mr_sum_divide_units(const mr_sum *sum, uint64_t count, uint64_t unit, uint64_t *bits)
 {
     int negative;
-    uint64_t product;
-    if (sum->anchor != MR_SUM_WIDE && __builtin_mul_overflow(count, unit, &product)) {
+    uint64_t divisor;
+    if (sum->anchor != MR_SUM_WIDE && __builtin_mul_overflow(count, unit, &divisor)) {
+        /* The divisor exceeds 64 bits. Use a wide copy, which can be divided by each factor in turn. */
         uint64_t limbs[MR_SUM_LIMBS];
         mr_sum wide = *sum;
         mr_sum_widen(&wide, limbs);
         return mr_sum_divide_units(&wide, count, unit, bits);
     }
     if (sum->anchor == MR_SUM_WIDE) {
-        uint64_t size[MR_SUM_LIMBS + 2] = {0}, *whole = size + 2; /* two more words, for the quotient */
-        negative = size_of_limbs(limbs_of(sum), whole);
-        int more = divide(size, MR_SUM_LIMBS + 2, count);
-        more |= divide(size, MR_SUM_LIMBS + 2, unit);
+        uint64_t quotient[MR_SUM_LIMBS + 2] = {0}, *integer_part = quotient + 2; /* two extra limbs for the fraction */
+        negative = limbs_magnitude(limbs_of(sum), integer_part);
+        int sticky = divide_limbs(quotient, MR_SUM_LIMBS + 2, count);
+        sticky |= divide_limbs(quotient, MR_SUM_LIMBS + 2, unit);
         unsigned words = MR_SUM_LIMBS + 2;
-        while (words > 2 && !size[words - 1])
+        while (words > 2 && !quotient[words - 1])
             words--;
         for (unsigned i = 0; i < words - 2; i++)
-            more |= size[i] != 0;
-        *bits = nearest((uint128)size[words - 1] << 64 | size[words - 2], (int)(words - 2) * 64 - 128, more);
+            sticky |= quotient[i] != 0;
+        *bits = round_to_double((uint128)quotient[words - 1] << 64 | quotient[words - 2], (int)(words - 2) * 64 - 128,
+                                sticky);
     } else {
-        uint128 window = window_size(sum);
+        uint128 window = window_magnitude(sum);
         negative = (sum->high & MR_SUM_SIGN) != 0;
-        unsigned by = window ? 128 - length_of(window) : 0;
-        if (product == 1)
-            *bits = nearest(window, (int)sum->anchor, 0);
-        else /* shifted up, so that the quotient has 64 bits or more */
-            *bits = nearest((window << by) / product, (int)sum->anchor - (int)by, (window << by) % product != 0);
+        unsigned shift = window ? 128 - bit_length(window) : 0;
+        if (divisor == 1)
+            *bits = round_to_double(window, (int)sum->anchor, 0);
+        else /* shift left first, so that the quotient has at least 64 bits */
+            *bits = round_to_double((window << shift) / divisor, (int)sum->anchor - (int)shift,
+                                    (window << shift) % divisor != 0);
     }
     int too_large = *bits >= MR_SUM_INFINITY;
     *bits = (too_large ? MR_SUM_INFINITY : *bits) | (negative ? MR_SUM_SIGN : 0);

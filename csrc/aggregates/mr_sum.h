@@ -1,18 +1,19 @@
-/* Exact sums of doubles: the result is the same, whatever the order and grouping in which they are added.
+/* Exact sums of doubles: the result does not depend on the order or grouping of the additions.
  *
- * A finite double is a whole number of units of 2^-1074, the smallest double. The largest double has 2098 bits in
- * these units, but nearly all sums need only a few of them, side by side. So a sum begins as a *window*: a 128-bit
- * integer and an *anchor*, the exponent that its lowest bit stands for. Adding takes a shift and a 128-bit addition.
- * A value outside the window moves it, if all bits of both fit into one window. If they do not, the caller provides
- * 34 words, and the sum is *wide* from then on: one fixed-point number over the whole range, as in Kulisch's
- * accumulator (Neal, "Fast exact summation using small and large superaccumulators", arXiv:1505.05571, section 2). It
- * has 78 bits above the largest double, for the sign and for carries, so it takes 2^77 values to overflow.
+ * Every finite double is an integer multiple of 2^-1074, the smallest double. The largest double has 2098 bits in these
+ * units, but nearly all sums use only a narrow range of those bits. A sum therefore starts as a *window*: a 128-bit
+ * integer with an *anchor*, the exponent of its lowest bit. Adding a value takes a shift and a 128-bit addition.
  *
- * Neither form rounds. So the result does not show which form a sum has, or when it became wide. A sum is stored as
- * an expansion (Shewchuk, "Adaptive precision floating-point arithmetic and fast robust geometric predicates",
- * Discrete & Computational Geometry 18, 1997, section 2): the nearest double, then the double nearest to the rest,
- * until nothing is left (mr_sum_take). The expansion depends on the number alone, so equal sums are stored as equal
- * bytes.
+ * If a value lies outside the window, the anchor moves, provided that one window can hold all bits of both the sum and
+ * the value. Otherwise the caller provides 34 words (limbs), and the sum is *wide* from then on: a fixed-point number
+ * over the whole range, as in Kulisch's accumulator (Neal, "Fast exact summation using small and large
+ * superaccumulators", arXiv:1505.05571, section 2). It has 78 bits above the largest double for the sign and for
+ * carries, so it takes 2^77 values to overflow.
+ *
+ * Neither form rounds, so the result does not depend on whether or when a sum became wide. A sum is encoded as an
+ * expansion (Shewchuk, "Adaptive precision floating-point arithmetic and fast robust geometric predicates", Discrete &
+ * Computational Geometry 18, 1997, section 2): the nearest double, then the double nearest to the remainder, and so on
+ * until the remainder is 0 (mr_sum_take). The expansion depends only on the value, so equal sums have equal encodings.
  */
 #ifndef MR_SUM_H
 #define MR_SUM_H
@@ -22,41 +23,43 @@
 #include "base/mr_status.h"
 
 #define MR_SUM_LIMBS 34
-#define MR_SUM_TERMS 41 /* doubles that are enough for a sum up to the largest double: each takes 53 of its bits */
+#define MR_SUM_TERMS 41 /* enough expansion terms for any sum up to the largest double, at 53 bits per term */
 
 #define MR_SUM_SIGN ((uint64_t)1 << 63)
 #define MR_SUM_FRACTION_BITS 52
 #define MR_SUM_INFINITY ((uint64_t)0x7FF << MR_SUM_FRACTION_BITS)
 #define MR_SUM_NAN (MR_SUM_INFINITY | (uint64_t)1 << (MR_SUM_FRACTION_BITS - 1))
 
-/* What was added besides finite numbers. */
+/* Flags for the non-finite values that were added. */
 enum { MR_SUM_HAS_PLUS_INFINITY = 1, MR_SUM_HAS_MINUS_INFINITY = 2, MR_SUM_HAS_NAN = 4 };
 
-/* 24 bytes. If all are zero, it is the empty sum. */
+/* An exact sum, 24 bytes long. All zeros is the empty sum. */
 typedef struct {
     uint64_t low, high; /* the window, in two's complement; in a wide sum, `low` is the address of its limbs */
     uint32_t anchor;    /* the window counts in units of 2^(anchor - 1074) */
     uint32_t flags;     /* MR_SUM_HAS_... */
 } mr_sum;
 
-/* The highest anchor, at which the top bit of the window is that of the largest double. */
+/* The highest anchor. It aligns the top bit of the window's magnitude with the top bit of the largest double. */
 #define MR_SUM_ANCHOR_MAX 1971
-#define MR_SUM_WIDE UINT32_MAX /* takes the place of the anchor */
+#define MR_SUM_WIDE UINT32_MAX /* the anchor value that marks a wide sum */
 
-/* Adds a double for which mr_sum_add has no fast path. */
+/* The slow path of mr_sum_add(), which handles any double. */
 mr_status mr_sum_add_any(mr_sum *sum, uint64_t bits);
 
-/* Adds a double, given as its bits. MR_NEED_ROOM: call mr_sum_widen, then try again. The first value always fits. */
+/* Adds a double, given as its bits, to an exact sum. On MR_NEED_ROOM, call mr_sum_widen() and retry. Adding to an empty
+ * sum always succeeds. */
 static inline mr_status mr_sum_add(mr_sum *sum, uint64_t bits)
 {
-    /* Subnormals, infinities and NaN are outside this range, too, and so is anything that is added to a wide sum. */
+    /* Fast path: the value lies within the 128-bit window. This one range check also rejects subnormals, infinities,
+     * NaN and wide sums. */
     uint64_t shift = (bits >> MR_SUM_FRACTION_BITS & 0x7FF) - 1 - sum->anchor;
     if (shift <= 127 - 1 - MR_SUM_FRACTION_BITS) {
         uint64_t fraction = bits & (((uint64_t)1 << MR_SUM_FRACTION_BITS) - 1);
         __int128 value = (__int128)(fraction | (uint64_t)1 << MR_SUM_FRACTION_BITS) << shift;
         __int128 window = (__int128)((unsigned __int128)sum->high << 64 | sum->low);
-        __int128 negative = -(__int128)(bits >> 63); /* no branch, because signs may be random */
-        if (!__builtin_add_overflow(window, (value ^ negative) - negative, &window)) {
+        __int128 sign_mask = -(__int128)(bits >> 63); /* no branch, because signs may be random */
+        if (!__builtin_add_overflow(window, (value ^ sign_mask) - sign_mask, &window)) {
             sum->low = (uint64_t)window;
             sum->high = (uint64_t)((unsigned __int128)window >> 64);
             return MR_OK;
@@ -65,26 +68,28 @@ static inline mr_status mr_sum_add(mr_sum *sum, uint64_t bits)
     return mr_sum_add_any(sum, bits);
 }
 
-/* Add an integer, or another sum. MR_NEED_ROOM as above; a wide `other` needs a wide `sum`. */
+/* Add an integer or another sum. On MR_NEED_ROOM, call mr_sum_widen() and retry. If `other` is wide, `sum` must be
+ * widened too. */
 mr_status mr_sum_add_integer(mr_sum *sum, int64_t number);
 mr_status mr_sum_merge(mr_sum *sum, const mr_sum *other);
 
-/* Makes the sum wide. It uses the MR_SUM_LIMBS words until it is thrown away. */
+/* Converts the sum to its wide form, stored in `limbs`: MR_SUM_LIMBS words that must outlive the sum. */
 void mr_sum_widen(mr_sum *sum, uint64_t *limbs);
 
-/* Subtracts the nearest double from the sum and writes its bits; the largest double if the sum is larger. Returns 0
- * if nothing was left. The flags stay. */
+/* Writes the double nearest to the sum to *bits, clamped to the finite range, and subtracts it from the sum. Returns 0
+ * if the sum was already 0. Leaves the flags unchanged. */
 int mr_sum_take(mr_sum *sum, uint64_t *bits);
 
-/* Writes the bits of all that mr_sum_take() would take, and returns how many doubles they are. Returns more than
- * MR_SUM_TERMS if they do not fit: the sum is then wide, and beyond the largest double. */
+/* Writes the doubles that repeated calls of mr_sum_take() would produce, and returns their count. Returns MR_SUM_TERMS
+ * + 1 if they do not fit, which happens only for a wide sum beyond the largest double. */
 unsigned mr_sum_expand(const mr_sum *sum, uint64_t terms[MR_SUM_TERMS]);
 
-/* Writes the bits of the double nearest to the sum divided by `count`, ties to even. MR_OVERFLOW: that is an
- * infinity. Ignores the flags. */
+/* Writes the double nearest to sum / count to *bits, with ties to even. Returns MR_OVERFLOW if the result is infinite.
+ * Ignores the flags. */
 static inline mr_status mr_sum_divide(const mr_sum *sum, uint64_t count, uint64_t *bits);
 
-/* Does the same by the product of both numbers, which need not fit a word: units of decimals are divided like this. */
+/* Like mr_sum_divide(), but divides by count * unit, which may exceed 64 bits. For decimals, `unit` is the scale
+ * factor. */
 mr_status mr_sum_divide_units(const mr_sum *sum, uint64_t count, uint64_t unit, uint64_t *bits);
 
 static inline mr_status mr_sum_divide(const mr_sum *sum, uint64_t count, uint64_t *bits)
