@@ -15,7 +15,9 @@ typedef unsigned __int128 uint128;
 static unsigned bit_length(uint128 value)
 {
     uint64_t high = (uint64_t)(value >> 64), low = (uint64_t)value;
-    return high ? 128 - (unsigned)__builtin_clzll(high) : low ? 64 - (unsigned)__builtin_clzll(low) : 0;
+    if (high)
+        return 128 - (unsigned)__builtin_clzll(high);
+    return low ? 64 - (unsigned)__builtin_clzll(low) : 0;
 }
 
 /* Returns the number of trailing zero bits in `value`, which must not be 0. */

@@ -49,7 +49,8 @@ static inline mr_factor mr_factor_of_int(int64_t number)
 static inline mr_factor mr_factor_of_double(uint64_t bits)
 {
     uint64_t exponent = bits >> 52 & 0x7FF, fraction = bits & (((uint64_t)1 << 52) - 1);
-    uint64_t magnitude = exponent == 0x7FF ? 0 : exponent ? fraction | (uint64_t)1 << 52 : fraction;
+    uint64_t significand = exponent ? fraction | (uint64_t)1 << 52 : fraction;
+    uint64_t magnitude = exponent == 0x7FF ? 0 : significand;
     return (mr_factor){magnitude, (unsigned)(exponent ? exponent - 1 : 0), (int)(bits >> 63)};
 }
 

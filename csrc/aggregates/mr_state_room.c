@@ -16,7 +16,9 @@ static uint32_t row_words(const mr_state *state)
 /* Returns the arena words that a state needs if its exact sum becomes wide, or 0 if it has no such sum. */
 static uint32_t wide_sum_words(const mr_state *state)
 {
-    return mr_state_is_products(state) ? MR_PRODUCTS_LIMBS : mr_state_is_float_sum(state) ? MR_SUM_LIMBS : 0;
+    if (mr_state_is_products(state))
+        return MR_PRODUCTS_LIMBS;
+    return mr_state_is_float_sum(state) ? MR_SUM_LIMBS : 0;
 }
 
 void mr_states_place(mr_states *states)
@@ -26,10 +28,17 @@ void mr_states_place(mr_states *states)
     for (uint32_t i = 0; i < states->count; i++) {
         mr_state *state = &states->state[i];
         int is_half_word = states->packed && state->kind == MR_STATE_NULLS;
-        state->at = is_half_word && half_free_word ? half_free_word : states->words;
-        state->shift = is_half_word && half_free_word ? 32 : 0;
-        states->words += is_half_word && half_free_word ? 0 : row_words(state);
-        half_free_word = is_half_word && !half_free_word ? state->at : is_half_word ? 0 : half_free_word;
+        if (is_half_word && half_free_word) {
+            state->at = half_free_word;
+            state->shift = 32;
+            half_free_word = 0;
+        } else {
+            state->at = states->words;
+            state->shift = 0;
+            states->words += row_words(state);
+            if (is_half_word)
+                half_free_word = state->at;
+        }
         states->limbs += wide_sum_words(state);
     }
 }

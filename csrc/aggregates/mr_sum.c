@@ -10,7 +10,9 @@ typedef unsigned __int128 uint128;
 static unsigned bit_length(uint128 value)
 {
     uint64_t high = (uint64_t)(value >> 64), low = (uint64_t)value;
-    return high ? 128 - (unsigned)__builtin_clzll(high) : low ? 64 - (unsigned)__builtin_clzll(low) : 0;
+    if (high)
+        return 128 - (unsigned)__builtin_clzll(high);
+    return low ? 64 - (unsigned)__builtin_clzll(low) : 0;
 }
 
 /* Returns the number of trailing zero bits in `value`, which must not be 0. */
@@ -115,7 +117,10 @@ mr_status mr_sum_add_any(mr_sum *sum, uint64_t bits)
     unsigned exponent = (unsigned)(bits >> MR_SUM_FRACTION_BITS) & 0x7FF;
     int negative = (bits & MR_SUM_SIGN) != 0;
     if (exponent == 0x7FF) {
-        sum->flags |= fraction ? MR_SUM_HAS_NAN : negative ? MR_SUM_HAS_MINUS_INFINITY : MR_SUM_HAS_PLUS_INFINITY;
+        if (fraction)
+            sum->flags |= MR_SUM_HAS_NAN;
+        else
+            sum->flags |= negative ? MR_SUM_HAS_MINUS_INFINITY : MR_SUM_HAS_PLUS_INFINITY;
         return MR_OK;
     }
     if (exponent) /* not subnormal */
