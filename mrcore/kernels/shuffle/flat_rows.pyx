@@ -1,8 +1,8 @@
-"""The rows of a sort or a join in the distribution shuffle (``csrc/shuffle/mr_flat.h``): from columns to records, and
-back.
+"""Packs the rows of a sort or a join into shuffle records, and unpacks them (``csrc/shuffle/mr_flat.h``).
 
-Python functions write the rows that native code cannot process, under the same keys. If a reduce task meets one,
-:class:`ShuffledRows` raises ``NotRows``, and functions read all rows through :func:`tagged_blocks`.
+Rows that native code cannot process are written by the Python fallback, with the same key encoding. If a reduce task
+encounters such a row, :class:`ShuffledRows` raises ``NotRows``, and the fallback reads all rows through
+:func:`tagged_blocks`.
 """
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
@@ -21,31 +21,31 @@ from mrcore.kernels.values.value cimport number_of_type
 
 from mrcore.kernels.python.rows import NotRows, RowSink
 
-ROLES = ("right", "left", "sorted", "grouped")  # by their number in mr_rows.h
+ROLES = ("right", "left", "sorted", "grouped")  # indexed by their number in mr_rows.h
 HOWS = ("", "inner", "left", "right", "outer", "semi", "anti")
-LAYOUTS_MAX = 32  # of each role in a shuffle
+LAYOUTS_MAX = 32  # maximum number of layouts per role in a shuffle
 SKIP = _c.MR_FLAT_SKIP
 
 cdef enum:
     SCRATCH_BYTES = 64 << 10  # for the records of a batch, unless one needs more
     SPARE_ROWS = 1024         # that a sort with a limit collects before it drops any
-    TEXT = 1 << 20            # bytes of text after which a batch ends
-    AHEAD = 32                # entries ahead whose records are prefetched
-    BLOCK = 128 << 10         # bytes of records
+    BATCH_TEXT_MAX = 1 << 20            # bytes of text after which a batch ends
+    PREFETCH_DISTANCE = 32                # entries ahead whose records are prefetched
+    BLOCK_BYTES = 128 << 10         # bytes of records
 
-cdef enum need:  # why rows stopped coming
-    ROOM, LOAD, RIGHT_BLOCK, NOTHING
+cdef enum stop_reason:  # why select_sorted() or select_joined() returned
+    LIMIT_REACHED, NEED_LOAD, NEED_RIGHT_BLOCK, END_OF_INPUT
 
 
 cdef class RowLayout:
-    """How the rows of one input are stored.
+    """Describes how the rows of one input are encoded as shuffle records.
 
     Args:
-        types: of their columns.
-        role: one of :data:`ROLES`. Rows of groups are packed with their sort key as a last column, which is stored
-            first and not unpacked (``csrc/groupby/mr_top_rows.h``).
+        types: the column types.
+        role: one of :data:`ROLES`. ``"grouped"`` rows are packed with their sort key as an extra last column, which is
+            stored first and is not unpacked (``csrc/groupby/mr_top_rows.h``).
         keys: ``(column, as_float, descends)`` for each column of the key.
-        number: tells layouts of the same role apart.
+        number: distinguishes layouts that have the same role.
     """
 
     def __init__(self, types, str role, keys, uint32_t number=0):
@@ -59,6 +59,7 @@ cdef class RowLayout:
             raise ValueError(f"layout {number} with {len(self.types)} columns, and the key {keys}")
         self.parts = bytearray((len(keys) + 1) * sizeof(_c.mr_flat_part))
         cdef _c.mr_flat_part *parts = <_c.mr_flat_part *><uint8_t *>self.parts
+        # Find the columns that can be decoded from the key. An int that is compared as a float cannot be.
         in_key = set()
         for index, (column, as_float, descends) in enumerate(keys):
             as_float = as_float and self.types[column] == "int"
@@ -67,14 +68,16 @@ cdef class RowLayout:
             if not as_float:
                 in_key.add(column)
         in_key -= {column for column, as_float, _ in keys if as_float and self.types[column] == "int"}
-        others = [column for column in range(len(self.types)) if column not in in_key]
+        value_columns = [column for column in range(len(self.types)) if column not in in_key]
         if has_order:
-            others.insert(0, len(self.types))
+            value_columns.insert(0, len(self.types))
         self.numbers = numbers_of([number_of_type(name) for name in self.stored_types])
-        self.columns = numbers_of([*others, *sorted(in_key)])
+        self.columns = numbers_of([*value_columns, *sorted(in_key)])
         self.in_place = numbers_of([*range(len(self.types)), SKIP])
+        # The last two fields are the tag byte that starts each value, and the key for join rows with a null key.
         self.layout = _c.mr_flat_layout(
-            parts, <uint32_t *><uint8_t *>self.numbers, <uint32_t *><uint8_t *>self.columns, len(keys), len(others),
+            parts, <uint32_t *><uint8_t *>self.numbers, <uint32_t *><uint8_t *>self.columns, len(keys),
+            len(value_columns),
             len(self.stored_types), _c.MR_FLAT_TAG | number << 2 | (side == 1) << 1, 0 if side > 1 else c"0" + side,
         )
 
@@ -83,7 +86,7 @@ cdef class RowPacker:
     """Adds batches of rows to a shuffle.
 
     Args:
-        limit: only so many rows are wanted, which are the first in the order of their keys; 0: all are.
+        limit: if not 0, only the first ``limit`` rows in key order are needed, and the rest may be dropped.
     """
 
     cdef BucketWriter writer
@@ -91,7 +94,7 @@ cdef class RowPacker:
     cdef Pages scratch
     cdef _c.mr_flat_batch batch
     cdef size_t limit
-    cdef bytes bound  # `limit` rows have keys up to this one; None: no such key is known
+    cdef bytes bound  # `limit` rows have keys up to this bound, so later keys can be dropped; None if unknown
 
     def __init__(self, BucketWriter writer not None, RowLayout layout not None, size_t limit=0):
         self.writer = writer
@@ -100,34 +103,39 @@ cdef class RowPacker:
         self.scratch = Pages(SCRATCH_BYTES)
 
     def add(self, Columns columns not None):
-        """Adds a batch.
+        """Packs a batch of rows into records, and adds them to the shuffle writer.
 
         Raises:
-            RecordTooLarge: there is no room for a row.
+            RecordTooLarge: a row does not fit in the memory budget.
         """
         cdef _c.mr_flat_batch *batch = &self.batch
         cdef _c.mr_buckets_buffer *buffer = &self.writer.buffer
-        cdef size_t row = 0, added, want
+        cdef size_t row = 0, added_count, needed
         if columns.types != self.layout.stored_types:
-            raise ValueError(f"columns of the types {columns.types}, and a layout of {self.layout.stored_types}")
+            raise ValueError(
+                f"the batch has columns of the types {columns.types}, but the layout expects "
+                f"{self.layout.stored_types}"
+            )
+        # Encode the keys first, so that rows beyond the limit are dropped before their values are encoded.
         while row < columns.rows:
             if self.bound is not None:
                 row = _c.mr_flat_skip(
                     &self.layout.layout, columns.column, row, columns.rows, self.bound, len(self.bound)
                 )
-            want = _c.mr_flat_put_keys(&self.layout.layout, columns.column, row, columns.rows,
+            needed = _c.mr_flat_put_keys(&self.layout.layout, columns.column, row, columns.rows,
                                        <uint8_t *>self.scratch.address, self.scratch.size, batch)
-            self.scratch.reserve(want)
+            self.scratch.reserve(needed)
             row += batch.count
             if self.bound is not None:
                 _c.mr_flat_keep_below(batch, self.bound, len(self.bound))
             _c.mr_flat_put_values(&self.layout.layout, columns.column, batch)
-            added = _c.mr_flat_add(batch, 0, buffer)
-            while added < batch.count:
+            added_count = _c.mr_flat_add(batch, 0, buffer)
+            while added_count < batch.count:
                 self.writer.make_room(
-                    batch.key_size[added], batch.end[added] - batch.key[added] - batch.key_size[added]
+                    batch.key_size[added_count],
+                    batch.end[added_count] - batch.key[added_count] - batch.key_size[added_count]
                 )
-                added = _c.mr_flat_add(batch, added, buffer)
+                added_count = _c.mr_flat_add(batch, added_count, buffer)
             if buffer.count >= SPARE_ROWS and (buffer.count - SPARE_ROWS) // 2 >= self.limit:
                 self.trim()
 
@@ -140,27 +148,29 @@ cdef class RowPacker:
 
 
 cdef class PairPacker(Sink):
-    """Adds the ``(key bytes, value)`` pairs that functions make of rows to a shuffle.
+    """Adds the ``(key bytes, value)`` pairs that the Python fallback creates from rows to a shuffle.
 
     Args:
-        packer: takes the rows that fit its layout. So it does not depend on batches whether native code can read them.
+        packer: packs every row that fits its layout, so that whether native code can read a row does not depend on the
+            other rows of its batch.
     """
 
     cdef BucketWriter writer
     cdef ValueCodec codec
     cdef Scratch value
     cdef Sink rows
-    cdef bint is_pair  # a side or a sort key stands before each row
+    cdef bint is_pair  # whether each value is (join side or sort key, row) instead of just the row
 
     def __init__(self, BucketWriter writer not None, ValueCodec codec not None, packer=None):
         self.writer = writer
         self.codec = codec
         self.value = Scratch()
         if packer is not None:
-            self.rows = RowSink(range(len(packer.layout.types)), packer.layout.types, _refuse, packer.add)
+            self.rows = RowSink(range(len(packer.layout.types)), packer.layout.types, _raise_not_rows, packer.add)
             self.is_pair = packer.layout.role != "sorted"
 
     cdef int take(self, object element) except -1:
+        """Adds a ``(key, value)`` pair as a flat row if it fits the layout, and otherwise encodes it with the codec."""
         cdef bytes key
         key, value = element
         row = value[1] if self.is_pair else value
@@ -177,32 +187,39 @@ cdef class PairPacker(Sink):
         return self.writer.add(key, len(key), self.value.bytes, self.value.used)
 
 
-def _refuse(column, value):
+def _raise_not_rows(column, value):
+    """Raises NotRows. ``RowSink`` calls this for a value that does not fit its column's type."""
     raise NotRows
 
 
-cdef int put_record(Scratch to, const uint8_t *key, size_t key_size, const uint8_t *value, size_t size) except -1:
-    cdef uint8_t *at = _c.mr_varint_put(room_for(to, key_size + size + _c.MR_RECORD_OVERHEAD + 8), key_size)
-    _c.mr_bytes_copy(at, key, key_size)
-    at = _c.mr_varint_put(at + key_size, size)
-    _c.mr_bytes_copy(at, value, size)
-    to.used = at + size - to.bytes
+cdef int put_record(Scratch out, const uint8_t *key, size_t key_size, const uint8_t *value, size_t size) except -1:
+    """Appends a record to ``out``: the key and the value, each preceded by its size as a varint."""
+    cdef uint8_t *cursor = _c.mr_varint_put(room_for(out, key_size + size + _c.MR_RECORD_OVERHEAD + 8), key_size)
+    _c.mr_bytes_copy(cursor, key, key_size)
+    cursor = _c.mr_varint_put(cursor + key_size, size)
+    _c.mr_bytes_copy(cursor, value, size)
+    out.used = cursor + size - out.bytes
     return 0
 
 
-cdef inline const uint8_t *record_ahead(const _c.mr_bucket_sorter *sorter, size_t at) noexcept:
-    """Returns what to prefetch. The caller does that, because GCC drops a function that has no other effect."""
-    return sorter.data + sorter.entries[min(at + AHEAD, sorter.count - 1)].at
+cdef inline const uint8_t *record_ahead(const _c.mr_bucket_sorter *sorter, size_t index) noexcept:
+    """Returns the address of the record to prefetch while entry ``index`` is processed.
+
+    The caller issues the prefetch, because GCC drops a function that has no other effect.
+    """
+    return sorter.data + sorter.entries[min(index + PREFETCH_DISTANCE, sorter.count - 1)].at
 
 
-cdef int unpack(RowLayout layout, const mr_flat_record *records, size_t count, bytearray into, Columns to) except -1:
-    if _c.mr_flat_get(&layout.layout, records, count, <uint32_t *><uint8_t *>into, to.column) != _c.MR_OK:
-        raise CorruptionError("a row of a shuffle does not parse")
+cdef int unpack(RowLayout layout, const mr_flat_record *records, size_t count, bytearray targets,
+                Columns out) except -1:
+    """Decodes records into ``out``. ``targets`` has the output index of each column of the layout, or SKIP."""
+    if _c.mr_flat_get(&layout.layout, records, count, <uint32_t *><uint8_t *>targets, out.column) != _c.MR_OK:
+        raise CorruptionError("corrupt shuffle data: a row does not parse")
     return 0
 
 
 cdef void clear(Columns columns, size_t rows) noexcept:
-    """Prepares columns for :func:`unpack`, which writes the flags of nulls only if there are any."""
+    """Resets the null flags and dictionaries of columns for :func:`unpack`, which sets flags but never clears them."""
     cdef uint32_t index
     for index in range(columns.count):
         columns.column[index].nulls = 0
@@ -211,7 +228,7 @@ cdef void clear(Columns columns, size_t rows) noexcept:
 
 
 def tagged_blocks(BucketReader reader not None, layouts):
-    """Yields blocks of sorted records in which each flat row has become the value that functions write of it."""
+    """Yields blocks of sorted records, with each flat row re-encoded in the format that the Python fallback reads."""
     cdef _c.mr_bucket_sorter *sorter = reader.sorter
     cdef Scratch block = Scratch()
     cdef Scratch key = Scratch()
@@ -221,33 +238,36 @@ def tagged_blocks(BucketReader reader not None, layouts):
     cdef Columns row
     cdef const uint8_t *value
     cdef uint8_t *out
-    cdef size_t at, size
-    known = {(<RowLayout?>one).layout.tag: (one, Columns(one.types)) for one in layouts}
+    cdef size_t index, size
+    layouts_by_tag = {(<RowLayout?>row_layout).layout.tag: (row_layout,
+                                                            Columns(row_layout.types)) for row_layout in layouts}
     while reader.load():
-        for at in range(sorter.count):
-            record = mr_flat_record(sorter.data + sorter.entries[at].at, sorter.entries[at].len, 0)
+        for index in range(sorter.count):
+            record = mr_flat_record(sorter.data + sorter.entries[index].at, sorter.entries[index].len, 0)
             value = _c.mr_buckets_value(record.key + record.key_size, &size)
             if not size or value[0] < _c.MR_FLAT_TAG:
+                # The fallback wrote this record, so it needs no conversion.
                 put_record(block, record.key, record.key_size, value, size)
-            elif (found := known.get(value[0] & ~_c.MR_FLAT_LOSSY)) is None:
-                raise CorruptionError("a row of a shuffle has an unknown layout")
+            elif (layout_and_row := layouts_by_tag.get(value[0] & ~_c.MR_FLAT_LOSSY)) is None:
+                raise CorruptionError("corrupt shuffle data: a row has an unknown layout")
             else:
-                layout, row = found
+                layout, row = layout_and_row
                 key.used = 0
-                key.put(record.key, record.key_size)  # which unpacking may change
+                key.put(record.key, record.key_size)  # copied, because unpacking may modify the key in place
                 clear(row, 1)
                 unpack(layout, &record, 1, layout.in_place, row)
                 out = room_for(tagged, _c.mr_rows_room(row.column, row.count, 0))
-                size = _c.mr_rows_put(use_of(layout), row.column, row.count, 0, out) - out
+                size = _c.mr_rows_put(native_role(layout), row.column, row.count, 0, out) - out
                 put_record(block, key.bytes, key.used, out, size)
-            if block.used >= BLOCK:
+            if block.used >= BLOCK_BYTES:
                 yield (<const char *>block.bytes)[:block.used]
                 block.used = 0
     if block.used:
         yield (<const char *>block.bytes)[:block.used]
 
 
-cdef inline _c.mr_rows_use use_of(RowLayout layout) noexcept:
+cdef inline _c.mr_rows_use native_role(RowLayout layout) noexcept:
+    """Returns a layout's role (right, left, sorted or grouped) as an ``mr_rows_use``."""
     if layout.layout.null_key:
         return <_c.mr_rows_use>(layout.layout.null_key - c"0")
     return _c.MR_ROWS_SORTED if layout.layout.count == len(layout.types) else _c.MR_ROWS_GROUPED
@@ -255,18 +275,21 @@ cdef inline _c.mr_rows_use use_of(RowLayout layout) noexcept:
 
 @cython.final
 cdef class ShuffledRows:
-    """Makes batches of the records of a sort, or joins those of two inputs, in the order of their keys.
+    """Reads shuffled records as batches of rows in key order, for a sort or for a sort-merge join of two inputs.
 
-    A batch ends after so many rows or so much text, whatever the loads are, because Parquet files show its end. The
-    right rows of a key come before its left ones. If a key spans loads, they are held, or spilled and read again for
-    each left row, which costs no more than to write the joined rows.
+    A batch ends at a fixed number of rows or amount of text. Its end does not depend on the loads (the groups of
+    records that the reader sorts at once), because batch boundaries are visible in Parquet files.
+
+    In a join, the right rows of a key come before its left rows. If a key spans loads, its right rows are copied to a
+    buffer. If that grows too large, they are spilled and reread for each left row, which costs no more than writing the
+    joined rows.
 
     Args:
-        left: of the left rows, or of those that were sorted.
-        how: one of :data:`HOWS`; empty: the rows were sorted.
-        taken: indices of the right columns that follow the left ones.
-        keys: of a key's columns, pairs of the index in left and in right rows. Where there is no left row, they come
-            from the right one.
+        left: the layout of the left rows, or of the sorted rows.
+        how: the join type, one of :data:`HOWS`, or empty for a sort.
+        taken: the indices of the right columns that follow the left columns in the output.
+        keys: ``(left index, right index)`` for each key column. An output row without a left row gets its key columns
+            from the right row.
         spill: a :class:`mrcore.engine.rows.spilled_rows.SpilledRows`, for right rows beyond ``held_max`` bytes.
 
     Attributes:
@@ -276,20 +299,21 @@ cdef class ShuffledRows:
     cdef BucketReader reader
     cdef RowLayout left, right
     cdef readonly Columns columns
-    cdef bytearray into_right, into_alone, left_only
-    cdef list texts  # that strings of the batch point into
-    cdef bint keeps_left, keeps_right, is_filter, wants_partner, has_text, is_over
-    # The rows of the batch that are not unpacked yet.
-    cdef mr_flat_record[1024] lefts, rights, alone
-    cdef size_t left_count, right_count, alone_count, rows, unpacked, copied
-    # The right rows of the present key: entries of the load, or else in `held`, or else in `spill`.
+    cdef bytearray right_targets, unmatched_targets, left_only
+    cdef list texts  # the buffers that the strings of the batch point into
+    cdef bint keeps_left, keeps_right, is_semi_or_anti, is_semi, has_text, is_exhausted
+    # The records of the batch that are not unpacked yet. `unmatched` has the right rows without a left row.
+    cdef mr_flat_record[1024] lefts, rights, unmatched
+    cdef size_t left_count, right_count, unmatched_count, rows, unpacked, copied
+    # The right rows of the current key are entries of the current load, or else in `right_buffer`, or else in `spill`.
     cdef size_t next, first_right, right_rows, held_max
-    cdef Scratch held
+    cdef Scratch right_buffer
     cdef object spill, blocks
-    cdef bint is_held, is_spilled, is_met
-    # The left row that is being paired with them, or one without a key; and the next right row.
+    cdef bint is_buffered, is_spilled, is_matched
+    # The left row that is being paired with those right rows (its key is NULL if they are unmatched), and the position
+    # of the next right row.
     cdef bint is_pairing
-    cdef mr_flat_record partner
+    cdef mr_flat_record current_left
     cdef size_t next_right
     cdef Scratch block
 
@@ -302,108 +326,119 @@ cdef class ShuffledRows:
         self.right = right
         self.spill = spill
         self.held_max = held_max
-        self.is_filter = how in ("semi", "anti")
-        self.wants_partner = how == "semi"
+        self.is_semi_or_anti = how in ("semi", "anti")
+        self.is_semi = how == "semi"
         self.keeps_left = how in ("left", "outer")
         self.keeps_right = how in ("right", "outer")
         self.columns = Columns([*left.types, *[right.types[index] for index in taken]])
-        self.held = Scratch()
-        self.has_text = any([_c.mr_type_is_text(self.columns.column[at].type) for at in range(self.columns.count)])
+        self.right_buffer = Scratch()
+        self.has_text = any([_c.mr_type_is_text(self.columns.column[i].type) for i in range(self.columns.count)])
         if right is None:
             return
-        places = {index: place for place, index in enumerate(taken, len(left.types))}
-        met = {index: place for place, index in keys if self.keeps_right and index not in places}
-        if any([left.types[place] != right.types[index] for index, place in met.items()]):
+        # Map right columns to output columns. An unmatched right row also fills the left side's key columns.
+        output_of = {index: output for output, index in enumerate(taken, len(left.types))}
+        key_output_of = {index: output for output, index in keys if self.keeps_right and index not in output_of}
+        if any([left.types[output] != right.types[index] for index, output in key_output_of.items()]):
             raise ValueError("the key columns of the inputs have different types")
-        self.into_right = numbers_of([places.get(index, SKIP) for index in range(len(right.types))])
-        self.into_alone = numbers_of([places.get(index, met.get(index, SKIP)) for index in range(len(right.types))])
-        self.left_only = bytearray([place not in met.values() for place in range(len(left.types))])
+        self.right_targets = numbers_of([output_of.get(index, SKIP) for index in range(len(right.types))])
+        self.unmatched_targets = numbers_of([output_of.get(index, key_output_of.get(index, SKIP)) for index in range(len(right.types))])
+        self.left_only = bytearray([output not in key_output_of.values() for output in range(len(left.types))])
 
     def read(self):
-        """Reads the next rows into :attr:`columns`. Returns how many; 0: there are no more.
+        """Reads the next batch into :attr:`columns`. Returns its number of rows, or 0 at the end.
 
         Raises:
-            NotRows: functions must read the records, from the first on.
+            NotRows: a record is not a flat row, so the Python fallback must reread all records from the start.
             CorruptionError: a record does not parse.
         """
-        cdef size_t text = 0
-        cdef int why = ROOM
+        cdef size_t text_bytes = 0
+        cdef int reason = LIMIT_REACHED
         clear(self.columns, _c.MR_BATCH)
         self.rows = 0
         self.unpacked = 0
         self.copied = 0
         self.columns.rows = 0
         self.texts = []
-        while self.rows < <size_t>_c.MR_BATCH and text < TEXT and why != NOTHING:
-            if why != ROOM:
+        while self.rows < <size_t>_c.MR_BATCH and text_bytes < BATCH_TEXT_MAX and reason != END_OF_INPUT:
+            if reason != LIMIT_REACHED:
                 self.copy_text()
-                self.load() if why == LOAD else self.next_block()
-            why = self.sort(TEXT - text) if self.right is None else self.join(TEXT - text)
-            text += self.unpack()
+                self.load() if reason == NEED_LOAD else self.next_block()
+            reason = self.select_sorted(BATCH_TEXT_MAX - text_bytes) if self.right is None else self.select_joined(BATCH_TEXT_MAX - text_bytes)
+            text_bytes += self.unpack()
         self.columns.rows = self.rows
-        self.columns.owner = (self.texts, self.reader, self.held, self.block)
+        self.columns.owner = (self.texts, self.reader, self.right_buffer, self.block)
         return self.rows
 
-    # ---- choosing records: each call ends before their bytes exceed `room` by more than a row -------------
+    # ---- selecting the records of a batch
 
-    cdef int sort(self, size_t room) except -1:
+    cdef int select_sorted(self, size_t room) except -1:
+        """Selects the next sorted records for the batch, and returns a ``stop_reason``.
+
+        Their total size exceeds ``room`` bytes by at most one row.
+        """
         cdef _c.mr_bucket_sorter *sorter = self.reader.sorter
         cdef size_t size = 0
         cdef size_t value_size
         cdef size_t row = self.rows
-        cdef size_t at = self.next
+        cdef size_t index = self.next
         cdef size_t count = 0
-        cdef size_t stop = min(sorter.count, at + _c.MR_BATCH - row)
+        cdef size_t stop = min(sorter.count, index + _c.MR_BATCH - row)
         cdef const uint8_t *value
         cdef uint8_t *key
-        while at < stop and size < room:
-            value = record_ahead(sorter, at)
+        while index < stop and size < room:
+            value = record_ahead(sorter, index)
             _c.mr_bytes_prefetch(value)
             _c.mr_bytes_prefetch(value + 32)
-            key = sorter.data + sorter.entries[at].at
-            value = _c.mr_buckets_value(key + sorter.entries[at].len, &value_size)
+            key = sorter.data + sorter.entries[index].at
+            value = _c.mr_buckets_value(key + sorter.entries[index].len, &value_size)
             if value[0] < _c.MR_FLAT_TAG:
                 raise NotRows
-            self.lefts[count] = mr_flat_record(key, sorter.entries[at].len, row + count)
+            self.lefts[count] = mr_flat_record(key, sorter.entries[index].len, row + count)
             size += value + value_size - key
-            at = at + 1
+            index = index + 1
             count = count + 1
-        self.next = at
+        self.next = index
         self.left_count = count
         self.rows = row + count
-        return ROOM if at < sorter.count else NOTHING if self.is_over else LOAD
+        return LIMIT_REACHED if index < sorter.count else END_OF_INPUT if self.is_exhausted else NEED_LOAD
 
-    cdef int join(self, size_t room) except -1:
+    cdef int select_joined(self, size_t room) except -1:
+        """Advances the merge join, selecting pairs of records for the batch, and returns a ``stop_reason``.
+
+        The right rows of a key arrive first and are remembered. Each left row of that key is then paired with all of
+        them. The total size of the selected records exceeds ``room`` bytes by at most one output row.
+        """
         cdef _c.mr_bucket_sorter *sorter = self.reader.sorter
         cdef size_t size = 0, value_size
-        cdef mr_flat_record record, none = mr_flat_record(NULL, 0, 0)
+        cdef mr_flat_record record, no_row = mr_flat_record(NULL, 0, 0)
         cdef _c.mr_bucket_entry *entry
         cdef const uint8_t *value
         cdef const uint8_t *ahead
         while self.rows < <size_t>_c.MR_BATCH and size < room:
+            # Finish pairing the current left row before reading another record.
             if self.is_pairing:
-                if self.take_right(&record):
-                    size += self.add(self.partner, record)
+                if self.next_right_row(&record):
+                    size += self.add(self.current_left, record)
                 elif self.is_spilled:
-                    return RIGHT_BLOCK
+                    return NEED_RIGHT_BLOCK
                 else:
                     self.is_pairing = False
                 continue
             entry = sorter.entries + self.next
-            if self.next == sorter.count and not self.is_over:
-                return LOAD
-            if self.right_rows and (self.next == sorter.count or entry.word):  # their key has ended
-                if self.keeps_right and not self.is_met:
-                    self.pair(none)
+            if self.next == sorter.count and not self.is_exhausted:
+                return NEED_LOAD
+            if self.right_rows and (self.next == sorter.count or entry.word):  # the key of the right rows has ended
+                if self.keeps_right and not self.is_matched:
+                    self.start_pairing(no_row)
                     continue
                 if self.is_spilled:
                     self.spill.clear()
                 self.right_rows = False
-                self.is_met = False
-                self.is_held = False
+                self.is_matched = False
+                self.is_buffered = False
                 self.is_spilled = False
             if self.next == sorter.count:
-                return NOTHING
+                return END_OF_INPUT
             record = mr_flat_record(sorter.data + entry.at, entry.len, 0)
             value = _c.mr_buckets_value(record.key + record.key_size, &value_size)
             self.next += 1
@@ -411,29 +446,36 @@ cdef class ShuffledRows:
             _c.mr_bytes_prefetch(ahead)
             _c.mr_bytes_prefetch(ahead + 48)
             if value[0] & ~_c.MR_FLAT_LOSSY == self.right.layout.tag:
+                # A right row: remember it, unless its key is null and so matches nothing.
                 if record.key[0] == self.right.layout.null_key:
-                    size += self.add(none, record) if self.keeps_right else 0
+                    size += self.add(no_row, record) if self.keeps_right else 0
                     continue
-                if self.is_held:
-                    self.hold(self.next - 1)
+                if self.is_buffered:
+                    self.buffer_right_row(self.next - 1)
                 elif not self.right_rows:
                     self.first_right = self.next - 1
                 self.right_rows += 1
             elif value[0] < _c.MR_FLAT_TAG:
                 raise NotRows
-            elif self.is_filter or not self.right_rows:
-                if (self.right_rows > 0) == self.wants_partner if self.is_filter else self.keeps_left:
-                    size += self.add(record, none)
-            elif self.right_rows == 1 and not self.is_held:
+            elif self.is_semi_or_anti or not self.right_rows:
+                # A left row without right columns. A semi join keeps it if it has a match; an anti, left or outer join
+                # keeps it if it has none.
+                if (self.right_rows > 0) == self.is_semi if self.is_semi_or_anti else self.keeps_left:
+                    size += self.add(record, no_row)
+            elif self.right_rows == 1 and not self.is_buffered:
+                # Fast path for a left row with exactly one match.
                 entry = sorter.entries + self.first_right
                 size += self.add(record, mr_flat_record(sorter.data + entry.at, entry.len, 0))
-                self.is_met = True
+                self.is_matched = True
             else:
-                self.pair(record)
-        return ROOM
+                self.start_pairing(record)
+        return LIMIT_REACHED
 
     cdef inline size_t add(self, mr_flat_record left, mr_flat_record right) noexcept:
-        """Adds a joined row, of which one side may be missing. Returns at least the size of its text."""
+        """Adds a joined row to the batch, and returns an upper bound on its text size.
+
+        A missing side has a NULL key.
+        """
         cdef size_t size = 0, value_size
         left.row = self.rows
         right.row = self.rows
@@ -450,13 +492,15 @@ cdef class ShuffledRows:
             self.rights[self.right_count] = right
             self.right_count += 1
         else:
-            self.alone[self.alone_count] = right
-            self.alone_count += 1
+            self.unmatched[self.unmatched_count] = right
+            self.unmatched_count += 1
             self.set_null(right.row, 0, self.left.layout.count, self.left_only)
         _c.mr_buckets_value(right.key + right.key_size, &value_size)
         return size + right.key_size + value_size
 
     cdef void set_null(self, size_t row, uint32_t start, uint32_t stop, const uint8_t *is_chosen) noexcept:
+        """Sets a row to null in the columns ``[start, stop)``, restricted to the mask ``is_chosen`` unless it is NULL.
+        """
         cdef mr_column *column
         cdef uint32_t index
         for index in range(start, stop):
@@ -472,32 +516,33 @@ cdef class ShuffledRows:
 
     # ---- the right rows of a key ----------------------------------------------------------------
 
-    cdef int pair(self, mr_flat_record left) except -1:
-        self.partner = left
+    cdef int start_pairing(self, mr_flat_record left) except -1:
+        """Starts pairing a left row with the right rows of the current key, rewinding to the first right row."""
+        self.current_left = left
         self.is_pairing = True
-        self.is_met = True
+        self.is_matched = True
         self.next_right = 0
         if self.is_spilled:
-            self.write_held()
+            self.spill_right_buffer()
             self.blocks = self.spill.blocks()
             self.next_right = self.block.used
         return 0
 
-    cdef inline bint take_right(self, mr_flat_record *record) except -1:
-        """Sets the next right row for the partner. Returns False if there is none in memory."""
+    cdef inline bint next_right_row(self, mr_flat_record *record) except -1:
+        """Stores the current key's next right row in ``record``. Returns False if no more are in memory."""
         cdef _c.mr_bucket_entry *entry
         cdef const uint8_t *key
         cdef const uint8_t *value
         cdef size_t key_size, size
-        if not self.is_held:
+        if not self.is_buffered:
             if self.next_right == self.right_rows:
                 return False
             entry = self.reader.sorter.entries + self.first_right + self.next_right
             record[0] = mr_flat_record(self.reader.sorter.data + entry.at, entry.len, 0)
             self.next_right += 1
             return True
-        cdef uint8_t *start = self.block.bytes if self.is_spilled else self.held.bytes
-        cdef size_t used = self.block.used if self.is_spilled else self.held.used
+        cdef uint8_t *start = self.block.bytes if self.is_spilled else self.right_buffer.bytes
+        cdef size_t used = self.block.used if self.is_spilled else self.right_buffer.used
         if self.next_right == used:
             return False
         if _c.mr_record_decode_bytes(start + self.next_right, start + used, &key, &key_size, &value, &size) == NULL:
@@ -507,6 +552,7 @@ cdef class ShuffledRows:
         return True
 
     cdef int next_block(self) except -1:
+        """Reads the next block of spilled right rows, or ends the pairing if there is none."""
         cdef const uint8_t[::1] block = next(self.blocks, b"")
         self.block.used = 0
         self.next_right = 0
@@ -516,66 +562,73 @@ cdef class ShuffledRows:
             self.block.put(&block[0], block.shape[0])
         return 0
 
-    cdef int hold(self, size_t at) except -1:
-        """Copies a right row of the load. A filter needs to know only that there is one."""
-        cdef _c.mr_bucket_entry entry = self.reader.sorter.entries[at]
+    cdef int buffer_right_row(self, size_t index) except -1:
+        """Copies a right row from the current load to ``right_buffer``, and spills that if it grows too large.
+
+        Semi and anti joins copy nothing, because they only need to know that a right row exists.
+        """
+        cdef _c.mr_bucket_entry entry = self.reader.sorter.entries[index]
         cdef const uint8_t *key = self.reader.sorter.data + entry.at
         cdef size_t size
         cdef const uint8_t *value = _c.mr_buckets_value(key + entry.len, &size)
-        if self.is_filter:
+        if self.is_semi_or_anti:
             return 0
-        put_record(self.held, key, entry.len, value, size)
-        if self.spill is not None and self.held.used > (<size_t>BLOCK if self.is_spilled else self.held_max):
+        put_record(self.right_buffer, key, entry.len, value, size)
+        if self.spill is not None and self.right_buffer.used > (<size_t>BLOCK_BYTES if self.is_spilled else self.held_max):
             self.block = self.block or Scratch()
             self.is_spilled = True
-            self.write_held()
+            self.spill_right_buffer()
         return 0
 
-    cdef int write_held(self) except -1:
+    cdef int spill_right_buffer(self) except -1:
+        """Writes the buffered right rows to the spill file in blocks, and empties the buffer."""
         cdef const uint8_t *key
         cdef const uint8_t *value
         cdef size_t start = 0
-        cdef size_t at = 0
+        cdef size_t offset = 0
         cdef size_t key_size, size
         cdef size_t records = 0
-        while at < self.held.used:
-            at = _c.mr_record_decode_bytes(self.held.bytes + at, self.held.bytes + self.held.used, &key, &key_size,
-                                           &value, &size) - self.held.bytes
+        while offset < self.right_buffer.used:
+            offset = _c.mr_record_decode_bytes(self.right_buffer.bytes + offset,
+                                               self.right_buffer.bytes + self.right_buffer.used, &key, &key_size,
+                                           &value, &size) - self.right_buffer.bytes
             records += 1
-            if at - start >= BLOCK or at == self.held.used:
-                self.spill.add((<const char *>self.held.bytes)[start:at], records)
-                start = at
+            if offset - start >= BLOCK_BYTES or offset == self.right_buffer.used:
+                self.spill.add((<const char *>self.right_buffer.bytes)[start:offset], records)
+                start = offset
                 records = 0
-        self.held.used = 0
+        self.right_buffer.used = 0
         return 0
 
     cdef int load(self) except -1:
-        cdef size_t at
-        if self.right_rows and not self.is_held:
-            self.is_held = True
-            self.held.used = 0
-            for at in range(self.first_right, self.first_right + self.right_rows):
-                self.hold(at)
-        self.is_over = not self.reader.load()
+        """Loads the next sorted records, after saving the current key's right rows, which the load overwrites."""
+        cdef size_t index
+        if self.right_rows and not self.is_buffered:
+            self.is_buffered = True
+            self.right_buffer.used = 0
+            for index in range(self.first_right, self.first_right + self.right_rows):
+                self.buffer_right_row(index)
+        self.is_exhausted = not self.reader.load()
         self.next = 0
         return 0
 
     # ---- filling the columns --------------------------------------------------------------------
 
     cdef size_t unpack(self) except? 0:
-        """Unpacks the chosen records. Returns the size of their text."""
+        """Decodes the selected records into the columns. Returns the total size of their strings."""
         unpack(self.left, self.lefts, self.left_count, self.left.in_place, self.columns)
         if self.right is not None:
-            unpack(self.right, self.rights, self.right_count, self.into_right, self.columns)
-            unpack(self.right, self.alone, self.alone_count, self.into_alone, self.columns)
+            unpack(self.right, self.rights, self.right_count, self.right_targets, self.columns)
+            unpack(self.right, self.unmatched, self.unmatched_count, self.unmatched_targets, self.columns)
         self.left_count = 0
         self.right_count = 0
-        self.alone_count = 0
+        self.unmatched_count = 0
         cdef size_t first = self.unpacked
         self.unpacked = self.rows
         return self.text_size(first)
 
     cdef size_t text_size(self, size_t first) noexcept:
+        """Returns the total size of the strings in the batch, starting at row ``first``."""
         cdef size_t size = 0, row
         cdef uint32_t index
         cdef mr_column *column
@@ -587,7 +640,7 @@ cdef class ShuffledRows:
         return size
 
     cdef int copy_text(self) except -1:
-        """Copies the strings of the batch out of the records, before these are overwritten."""
+        """Copies the strings of the batch out of the records, before the next load or block overwrites them."""
         cdef size_t row
         cdef uint32_t index
         cdef _c.mr_string *strings

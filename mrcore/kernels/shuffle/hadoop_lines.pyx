@@ -1,14 +1,14 @@
-"""The lines of Hadoop Streaming's programs: splits them into keys and values, partitions them, and joins them again.
+"""Splits the lines of Hadoop Streaming programs into keys and values, partitions them, and joins them again.
 
-All text is whole lines that end in LF. In the sort buffer and in run files, a line is a record of values
-(``csrc/shuffle/mr_record.h``), which is delimited by its LF:
+All text consists of whole lines that end in LF. In the sort buffer and in run files, a line is stored as a record
+(``csrc/shuffle/mr_record.h``) whose values are delimited by LF:
 
-    in the order of bytes        key: the line's key         value: the line's value, LF
-    in the order of key fields   key: the sort key           value: the whole line, LF
+    sorted by bytes        key: the line's key         value: the line's value, LF
+    sorted by key fields   key: the sort key           value: the whole line, LF
 
     sort key := field+                  one for each ``-k``; all bytes of a reversed field are inverted
-    field    := 0                       the key lacks it
-              | 1 byte* 0               text, whose bytes below LF are raised by one
+    field    := 0                       the key has no such field
+              | 1 byte* 0               text, with 1 added to each byte below LF
               | 1 number                as ``mr_line_key`` writes it for ``sort -n``
 
 The options are the structs of :mod:`mrcore.stages.hadoop.job`.
@@ -34,8 +34,9 @@ cdef extern from "shuffle/mr_line_key.h" nogil:
 
 cdef enum:
     LF = 10
-    KEY_SLACK = 16  # MR_RADIX_ADD_SLACK
-    SAMPLE_KEYS = 8192  # as many as SortBuffer.sampled() takes
+    KEY_SLACK = 16  # bytes that must be readable from the start of a key (MR_RADIX_ADD_SLACK)
+    SAMPLE_KEYS = 8192  # the capacity of the array that SortBuffer.sampled() returns
+    # Size of LineJoiner's output buffer, unless a single line needs more.
     OUT_BYTES = 256 << 10
     REPLACEMENT = 0xFFFD
 
@@ -57,24 +58,29 @@ cdef struct KeyField:
 
 
 cdef inline Text text_of(bytes data):
+    """Returns a pointer and size for ``data``, which the caller must keep alive."""
     return Text(<const uint8_t *>data, len(data))
 
 
 cdef KeySplit split_of(split) except *:
+    """Converts the options for splitting a line into key and value to a C struct, which borrows the separator."""
     if not split.separator or split.fields < 1:
-        raise ValueError(f"invalid split of lines: {split!r}")
-    cdef KeySplit converted
-    converted.separator = text_of(split.separator)
-    converted.fields = split.fields
-    return converted
+        raise ValueError(
+            f"invalid split of lines into key and value: {split!r} needs a separator and at least one key field"
+        )
+    cdef KeySplit key_split
+    key_split.separator = text_of(split.separator)
+    key_split.fields = split.fields
+    return key_split
 
 
 cdef bytearray fields_of(keys):
+    """Converts ``-k`` options to an array of ``KeyField`` structs, stored in a bytearray."""
     cdef bytearray memory = bytearray(len(keys) * sizeof(KeyField))
     cdef KeyField *fields = <KeyField *><char *>memory
     for index, key in enumerate(keys):
         if key.start_field < 1 or key.start_char < 1:
-            raise ValueError(f"invalid key field: {key!r}")
+            raise ValueError(f"invalid key field: {key!r} must start at a field and a character of at least 1")
         fields[index] = KeyField(key.start_field, key.start_char, key.end_field, key.end_char, key.is_numeric,
                                  key.is_reversed)
     return memory
@@ -83,73 +89,80 @@ cdef bytearray fields_of(keys):
 # ---- lines and fields
 
 def count_line_feeds(const uint8_t[::1] text not None):
-    """Does ``bytes.count`` of LF, which takes as long as sorting the lines."""
+    """Returns the number of LFs in ``text``. ``bytes.count`` would take as long as sorting the lines."""
     if not text.shape[0]:
         return 0
     return mr_grep_count_lines(mr_string(&text[0], text.shape[0])) - (text[text.shape[0] - 1] != LF)
 
 
-cdef inline const uint8_t *find(const uint8_t *at, const uint8_t *end, Text separator) noexcept nogil:
-    """Returns the first separator in a text, or NULL."""
-    while <size_t>(end - at) >= separator.size:
-        at = <const uint8_t *>memchr(at, separator.at[0], end - at - separator.size + 1)
-        if at == NULL or separator.size == 1 or memcmp(at, separator.at, separator.size) == 0:
-            return at
-        at += 1
+cdef inline const uint8_t *find_separator(const uint8_t *cursor, const uint8_t *end, Text separator) noexcept nogil:
+    """Returns a pointer to the first separator in ``[cursor, end)``, or NULL."""
+    while <size_t>(end - cursor) >= separator.size:
+        cursor = <const uint8_t *>memchr(cursor, separator.at[0], end - cursor - separator.size + 1)
+        if cursor == NULL or separator.size == 1 or memcmp(cursor, separator.at, separator.size) == 0:
+            return cursor
+        cursor += 1
     return NULL
 
 
-cdef inline const uint8_t *line_end(const uint8_t *at, const uint8_t *end) except NULL:
-    at = <const uint8_t *>memchr(at, LF, end - at)
-    if at == NULL:
-        raise CorruptionError("a line of a streaming job lacks its end: run the job again")
-    return at
+cdef inline const uint8_t *line_end(const uint8_t *cursor, const uint8_t *end) except NULL:
+    """Returns a pointer to the first LF in ``[cursor, end)``. Raises CorruptionError if there is none."""
+    cursor = <const uint8_t *>memchr(cursor, LF, end - cursor)
+    if cursor == NULL:
+        raise CorruptionError(
+            "a line in the intermediate data of a streaming job has no line feed: run the job again"
+        )
+    return cursor
 
 
 cdef inline const uint8_t *split_line(const KeySplit *split, const uint8_t *line, const uint8_t *end,
                                       size_t *key_size) noexcept nogil:
-    """Returns where the value begins. A line with too few separators is all key."""
-    cdef const uint8_t *at = line
+    """Sets a line's ``key_size``, and returns the start of its value. With too few separators, the line is the key."""
+    cdef const uint8_t *cursor = line
     for _ in range(split.fields):
-        at = find(at, end, split.separator)
-        if at == NULL:
+        cursor = find_separator(cursor, end, split.separator)
+        if cursor == NULL:
             key_size[0] = end - line
             return end
-        at += split.separator.size
-    key_size[0] = at - split.separator.size - line
-    return at
+        cursor += split.separator.size
+    key_size[0] = cursor - split.separator.size - line
+    return cursor
 
 
-cdef bint locate(Text key, Text separator, size_t number, size_t *start, size_t *size) noexcept nogil:
-    """Finds a field, which counts from 1. Returns False if the key has fewer.
+cdef bint find_field(Text key, Text separator, size_t number, size_t *start, size_t *size) noexcept nogil:
+    """Sets ``start`` and ``size`` to the key's field ``number``, counted from 1. Returns False if it does not exist.
 
-    Hadoop goes on one byte behind the start of a separator, but counts the whole separator for each field. So with a
-    longer separator its fields are shifted. Partitions depend on that, and so this does the same.
+    Hadoop resumes its search one byte after the start of a separator, but adds the whole separator's size to each field
+    offset. A multi-byte separator therefore shifts its fields. This function does the same, because the partition of a
+    key depends on it.
     """
-    cdef const uint8_t *at = key.at
+    cdef const uint8_t *cursor = key.at
     cdef const uint8_t *end = key.at + key.size
-    cdef const uint8_t *found
+    cdef const uint8_t *separator_start
     start[0] = 0
     for _ in range(number - 1):
-        found = find(at, end, separator)
-        if found == NULL:
+        separator_start = find_separator(cursor, end, separator)
+        if separator_start == NULL:
             return False
-        start[0] += found - at + separator.size
-        at = found + 1
-    found = find(at, end, separator)
-    size[0] = (end if found == NULL else found) - at
+        start[0] += separator_start - cursor + separator.size
+        cursor = separator_start + 1
+    separator_start = find_separator(cursor, end, separator)
+    size[0] = (end if separator_start == NULL else separator_start) - cursor
     return True
 
 
-cdef bint select(Text key, Text separator, const KeyField *field, Text *selected) noexcept nogil:
-    """Finds the bytes of a key that a ``-k`` names. Returns False if they begin behind the key's last byte."""
+cdef bint select_key_range(Text key, Text separator, const KeyField *field, Text *selected) noexcept nogil:
+    """Sets ``selected`` to the key bytes that a ``-k`` option covers.
+
+    Returns False if they start past the key's end.
+    """
     cdef size_t start, stop, size
-    if not locate(key, separator, field.start_field, &start, &size):
+    if not find_field(key, separator, field.start_field, &start, &size):
         return False
     start += field.start_char - 1
     if start >= key.size:
         return False
-    if field.end_field and locate(key, separator, field.end_field, &stop, &size):
+    if field.end_field and find_field(key, separator, field.end_field, &stop, &size):
         stop = min(key.size, stop + (field.end_char or size))
     else:
         stop = key.size
@@ -159,58 +172,65 @@ cdef bint select(Text key, Text separator, const KeyField *field, Text *selected
 
 # ---- partitions
 
-cdef inline uint32_t hash_bytes(uint32_t hashed, Text text) noexcept nogil:
+cdef inline uint32_t hash_bytes(uint32_t hash_code, Text text) noexcept nogil:
+    """Extends ``hash_code`` over the signed bytes of ``text``, as Hadoop does, and returns the result."""
     cdef size_t index
     for index in range(text.size):
-        hashed = 31 * hashed + <uint32_t><signed char>text.at[index]
-    return hashed
+        hash_code = 31 * hash_code + <uint32_t><signed char>text.at[index]
+    return hash_code
 
 
-cdef inline size_t decode(const uint8_t *at, const uint8_t *end, uint32_t *point) noexcept nogil:
-    """Reads a character as Java does, and returns its bytes. An invalid sequence is one REPLACEMENT."""
-    cdef uint8_t first = at[0]
+cdef inline size_t decode(const uint8_t *start, const uint8_t *end, uint32_t *code_point) noexcept nogil:
+    """Decodes one UTF-8 character into ``code_point`` as Java does, and returns the number of bytes consumed.
+
+    An invalid sequence decodes to a single U+FFFD.
+    """
+    cdef uint8_t first = start[0]
     cdef size_t index, size
     cdef uint32_t value
     if first < 0x80:
-        point[0] = first
+        code_point[0] = first
         return 1
-    point[0] = REPLACEMENT
+    code_point[0] = REPLACEMENT
     if first < 0xC2 or first > 0xF4:
         return 1
+    # The first byte determines the size and the valid range [low, high] of the second byte. That range excludes
+    # overlong encodings and values above U+10FFFF.
     size = 2 if first < 0xE0 else 3 if first < 0xF0 else 4
     cdef uint8_t low = 0xA0 if first == 0xE0 else 0x90 if first == 0xF0 else 0x80
     cdef uint8_t high = 0x8F if first == 0xF4 else 0xBF
     value = first & (0x7F >> size)
     for index in range(1, size):
-        if at + index == end or not low <= at[index] <= high:
+        if start + index == end or not low <= start[index] <= high:
             return index
-        value = value << 6 | (at[index] & 0x3F)
+        value = value << 6 | (start[index] & 0x3F)
         low = 0x80
         high = 0xBF
     if not 0xD800 <= value <= 0xDFFF:
-        point[0] = value
+        code_point[0] = value
     return size
 
 
 cdef uint32_t hash_string(Text key) noexcept nogil:
-    """Returns Java's hash of the decoded key, which is over the units of UTF-16."""
-    cdef const uint8_t *at = key.at
-    cdef uint32_t point
-    cdef uint32_t hashed = 0
-    while at < key.at + key.size:
-        at += decode(at, key.at + key.size, &point)
-        if point > 0xFFFF:
-            hashed = 31 * hashed + 0xD7C0 + (point >> 10)
-            point = 0xDC00 + (point & 0x3FF)
-        hashed = 31 * hashed + point
-    return hashed
+    """Returns Java's ``String.hashCode()`` of a UTF-8 key, which is computed over UTF-16 code units."""
+    cdef const uint8_t *cursor = key.at
+    cdef uint32_t code_point
+    cdef uint32_t hash_code = 0
+    while cursor < key.at + key.size:
+        cursor += decode(cursor, key.at + key.size, &code_point)
+        if code_point > 0xFFFF:
+            # Hash the high surrogate here, and the low surrogate below.
+            hash_code = 31 * hash_code + 0xD7C0 + (code_point >> 10)
+            code_point = 0xDC00 + (code_point & 0x3FF)
+        hash_code = 31 * hash_code + code_point
+    return hash_code
 
 
-cdef Text repaired(Text key, Scratch scratch) except *:
-    """Returns the key with REPLACEMENT in place of invalid UTF-8."""
+cdef Text replace_invalid_utf8(Text key, Scratch scratch) except *:
+    """Returns the key with invalid UTF-8 replaced by U+FFFD. The result is in ``scratch`` unless the key is ASCII."""
     cdef size_t index, size
     cdef uint8_t all_bits = 0
-    cdef uint32_t point
+    cdef uint32_t code_point
     for index in range(key.size):
         all_bits |= key.at[index]
     if all_bits < 0x80:
@@ -218,8 +238,8 @@ cdef Text repaired(Text key, Scratch scratch) except *:
     scratch.used = 0
     index = 0
     while index < key.size:
-        size = decode(key.at + index, key.at + key.size, &point)
-        if point == REPLACEMENT:
+        size = decode(key.at + index, key.at + key.size, &code_point)
+        if code_point == REPLACEMENT:
             scratch.put(b"\xef\xbf\xbd", 3)
         else:
             scratch.put(key.at + index, size)
@@ -228,14 +248,14 @@ cdef Text repaired(Text key, Scratch scratch) except *:
 
 
 cdef class LineSorter:
-    """Adds lines to a sort buffer of values, in the partitions and the order of a job.
+    """Adds lines to a sort buffer, using the partitioner and the sort order of a Hadoop Streaming job.
 
     Args:
         job: a :class:`mrcore.stages.hadoop.job.StreamingJob`.
         split: how the program that writes the lines separates keys from values.
 
     Attributes:
-        lines: how many were added.
+        lines: the number of lines added so far.
     """
 
     cdef SortBuffer buffer
@@ -263,6 +283,7 @@ cdef class LineSorter:
         self.partition_fields = fields_of(job.partition_fields or ())
         self.partition_count = len(job.partition_fields or ())
         self.scratch = Scratch()
+        # Numeric fields are encoded with a line order that has one key, equivalent to `sort -n`.
         memset(&self.number_field, 0, sizeof(_c.mr_key_field))
         self.number_field.start_field = 1
         self.number_field.start_char = 1
@@ -270,7 +291,7 @@ cdef class LineSorter:
         self.number_order = _c.mr_line_order(&self.number_field, 1, -1, LF, 0)
 
     def choose_ranges(self, const uint8_t[::1] text not None, uint64_t records):
-        """Chooses the key ranges of the empty buffer from some lines, for about so many records."""
+        """Samples lines of ``text`` to choose the empty buffer's key ranges, sized for about ``records`` records."""
         cdef uint64_t *words = self.buffer.sampled()
         cdef size_t count = 0
         cdef size_t position = 0
@@ -290,10 +311,10 @@ cdef class LineSorter:
         self.buffer.set_ranges(count, records)
 
     def add(self, const uint8_t[::1] text not None, size_t start, long partition=-1):
-        """Adds the lines from ``start`` on, and returns where it stopped: before the end only if the buffer is full.
+        """Adds the lines of ``text[start:]`` until the buffer is full, and returns the offset at which it stopped.
 
         Args:
-            partition: of all lines; -1: their keys decide.
+            partition: the partition for all lines, or -1 to partition them by key.
 
         Raises:
             MemoryError: a line is larger than the whole buffer.
@@ -306,52 +327,59 @@ cdef class LineSorter:
         cdef const uint8_t *value
         cdef Text key
         cdef uint8_t padded[KEY_SLACK]
-        cdef uint32_t want = 0
-        cdef uint64_t place = max(partition, 0)
+        cdef uint32_t chunks_needed = 0
+        cdef uint64_t hash_code = max(partition, 0)
         cdef bint is_hashed = partition < 0 and self.buffer.radix.hashed > 1
         while line < stop:
             end = line_end(line, stop)
             key.at = line
             value = split_line(&self.split, line, end, &key.size)
             if is_hashed:
-                place = self.hash_of(key) & 0x7FFFFFFF
+                hash_code = self.partition_hash(key) & 0x7FFFFFFF
             if self.sort_count:
                 key = self.sort_key(key)
                 value = line
             elif stop - line < KEY_SLACK:
+                # Pad a key near the end of the text, because mr_radix_add() reads past a short key.
                 memset(padded, 0, KEY_SLACK)
                 key.at = <const uint8_t *>memcpy(padded, line, key.size)
-            if _c.mr_radix_add(&self.buffer.radix, key.at, key.size, &place, value, end + 1 - value, &want) != _c.MR_OK:
-                if want > self.buffer.radix.chunks:
+            if _c.mr_radix_add(&self.buffer.radix, key.at, key.size, &hash_code, value, end + 1 - value,
+                               &chunks_needed) != _c.MR_OK:
+                if chunks_needed > self.buffer.radix.chunks:
                     raise MemoryError(f"a line of {end - line} bytes is larger than the sort buffer")
                 break
             self.lines += 1
             line = end + 1
         return line - &text[0]
 
-    cdef uint32_t hash_of(self, Text key) except? 0xFFFFFFFF:
+    cdef uint32_t partition_hash(self, Text key) except? 0xFFFFFFFF:
+        """Returns the hash that Hadoop's HashPartitioner or KeyFieldBasedPartitioner computes for a key."""
         cdef const KeyField *fields = <const KeyField *><char *>self.partition_fields
-        cdef uint32_t hashed = 0
+        cdef uint32_t hash_code = 0
         cdef Text selected
         cdef size_t index
         if not self.has_field_partitioner:
             return hash_bytes(1, key)
         if not self.partition_count:
             return hash_string(key)
-        key = repaired(key, self.scratch)
+        key = replace_invalid_utf8(key, self.scratch)
         for index in range(self.partition_count):
-            if select(key, self.field_separator, &fields[index], &selected):
-                hashed = hash_bytes(hashed, selected)
-        return hashed
+            if select_key_range(key, self.field_separator, &fields[index], &selected):
+                hash_code = hash_bytes(hash_code, selected)
+        return hash_code
 
     cdef Text sort_key(self, Text key) except *:
+        """Returns the normalized key for the job's ``-k`` options. It is valid until ``scratch`` is reused.
+
+        A missing field is the byte 0. Any other field is the byte 1, then an encoded number or 0-terminated text.
+        """
         cdef const KeyField *fields = <const KeyField *><char *>self.sort_fields
         cdef Text selected
         cdef uint8_t *out
         cdef size_t number, index, size
         self.scratch.used = 0
         for number in range(self.sort_count):
-            if not select(key, self.field_separator, &fields[number], &selected):
+            if not select_key_range(key, self.field_separator, &fields[number], &selected):
                 out = room_for(self.scratch, 1 + KEY_SLACK)
                 out[0] = 0
                 size = 1
@@ -365,6 +393,7 @@ cdef class LineSorter:
                 size = selected.size + 2
                 out = room_for(self.scratch, size + KEY_SLACK)
                 out[0] = 1
+                # A key contains no LF, so shifting the bytes below LF up by one frees 0 for the terminator.
                 for index in range(selected.size):
                     out[1 + index] = selected.at[index] + (selected.at[index] < LF)
                 out[size - 1] = 0
@@ -381,13 +410,13 @@ cdef class LineJoiner:
     Each block that it yields is a view of one buffer, which the next block overwrites.
 
     Args:
-        split: how the lines that it is given, or those inside of records, separate keys from values.
-        separator: for the lines that it writes.
-        has_sort_keys: the records are in the order of key fields.
+        split: how the input lines, or the lines stored in records, separate keys from values.
+        separator: the separator between key and value in the output.
+        has_sort_keys: whether the records are sorted by key fields, so that their values are whole lines.
 
     Attributes:
-        lines: how many it has written.
-        groups: the runs of equal keys among the records.
+        lines: the number of lines written.
+        groups: the number of groups of consecutive equal keys in the records.
     """
 
     cdef object options  # owns the separators
@@ -408,7 +437,7 @@ cdef class LineJoiner:
         self.last_key = Scratch()
 
     cdef inline bint put(self, Text key, const uint8_t *value, const uint8_t *end) except -1:
-        """Appends a line whose value ends at the LF at ``end``. Returns False if the buffer must be taken first."""
+        """Appends a line whose value ends with the LF at ``end``. Returns False if the output buffer is full."""
         cdef size_t value_size = end + 1 - value
         cdef size_t size = key.size + self.separator.size + value_size
         if self.filled + size > <size_t>len(self.out):
@@ -426,7 +455,8 @@ cdef class LineJoiner:
         self.lines += 1
         return True
 
-    cdef object take(self):
+    cdef object take_block(self):
+        """Returns a view of the buffered lines, and marks the output buffer as empty."""
         block = memoryview(self.out)[:self.filled]
         self.filled = 0
         if len(self.out) > OUT_BYTES:  # it had grown for one long line
@@ -434,6 +464,7 @@ cdef class LineJoiner:
         return block
 
     cdef inline int count_group(self, Text key) except -1:
+        """Counts a new group if ``key`` differs from the previous key."""
         cdef Scratch last = self.last_key
         if not self.groups or key.size != last.used or (key.size and memcmp(key.at, last.bytes, key.size)):
             self.groups += 1
@@ -443,7 +474,7 @@ cdef class LineJoiner:
         return 0
 
     cdef const uint8_t *put_lines(self, const uint8_t *line, const uint8_t *stop, bint counts_groups) except NULL:
-        """Appends lines until the buffer is full, and returns the next one."""
+        """Appends lines until the output buffer is full, and returns a pointer to the first unwritten line."""
         cdef const uint8_t *end
         cdef const uint8_t *value
         cdef Text key
@@ -459,7 +490,8 @@ cdef class LineJoiner:
         return line
 
     cdef const uint8_t *put_values(self, Text key, const uint8_t *value, const uint8_t *stop) except NULL:
-        """Appends a line for each value until the buffer is full, and returns the next value."""
+        """Appends a line for each value until the buffer is full, and returns a pointer to the first unwritten value.
+        """
         cdef const uint8_t *end
         if self.has_sort_keys:
             return self.put_lines(value, stop, True)
@@ -472,14 +504,14 @@ cdef class LineJoiner:
         return value
 
     def of_lines(self, const uint8_t[::1] text not None):
-        """Yields the lines of a program, with the other separator."""
+        """Yields the lines of ``text`` in blocks, with the output separator between each key and value."""
         if not text.shape[0]:
             return
         cdef const uint8_t *line = &text[0]
         cdef const uint8_t *stop = line + text.shape[0]
         while line < stop:
             line = self.put_lines(line, stop, False)
-            yield self.take()
+            yield self.take_block()
 
     def of_records(self, const uint8_t[::1] block not None):
         """Yields the lines of a block of records.
@@ -489,41 +521,42 @@ cdef class LineJoiner:
         """
         if not block.shape[0]:
             return
-        cdef const uint8_t *at = &block[0]
-        cdef const uint8_t *stop = at + block.shape[0]
+        cdef const uint8_t *cursor = &block[0]
+        cdef const uint8_t *stop = cursor + block.shape[0]
         cdef Text key, values
-        while at < stop:
-            at = next_record(at, stop, &key, &values)
-            values.at = self.put_values(key, values.at, at)
-            while values.at < at:
-                yield self.take()
-                values.at = self.put_values(key, values.at, at)
+        while cursor < stop:
+            cursor = next_record(cursor, stop, &key, &values)
+            values.at = self.put_values(key, values.at, cursor)
+            while values.at < cursor:
+                yield self.take_block()
+                values.at = self.put_values(key, values.at, cursor)
         if self.filled:
-            yield self.take()
+            yield self.take_block()
 
     def values_by_key(self, const uint8_t[::1] block not None):
-        """Yields the keys of a block of records, each with some of its values, which end in LF. Keys may repeat."""
+        """Yields ``(key, LF-terminated values)`` pairs for a block of records. A key may appear in several pairs."""
         if not block.shape[0]:
             return
-        cdef const uint8_t *at = &block[0]
-        cdef const uint8_t *stop = at + block.shape[0]
+        cdef const uint8_t *cursor = &block[0]
+        cdef const uint8_t *stop = cursor + block.shape[0]
         cdef const uint8_t *end
         cdef const uint8_t *value
         cdef Text key, values
-        while at < stop:
-            at = next_record(at, stop, &key, &values)
+        while cursor < stop:
+            cursor = next_record(cursor, stop, &key, &values)
             if not self.has_sort_keys:
                 yield key.at[:key.size], values.at[:values.size]
                 continue
-            while values.at < at:
-                end = line_end(values.at, at)
+            while values.at < cursor:
+                end = line_end(values.at, cursor)
                 value = split_line(&self.split, values.at, end, &key.size)
                 yield values.at[:key.size], value[:end + 1 - value]
                 values.at = end + 1
 
 
-cdef inline const uint8_t *next_record(const uint8_t *at, const uint8_t *stop, Text *key, Text *values) except NULL:
-    at = mr_record_decode_bytes(at, stop, &key.at, &key.size, &values.at, &values.size)
-    if at == NULL:
+cdef inline const uint8_t *next_record(const uint8_t *cursor, const uint8_t *stop, Text *key, Text *values) except NULL:
+    """Decodes the record at ``cursor`` into ``key`` and ``values``, and returns a pointer to the next record."""
+    cursor = mr_record_decode_bytes(cursor, stop, &key.at, &key.size, &values.at, &values.size)
+    if cursor == NULL:
         raise CorruptionError("a record of a streaming job is malformed: run the job again")
-    return at
+    return cursor

@@ -4,13 +4,15 @@ from libc.string cimport memchr, memset
 from mrcore.kernels.base._c cimport uint8_t
 from mrcore.kernels.shuffle cimport _c
 
-cdef tuple ORDERINGS = ("text", "numeric", "general-numeric", "human-numeric", "month", "version")  # as mr_ordering
-cdef tuple IGNORED = ("", "nondictionary", "nonprinting")  # as mr_ignore
+# In the order of mr_ordering.
+cdef tuple ORDERINGS = ("text", "numeric", "general-numeric", "human-numeric", "month", "version")
+cdef tuple IGNORED = ("", "nondictionary", "nonprinting")  # in the order of mr_ignore
 
 
 cdef class LineKeys:
-    """The keys of a :class:`mrcore.formats.text.line_order.LineOrder`. Other kernels pass its ``order`` to
-    ``mr_line_key``.
+    """Computes the normalized keys of lines for a :class:`mrcore.formats.text.line_order.LineOrder`.
+
+    Other kernels pass the ``order`` attribute to ``mr_line_key``.
 
     Raises:
         ValueError, OverflowError: the order is invalid.
@@ -34,11 +36,11 @@ cdef class LineKeys:
         self.reverse = order.reverse
 
     def bound(self, size_t size):
-        """Returns the largest size of the key of a line of up to ``size`` bytes."""
+        """Returns an upper bound on the key size for a line of up to ``size`` bytes."""
         return _c.mr_line_key_bound(&self.order, size)
 
     def key(self, bytes line not None):
-        """Returns the key of a line, without the last-resort comparison.
+        """Returns the normalized key of a line, without GNU sort's last-resort comparison of the whole line.
 
         Raises:
             ValueError: the line contains its terminator, or is a record of the wrong size.
@@ -51,30 +53,36 @@ cdef class LineKeys:
         return key_of(&self.order, text, size)
 
     def full_key(self, bytes line not None):
-        """Returns :meth:`key` and the last-resort comparison, if any: a stable sort by these bytes sorts the lines."""
+        """Returns :meth:`key`, followed by the whole line as a tie-breaker if the order has a last-resort comparison.
+
+        A stable sort by these bytes sorts the lines.
+        """
         key = self.key(line)
         if not self.has_last_resort:
             return key
         if not self.reverse:
             return key + line
+        # In reverse order, encode the whole line as one reversed key field.
         cdef _c.mr_key_field field
         memset(&field, 0, sizeof(field))
         field.start_field = 1
         field.start_char = 1
         field.reverse = 1
-        cdef _c.mr_line_order whole = self.order
-        whole.fields = &field
-        whole.field_count = 1
-        return key + key_of(&whole, line, len(line))
+        cdef _c.mr_line_order whole_line_order = self.order
+        whole_line_order.fields = &field
+        whole_line_order.field_count = 1
+        return key + key_of(&whole_line_order, line, len(line))
 
 
 cdef bytes key_of(const _c.mr_line_order *order, const uint8_t *line, size_t size):
-    cdef bytearray room = bytearray(_c.mr_line_key_room(order, line, size))
-    cdef char *out = room
+    """Returns the normalized key of a line as bytes."""
+    cdef bytearray buffer = bytearray(_c.mr_line_key_room(order, line, size))
+    cdef char *out = buffer
     return out[:_c.mr_line_key(order, line, size, <uint8_t *>out)]
 
 
 cdef int set_field(_c.mr_key_field *field, key, bint is_record) except -1:
+    """Copies a sort key's options into ``field``, and validates them. ``is_record`` means fixed-size records."""
     field.start_field = key.start_field
     field.start_char = key.start_char
     field.end_field = key.end_field

@@ -15,8 +15,8 @@ from mrcore.kernels.shuffle.line_key cimport LineKeys
 from mrcore.errors import BadRecordError
 
 cdef enum:
-    OUTPUT_BYTES = 256 << 10  # of a block of output
-    LONG_LINE_BYTES = 64 << 10  # from here on, a key gets the exact room, and buffers are freed after use
+    OUTPUT_BYTES = 256 << 10  # size of an output block
+    LONG_LINE_BYTES = 64 << 10  # for lines this long, key buffers are sized exactly, and buffers are freed after use
 
 cdef struct Line:
     const uint8_t *text  # without the terminator
@@ -35,20 +35,20 @@ def first_disorder(order, blocks):
     cdef LineKeys keys = LineKeys(order)
     cdef Cursor cursor = Cursor(keys, blocks, 0)
     cdef Previous previous = Previous()
-    cdef int least = 1 if order.unique else 0
-    cdef size_t number = 0
+    cdef int min_comparison = 1 if order.unique else 0
+    cdef size_t line_number = 0
     while cursor.advance_in_block() or cursor.advance_across_blocks():
-        number += 1
-        if previous.is_set and compare(keys, &cursor.line, &previous.line) < least:
-            return number, cursor.line.text[:cursor.line.size]
+        line_number += 1
+        if previous.is_set and compare(keys, &cursor.line, &previous.line) < min_comparison:
+            return line_number, cursor.line.text[:cursor.line.size]
         previous.set(keys, &cursor.line)
     return None
 
 
 def merge_streams(order, streams):
-    """Yields the merged lines in blocks of bytes. Of equal lines, those of an earlier stream come first.
+    """Merges streams of sorted lines, and yields blocks of bytes. Equal lines are ordered by stream.
 
-    Every line gets a terminator. What is merged so far is yielded before a stream is asked for another block.
+    Every line gets a terminator. Pending output is yielded before another block is read from a stream.
 
     Raises:
         BadRecordError: a stream ends inside a fixed-size record.
@@ -59,32 +59,34 @@ def merge_streams(order, streams):
     cdef Scratch out = Scratch()
     cdef Cursor top
     cdef size_t start, size
-    cdef uint8_t *at
+    cdef uint8_t *target
     while heap.count:
         top = <Cursor>heap.cursors[0]
         if previous is None or previous.replace_if_different(keys, &top.line):
             start = 0
-            while top.line.size - start > OUTPUT_BYTES - out.used:  # never a whole copy of a long line
+            while top.line.size - start > OUTPUT_BYTES - out.used:  # copy a long line in pieces, to bound memory
                 size = OUTPUT_BYTES - out.used
                 out.put(top.line.text + start, size)
                 start += size
-                yield take(out)
-            at = room_for(out, top.line.size - start + 1)
-            memcpy(at, top.line.text + start, top.line.size - start)
-            at[top.line.size - start] = keys.order.terminator
+                yield take_bytes(out)
+            target = room_for(out, top.line.size - start + 1)
+            memcpy(target, top.line.text + start, top.line.size - start)
+            target[top.line.size - start] = keys.order.terminator
             out.used += top.line.size - start + (keys.order.record_size == 0)
             if out.used >= OUTPUT_BYTES:
-                yield take(out)
+                yield take_bytes(out)
+        # Advance the stream with the smallest line, and remove it from the heap if it has ended.
         if not top.advance_in_block():
             if out.used:
-                yield take(out)
+                yield take_bytes(out)
             if not top.advance_across_blocks():
                 heap.count -= 1
                 heap.cursors[0] = heap.cursors[heap.count]
         heap.sift_down(0)
 
 
-cdef bytes take(Scratch out):
+cdef bytes take_bytes(Scratch out):
+    """Returns the contents of ``out`` as bytes, and empties it."""
     cdef bytes block = out.bytes[:out.used]
     out.used = 0
     return block
@@ -96,6 +98,7 @@ cdef inline int compare_bytes(const uint8_t *a, size_t a_size, const uint8_t *b,
 
 
 cdef inline int compare(LineKeys keys, const Line *a, const Line *b) noexcept:
+    """Compares two lines by key, then by their bytes if the order has a last resort. Returns a sign like memcmp."""
     cdef int sign = compare_bytes(a.key, a.key_size, b.key, b.key_size) if keys.order.field_count else 0
     if sign or not keys.has_last_resort:
         return sign
@@ -106,39 +109,40 @@ cdef inline int compare(LineKeys keys, const Line *a, const Line *b) noexcept:
 
 @cython.final
 cdef class Cursor:
-    """The current line of a stream. It lies in the block, or in ``joined`` if it spans blocks."""
+    """Reads a stream line by line. The current line is in ``block``, or in ``spanning_line`` if it spans blocks."""
 
     cdef LineKeys keys
     cdef object blocks
     cdef const uint8_t[::1] block
     cdef const uint8_t *at
-    cdef size_t left, index
-    cdef Scratch joined, key
+    cdef size_t remaining, index
+    cdef Scratch spanning_line, key
     cdef Line line
 
     def __init__(self, LineKeys keys, blocks, size_t index):
         self.keys = keys
         self.blocks = iter(blocks)
         self.index = index
-        self.joined = Scratch()
+        self.spanning_line = Scratch()
         self.key = Scratch()
 
-    cdef inline const uint8_t *find_end(self, size_t held) noexcept:
-        """Returns the end in this block of a line that has ``held`` bytes in earlier blocks, or NULL."""
+    cdef inline const uint8_t *find_end(self, size_t prefix_size) noexcept:
+        """Returns the end of the line in this block, or NULL. ``prefix_size`` bytes of it were in earlier blocks."""
         cdef size_t record_size = self.keys.order.record_size
-        if not self.left:
+        if not self.remaining:
             return NULL
         if record_size:
-            return self.at + (record_size - held) if record_size - held <= self.left else NULL
-        return <const uint8_t *>memchr(self.at, self.keys.order.terminator, self.left)
+            return self.at + (record_size - prefix_size) if record_size - prefix_size <= self.remaining else NULL
+        return <const uint8_t *>memchr(self.at, self.keys.order.terminator, self.remaining)
 
     cdef inline void skip_line(self, const uint8_t *end) noexcept:
+        """Advances to ``end``, and past the terminator there unless the input has fixed-size records."""
         end += self.keys.order.record_size == 0
-        self.left -= end - self.at
+        self.remaining -= end - self.at
         self.at = end
 
     cdef inline int advance_in_block(self) except -1:
-        """Moves to the next line, and returns true, if all of that line is in this block."""
+        """Moves to the next line if it is entirely within the current block. Returns whether it moved."""
         cdef const uint8_t *end = self.find_end(0)
         if end == NULL:
             return False
@@ -149,39 +153,43 @@ cdef class Cursor:
     cdef int advance_across_blocks(self) except -1:
         """Moves to the line that starts with the rest of this block. Returns false at the end of the stream."""
         cdef const uint8_t *end = NULL
-        if self.joined.room > LONG_LINE_BYTES:
-            self.joined = Scratch()
+        if self.spanning_line.room > LONG_LINE_BYTES:
+            self.spanning_line = Scratch()
             self.key = Scratch()
-        self.joined.used = 0
+        self.spanning_line.used = 0
         while end == NULL:
-            self.joined.put(self.at, self.left)
+            self.spanning_line.put(self.at, self.remaining)
             self.block = None
-            self.left = 0
+            self.remaining = 0
             self.block = next(self.blocks, None)
             if self.block is None:
                 return self.take_last_line()
-            self.left = self.block.shape[0]
-            self.at = &self.block[0] if self.left else NULL
-            end = self.find_end(self.joined.used)
-        self.joined.put(self.at, end - self.at)
+            self.remaining = self.block.shape[0]
+            self.at = &self.block[0] if self.remaining else NULL
+            end = self.find_end(self.spanning_line.used)
+        self.spanning_line.put(self.at, end - self.at)
         self.skip_line(end)
-        self.set_line(self.joined.bytes, self.joined.used)
+        self.set_line(self.spanning_line.bytes, self.spanning_line.used)
         return True
 
     cdef int take_last_line(self) except -1:
-        """A last line needs no terminator, but a last record needs all its bytes."""
+        """Makes the bytes left at the end of the stream the current line. Returns False if there are none.
+
+        The last line needs no terminator, but an incomplete fixed-size record raises BadRecordError.
+        """
         self.blocks = iter(())
-        if not self.joined.used:
+        if not self.spanning_line.used:
             return False
         if self.keys.order.record_size:
             raise BadRecordError(
-                f"input {self.index + 1} ends with an incomplete record of {self.joined.used} bytes: "
+                f"input {self.index + 1} ends with an incomplete record of {self.spanning_line.used} bytes: "
                 f"its size must be a multiple of the record size, {self.keys.order.record_size}"
             )
-        self.set_line(self.joined.bytes, self.joined.used)
+        self.set_line(self.spanning_line.bytes, self.spanning_line.used)
         return True
 
     cdef inline int set_line(self, const uint8_t *text, size_t size) except -1:
+        """Makes ``text`` the current line, and computes its normalized key."""
         cdef const _c.mr_line_order *order = &self.keys.order
         cdef uint8_t *key
         self.line.text = text
@@ -198,7 +206,7 @@ cdef class Cursor:
 
 @cython.final
 cdef class Previous:
-    """A copy of as much of a line as a comparison reads."""
+    """A copy of the previous line's key, and of its text if comparisons need that."""
 
     cdef Scratch copy
     cdef Line line
@@ -208,18 +216,20 @@ cdef class Previous:
         self.copy = Scratch()
 
     cdef inline int set(self, LineKeys keys, const Line *line) except -1:
+        """Saves a copy of the line's key, and of its text if the order has a last-resort comparison."""
         self.line.key_size = line.key_size
         self.line.size = line.size if keys.has_last_resort else 0
-        cdef uint8_t *at = room_for(self.copy, self.line.key_size + self.line.size)
-        self.line.key = at
-        self.line.text = at + line.key_size
+        cdef uint8_t *buffer = room_for(self.copy, self.line.key_size + self.line.size)
+        self.line.key = buffer
+        self.line.text = buffer + line.key_size
         self.is_set = True
         if line.key_size:
-            memcpy(at, line.key, line.key_size)
-        memcpy(at + line.key_size, line.text, self.line.size)
+            memcpy(buffer, line.key, line.key_size)
+        memcpy(buffer + line.key_size, line.text, self.line.size)
         return 0
 
     cdef inline int replace_if_different(self, LineKeys keys, const Line *line) except -1:
+        """Saves ``line`` unless it compares equal to the saved line. Returns whether it was saved."""
         if self.is_set and not compare(keys, line, &self.line):
             return False
         self.set(keys, line)
@@ -250,6 +260,7 @@ cdef class Heap:
             self.sift_down(index)
 
     cdef inline bint is_before(self, size_t a, size_t b) noexcept:
+        """Returns whether the line at heap index ``a`` sorts before the one at ``b``. The earlier stream wins ties."""
         cdef int sign = compare(self.keys, &(<Cursor>self.cursors[a]).line, &(<Cursor>self.cursors[b]).line)
         return sign < 0 if sign else (<Cursor>self.cursors[a]).index < (<Cursor>self.cursors[b]).index
 
