@@ -27,11 +27,11 @@ LAYOUTS_MAX = 32  # maximum number of layouts per role in a shuffle
 SKIP = _c.MR_FLAT_SKIP
 
 cdef enum:
-    SCRATCH_BYTES = 64 << 10  # for the records of a batch, unless one needs more
-    SPARE_ROWS = 1024         # that a sort with a limit collects before it drops any
-    BATCH_TEXT_MAX = 1 << 20            # bytes of text after which a batch ends
-    PREFETCH_DISTANCE = 32                # entries ahead whose records are prefetched
-    BLOCK_BYTES = 128 << 10         # bytes of records
+    SCRATCH_BYTES = 64 << 10  # size of the buffer for the records of a batch, unless one record needs more
+    SPARE_ROWS = 1024         # a sort with a limit trims its buffer when it has 2 * limit + SPARE_ROWS rows
+    BATCH_TEXT_MAX = 1 << 20  # bytes of text after which a batch ends
+    PREFETCH_DISTANCE = 32    # how many entries ahead the records are prefetched
+    BLOCK_BYTES = 128 << 10   # target size of a yielded or spilled block of records
 
 cdef enum stop_reason:  # why select_sorted() or select_joined() returned
     LIMIT_REACHED, NEED_LOAD, NEED_RIGHT_BLOCK, END_OF_INPUT
@@ -56,7 +56,10 @@ cdef class RowLayout:
         self.role = role
         self.stored_types = (*self.types, "binary") if has_order else self.types
         if number >= LAYOUTS_MAX or any([not 0 <= column < len(self.types) for column, _, _ in keys]):
-            raise ValueError(f"layout {number} with {len(self.types)} columns, and the key {keys}")
+            raise ValueError(
+                f"layout {number} with {len(self.types)} columns and the key {keys} is invalid: its number must be "
+                f"below {LAYOUTS_MAX}, and its key columns must exist"
+            )
         self.parts = bytearray((len(keys) + 1) * sizeof(_c.mr_flat_part))
         cdef _c.mr_flat_part *parts = <_c.mr_flat_part *><uint8_t *>self.parts
         # Find the columns that can be decoded from the key. An int that is compared as a float cannot be.
@@ -239,8 +242,9 @@ def tagged_blocks(BucketReader reader not None, layouts):
     cdef const uint8_t *value
     cdef uint8_t *out
     cdef size_t index, size
-    layouts_by_tag = {(<RowLayout?>row_layout).layout.tag: (row_layout,
-                                                            Columns(row_layout.types)) for row_layout in layouts}
+    layouts_by_tag = {
+        (<RowLayout?>row_layout).layout.tag: (row_layout, Columns(row_layout.types)) for row_layout in layouts
+    }
     while reader.load():
         for index in range(sorter.count):
             record = mr_flat_record(sorter.data + sorter.entries[index].at, sorter.entries[index].len, 0)
@@ -320,7 +324,9 @@ cdef class ShuffledRows:
     def __init__(self, BucketReader reader not None, RowLayout left not None, RowLayout right=None, str how="",
                  taken=(), keys=(), spill=None, size_t held_max=0):
         if how not in HOWS or (right is None) != (how == ""):
-            raise ValueError(f"no join {how!r}")
+            raise ValueError(
+                f"invalid join type {how!r}: use '' without a right layout, or another of {HOWS} with one"
+            )
         self.reader = reader
         self.left = left
         self.right = right
@@ -341,7 +347,9 @@ cdef class ShuffledRows:
         if any([left.types[output] != right.types[index] for index, output in key_output_of.items()]):
             raise ValueError("the key columns of the inputs have different types")
         self.right_targets = numbers_of([output_of.get(index, SKIP) for index in range(len(right.types))])
-        self.unmatched_targets = numbers_of([output_of.get(index, key_output_of.get(index, SKIP)) for index in range(len(right.types))])
+        self.unmatched_targets = numbers_of(
+            [output_of.get(index, key_output_of.get(index, SKIP)) for index in range(len(right.types))]
+        )
         self.left_only = bytearray([output not in key_output_of.values() for output in range(len(left.types))])
 
     def read(self):
@@ -362,8 +370,14 @@ cdef class ShuffledRows:
         while self.rows < <size_t>_c.MR_BATCH and text_bytes < BATCH_TEXT_MAX and reason != END_OF_INPUT:
             if reason != LIMIT_REACHED:
                 self.copy_text()
-                self.load() if reason == NEED_LOAD else self.next_block()
-            reason = self.select_sorted(BATCH_TEXT_MAX - text_bytes) if self.right is None else self.select_joined(BATCH_TEXT_MAX - text_bytes)
+                if reason == NEED_LOAD:
+                    self.load()
+                else:
+                    self.next_block()
+            if self.right is None:
+                reason = self.select_sorted(BATCH_TEXT_MAX - text_bytes)
+            else:
+                reason = self.select_joined(BATCH_TEXT_MAX - text_bytes)
             text_bytes += self.unpack()
         self.columns.rows = self.rows
         self.columns.owner = (self.texts, self.reader, self.right_buffer, self.block)
@@ -400,7 +414,9 @@ cdef class ShuffledRows:
         self.next = index
         self.left_count = count
         self.rows = row + count
-        return LIMIT_REACHED if index < sorter.count else END_OF_INPUT if self.is_exhausted else NEED_LOAD
+        if index < sorter.count:
+            return LIMIT_REACHED
+        return END_OF_INPUT if self.is_exhausted else NEED_LOAD
 
     cdef int select_joined(self, size_t room) except -1:
         """Advances the merge join, selecting pairs of records for the batch, and returns a ``stop_reason``.
@@ -574,7 +590,8 @@ cdef class ShuffledRows:
         if self.is_semi_or_anti:
             return 0
         put_record(self.right_buffer, key, entry.len, value, size)
-        if self.spill is not None and self.right_buffer.used > (<size_t>BLOCK_BYTES if self.is_spilled else self.held_max):
+        cdef size_t buffer_max = <size_t>BLOCK_BYTES if self.is_spilled else self.held_max
+        if self.spill is not None and self.right_buffer.used > buffer_max:
             self.block = self.block or Scratch()
             self.is_spilled = True
             self.spill_right_buffer()
@@ -589,9 +606,10 @@ cdef class ShuffledRows:
         cdef size_t key_size, size
         cdef size_t records = 0
         while offset < self.right_buffer.used:
-            offset = _c.mr_record_decode_bytes(self.right_buffer.bytes + offset,
-                                               self.right_buffer.bytes + self.right_buffer.used, &key, &key_size,
-                                           &value, &size) - self.right_buffer.bytes
+            offset = _c.mr_record_decode_bytes(
+                self.right_buffer.bytes + offset, self.right_buffer.bytes + self.right_buffer.used, &key, &key_size,
+                &value, &size,
+            ) - self.right_buffer.bytes
             records += 1
             if offset - start >= BLOCK_BYTES or offset == self.right_buffer.used:
                 self.spill.add((<const char *>self.right_buffer.bytes)[start:offset], records)

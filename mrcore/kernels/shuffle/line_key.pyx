@@ -48,8 +48,13 @@ cdef class LineKeys:
         cdef const uint8_t *text = line
         cdef size_t size = len(line)
         cdef size_t record_size = self.order.record_size
-        if (size != record_size) if record_size else (memchr(text, self.order.terminator, size) != NULL):
-            raise ValueError(f"not one line or record: {line[:80]!r}")
+        cdef bint is_invalid
+        if record_size:
+            is_invalid = size != record_size
+        else:
+            is_invalid = memchr(text, self.order.terminator, size) != NULL
+        if is_invalid:
+            raise ValueError(f"expected one line or record, without a terminator, got {line[:80]!r}")
         return key_of(&self.order, text, size)
 
     def full_key(self, bytes line not None):
