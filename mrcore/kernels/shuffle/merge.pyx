@@ -1,10 +1,11 @@
 """Merges sorted runs and combines equal keys.
 
-int64 values are added, posting groups are written one after the other, and states of aggregates are folded into one.
-Records of bytes are only brought together: those of one key follow each other in the order of the runs.
+The merge uses a tree of losers. For equal keys, int64 values are summed, posting groups are concatenated, and aggregate
+states are merged. Records with byte values are not combined: those with equal keys are adjacent, in the order of the
+runs.
 
-A run is an iterator of blocks (bytes-like) of records in the format of ``csrc/shuffle/mr_record.h``. The result comes
-in chunks of text lines, or of records again. Memory: one block per run, and one output buffer.
+A run is an iterator of bytes-like blocks of records in the format of ``csrc/shuffle/mr_record.h``. The output is chunks
+of text lines or of records. Memory: one block per run, and one output buffer.
 """
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from cpython.exc cimport PyErr_CheckSignals
@@ -20,7 +21,8 @@ from mrcore.kernels.shuffle._c cimport mr_loser, mr_run
 from mrcore.kernels.values._c cimport mr_ordered_skip
 
 cdef enum:
-    RECORDS_A_CALL = 200_000  # records per native call: about 10 ms, after which Python may handle signals
+    RECORDS_PER_CALL = 200_000  # records per native call: about 10 ms, after which Python may handle signals
+    # The maximum number of parts in divide(), which stores each record's part in one byte.
     PARTS_MAX = 256
 
 EMITS = ("lines", "records", "nothing")
@@ -28,21 +30,21 @@ KINDS = ("sum", "posting", "values", "states")
 
 
 cdef class Merge:
-    """Merges ``runs``, and yields the output when it is iterated. It can be iterated once.
+    """A k-way merge of sorted runs, which yields its output in chunks. It can be iterated only once.
+
+    Each chunk is a view of the output buffer, and is valid only until the next chunk is requested.
 
     Args:
-        runs: iterators of blocks, each ascending by key bytes.
-        emit: ``"lines"`` (key TAB value LF, only for sums), ``"records"``, or ``"nothing"``, if only the number of
-            keys is wanted.
+        runs: an iterable of blocks for each run, sorted by key bytes.
+        emit: the output format: ``"lines"`` (key TAB value LF, only for sums), ``"records"``, or ``"nothing"`` to only
+            count the keys.
         kind: the kind of the values: ``"sum"``, ``"posting"``, ``"states"``, or ``"values"``, which are not combined.
-        states: what states of aggregates consist of.
-        value_min: keys with a smaller combined value are left out. It may be raised between chunks.
-        changed_from: of states, only those groups come out that are in the run with this index, or in one behind it.
-        names: what each run is called in an error.
-        room: size of the output buffer in bytes.
-        keeps_first: records with the same key are not combined: that of the first run counts.
-
-    A chunk is a view of the output buffer. It must be used before the next chunk is taken.
+        states: the layout of the aggregate states, for the kind ``"states"``.
+        value_min: keys with a smaller combined value are omitted. It may be raised between chunks.
+        changed_from: for states, only groups that occur in the run with this index or in a later run are emitted.
+        names: the name of each run, for error messages.
+        room: the size of the output buffer in bytes.
+        keeps_first: whether to keep only the earliest run's record for each key, instead of combining the records.
 
     Raises:
         CorruptionError: a record does not parse, or keys are out of order.
@@ -70,10 +72,10 @@ cdef class Merge:
         self.merge.runs = <mr_run *>self.state.address
         self.merge.loser = <mr_loser *>(self.merge.runs + k)
         self.merge.k = k
-        cdef int how = EMITS.index(emit)
-        cdef int what = KINDS.index(kind)
-        self.merge.emit = <_c.mr_emit>how
-        self.merge.kind = <_c.mr_value_kind>what
+        cdef int emit_mode = EMITS.index(emit)
+        cdef int value_kind = KINDS.index(kind)
+        self.merge.emit = <_c.mr_emit>emit_mode
+        self.merge.kind = <_c.mr_value_kind>value_kind
         self.merge.keeps_first = keeps_first
         self.merge.value_min = INT64_MIN if value_min is None else value_min
         self.states = states
@@ -86,7 +88,7 @@ cdef class Merge:
 
     @property
     def value_min(self):
-        """The smallest combined value with which a key is written."""
+        """The minimum combined value that a key needs in order to be emitted."""
         return self.merge.value_min
 
     @value_min.setter
@@ -108,20 +110,23 @@ cdef class Merge:
         cdef bytearray larger
         if not self.runs:
             return
-        if self.yielded:  # by an earlier iteration, which ended or was abandoned after it
+        if self.yielded:  # an earlier iteration ended or was abandoned after yielding a chunk
             _c.mr_merge_flushed(&self.merge, self.merge.out, self.merge.room)
             self.yielded = False
         while True:
             with nogil:
-                status = _c.mr_merge_run(&self.merge, RECORDS_A_CALL)
+                status = _c.mr_merge_run(&self.merge, RECORDS_PER_CALL)
             if status == _c.MR_NEED_ROOM:
+                # The call has only reached its limit of records.
                 PyErr_CheckSignals()
                 continue
             if status == _c.MR_NEED_INPUT:
                 self.refill(self.merge.dry)
                 continue
             if status == _c.MR_CORRUPT:
-                raise CorruptionError(f"{self.names[self.merge.dry]}: a record that does not parse or is out of order")
+                raise CorruptionError(
+                    f"{self.names[self.merge.dry]}: a record does not parse or is out of order"
+                )
             if status == _c.MR_OVERFLOW:
                 raise MrcoreError("an integer sum overflowed int64")
             if self.merge.done:
@@ -131,8 +136,7 @@ cdef class Merge:
                 return
             self.yielded = False
             if self.merge.want > <size_t>len(self.out):
-                # A list of postings that is being combined needs more room again and again, so the buffer doubles
-                # each time.
+                # A posting list keeps growing while it is being combined, so double the buffer each time.
                 larger = bytearray(max(self.merge.want, 2 * _c.mr_merge_pending(&self.merge)))
                 _c.mr_merge_flushed(&self.merge, larger, len(larger))
                 self.out = larger
@@ -140,6 +144,7 @@ cdef class Merge:
                 _c.mr_merge_flushed(&self.merge, self.merge.out, self.merge.room)
 
     cdef void refill(self, uint32_t run) except *:
+        """Passes a run's next non-empty block to the C merge, or marks the run as exhausted."""
         cdef const uint8_t[::1] block
         self.views[run] = None  # only now may the producer resize its buffer
         for item in self.runs[run]:
@@ -157,19 +162,19 @@ def decode(const uint8_t[::1] block not None):
     Raises:
         CorruptionError: the block does not parse.
     """
-    cdef const uint8_t *at = &block[0] if block.shape[0] else NULL
-    cdef const uint8_t *end = at + block.shape[0]
+    cdef const uint8_t *cursor = &block[0] if block.shape[0] else NULL
+    cdef const uint8_t *end = cursor + block.shape[0]
     cdef const uint8_t *key
-    cdef const uint8_t *after
+    cdef const uint8_t *record_end
     cdef size_t size
     cdef int64_t value
     pairs = []
-    while at < end:
-        after = _c.mr_record_decode(at, end, &key, &size, &value)
-        if after == NULL:
-            raise CorruptionError(f"a record at byte {block.shape[0] - (end - at)} of its block does not parse")
+    while cursor < end:
+        record_end = _c.mr_record_decode(cursor, end, &key, &size, &value)
+        if record_end == NULL:
+            raise CorruptionError(f"a record at byte {block.shape[0] - (end - cursor)} of its block does not parse")
         pairs.append(((<const char *>key)[:size], value))
-        at = after
+        cursor = record_end
     return pairs
 
 
@@ -177,71 +182,76 @@ def first_key(const uint8_t[::1] block not None):
     """Returns the key of the first record of a block, which is of kind ``bytes`` or ``states``.
 
     Raises:
-        CorruptionError: there is none.
+        CorruptionError: the block is empty, or its first record does not parse.
     """
-    cdef const uint8_t *at = &block[0] if block.shape[0] else NULL
-    cdef const uint8_t *found
+    cdef const uint8_t *cursor = &block[0] if block.shape[0] else NULL
+    cdef const uint8_t *key
     cdef const uint8_t *value
     cdef size_t size, value_size
-    if at == NULL or _c.mr_record_decode_bytes(at, at + block.shape[0], &found, &size, &value, &value_size) == NULL:
-        raise CorruptionError("a block has no record")
-    return (<const char *>found)[:size]
+    if cursor == NULL or _c.mr_record_decode_bytes(cursor, cursor + block.shape[0], &key, &size, &value,
+                                                   &value_size) == NULL:
+        raise CorruptionError("corrupt block: it has no record, or its first record does not parse")
+    return (<const char *>key)[:size]
 
 
 def key_at(const uint8_t[::1] block not None, size_t offset, size_t size_max, bint is_sum=False):
-    """Returns up to ``size_max`` bytes of the key of the record that contains a byte of a block.
+    """Returns up to ``size_max`` bytes of the key of the record that contains byte ``offset`` of a block.
 
     Raises:
-        CorruptionError: the block does not parse, or has no such byte.
+        CorruptionError: the block does not parse, or ``offset`` is past its end.
     """
     cdef const uint8_t *begin = &block[0] if block.shape[0] else NULL
     cdef const uint8_t *end = begin + block.shape[0]
-    cdef const uint8_t *at = begin
-    cdef const uint8_t *found
+    cdef const uint8_t *cursor = begin
+    cdef const uint8_t *key
     cdef size_t size
-    while at != NULL and at < end:
-        at = behind_record(at, end, is_sum, &found, &size)
-        if at != NULL and <size_t>(at - begin) > offset:
-            return (<const char *>found)[:min(size, size_max)]
+    while cursor != NULL and cursor < end:
+        cursor = skip_record(cursor, end, is_sum, &key, &size)
+        if cursor != NULL and <size_t>(cursor - begin) > offset:
+            return (<const char *>key)[:min(size, size_max)]
     raise CorruptionError(f"a block has no record at byte {offset}")
 
 
 def first_columns(bytes key not None, size_t columns):
-    """Returns the first columns of a key of ``csrc/values/mr_ordered.h``; all of the key if it ends among them."""
+    """Returns the prefix of a normalized key that encodes its first ``columns`` columns.
+
+    Returns the whole key if it has fewer complete columns. The format is in ``csrc/values/mr_ordered.h``.
+    """
     cdef const uint8_t *begin = key
-    cdef const uint8_t *at = begin
+    cdef const uint8_t *cursor = begin
     for _ in range(columns):
-        at = mr_ordered_skip(at, begin + len(key))
-        if at == NULL:
+        cursor = mr_ordered_skip(cursor, begin + len(key))
+        if cursor == NULL:
             return key
-    return key[:at - begin]
+    return key[:cursor - begin]
 
 
 def find_key(const uint8_t[::1] block not None, bytes key not None, bint is_sum=False):
-    """Returns the offset of the first record of a sorted block whose key is not before ``key``; else the size.
+    """Returns the offset of the first record with a key ``>= key`` in a sorted block, or else the block's size.
 
     Raises:
         CorruptionError: the block does not parse.
     """
-    cdef const uint8_t *at = &block[0] if block.shape[0] else NULL
-    cdef const uint8_t *end = at + block.shape[0]
-    cdef const uint8_t *found
-    cdef const uint8_t *after
-    cdef const uint8_t *wanted = key
-    cdef size_t size, least = len(key)
+    cdef const uint8_t *cursor = &block[0] if block.shape[0] else NULL
+    cdef const uint8_t *end = cursor + block.shape[0]
+    cdef const uint8_t *record_key
+    cdef const uint8_t *record_end
+    cdef const uint8_t *target = key
+    cdef size_t size, target_size = len(key)
     cdef int order
-    while at < end:
-        after = behind_record(at, end, is_sum, &found, &size)
-        if after == NULL:
-            raise CorruptionError(f"a record at byte {block.shape[0] - (end - at)} of its block does not parse")
-        order = memcmp(found, wanted, min(size, least))
-        if order > 0 or (order == 0 and size >= least):
+    while cursor < end:
+        record_end = skip_record(cursor, end, is_sum, &record_key, &size)
+        if record_end == NULL:
+            raise CorruptionError(f"a record at byte {block.shape[0] - (end - cursor)} of its block does not parse")
+        order = memcmp(record_key, target, min(size, target_size))
+        if order > 0 or (order == 0 and size >= target_size):
             break
-        at = after
-    return block.shape[0] - (end - at)
+        cursor = record_end
+    return block.shape[0] - (end - cursor)
 
 
 cdef inline bint is_before(const uint8_t *key, size_t size, const uint8_t *bound, size_t bound_size) noexcept nogil:
+    """Returns whether ``key`` sorts strictly before ``bound`` in byte order."""
     cdef int order = memcmp(key, bound, min(size, bound_size))
     return order < 0 or (order == 0 and size < bound_size)
 
@@ -249,13 +259,13 @@ cdef inline bint is_before(const uint8_t *key, size_t size, const uint8_t *bound
 def chunks_in_range(const uint8_t[::1] block not None, bytes start not None, bytes stop):
     """Returns a block of buckets (``csrc/shuffle/mr_buckets.h``) with only the records in ``[start, stop)``.
 
-    Chunks keep their bounds, and those without a record are left out. A ``stop`` of None is no bound.
+    Chunks keep their lower bounds, and chunks that become empty are dropped. A ``stop`` of None means no upper bound.
 
     Raises:
         CorruptionError: the block does not parse.
     """
-    cdef const uint8_t *at = &block[0] if block.shape[0] else NULL
-    cdef const uint8_t *end = at + block.shape[0]
+    cdef const uint8_t *cursor = &block[0] if block.shape[0] else NULL
+    cdef const uint8_t *end = cursor + block.shape[0]
     cdef const uint8_t *low = start
     cdef const uint8_t *high = <const uint8_t *>(NULL if stop is None else PyBytes_AS_STRING(stop))
     cdef size_t low_size = len(start)
@@ -263,181 +273,191 @@ def chunks_in_range(const uint8_t[::1] block not None, bytes start not None, byt
     cdef const uint8_t *chunk
     cdef const uint8_t *bound
     cdef const uint8_t *record
-    cdef const uint8_t *behind
+    cdef const uint8_t *record_end
     cdef const uint8_t *key
-    cdef size_t bound_size, value_size, key_size, kept_bytes
-    cdef uint64_t count, kept_count
+    cdef size_t bound_size, value_size, key_size, selected_bytes
+    cdef uint64_t count, selected_count
     cdef uint8_t count_bytes[10]
-    # The first half takes the result, which cannot grow. The second half collects the records of one chunk.
-    room = PyBytes_FromStringAndSize(NULL, 2 * block.shape[0])
-    cdef uint8_t *begin = <uint8_t *>PyBytes_AS_STRING(room)
-    cdef uint8_t *kept = begin + block.shape[0]
+    # The first half holds the result, which is at most as large as the input. The second half collects the selected
+    # records of one chunk.
+    buffer = PyBytes_FromStringAndSize(NULL, 2 * block.shape[0])
+    cdef uint8_t *begin = <uint8_t *>PyBytes_AS_STRING(buffer)
+    cdef uint8_t *selected_records = begin + block.shape[0]
     cdef uint8_t *out = begin
-    while at < end:
-        chunk = at
-        at = _c.mr_record_decode_bytes(chunk, end, &bound, &bound_size, &record, &value_size)
-        if at != NULL:
-            record = _c.mr_varint_get(record, at, &count)
-        if at == NULL or record == NULL:
+    while cursor < end:
+        # A chunk is encoded like a record: its key is the lower bound, and its value is a count and the records.
+        chunk = cursor
+        cursor = _c.mr_record_decode_bytes(chunk, end, &bound, &bound_size, &record, &value_size)
+        if cursor != NULL:
+            record = _c.mr_varint_get(record, cursor, &count)
+        if cursor == NULL or record == NULL:
             raise CorruptionError(f"a chunk at byte {block.shape[0] - (end - chunk)} of its block does not parse")
         if count == 0:  # a single record, whose key is the bound
             if not is_before(bound, bound_size, low, low_size):
                 if high == NULL or is_before(bound, bound_size, high, high_size):
-                    memcpy(out, chunk, at - chunk)
-                    out += at - chunk
+                    memcpy(out, chunk, cursor - chunk)
+                    out += cursor - chunk
             continue
-        kept_bytes = 0
-        kept_count = 0
-        while record < at:
-            behind = behind_record(record, at, False, &key, &key_size)
-            if behind == NULL or kept_count == count:
+        selected_bytes = 0
+        selected_count = 0
+        while record < cursor:
+            record_end = skip_record(record, cursor, False, &key, &key_size)
+            if record_end == NULL or selected_count == count:
                 raise CorruptionError(f"a chunk at byte {block.shape[0] - (end - chunk)} of its block does not parse")
             if not is_before(key, key_size, low, low_size):
                 if high == NULL or is_before(key, key_size, high, high_size):
-                    memcpy(kept + kept_bytes, record, behind - record)
-                    kept_bytes += behind - record
-                    kept_count += 1
-            record = behind
-        if kept_count:
+                    memcpy(selected_records + selected_bytes, record, record_end - record)
+                    selected_bytes += record_end - record
+                    selected_count += 1
+            record = record_end
+        if selected_count:
+            # Write the chunk with its new size and count.
             out = _c.mr_varint_put(out, bound_size)
             memcpy(out, bound, bound_size)
-            value_size = _c.mr_varint_put(count_bytes, kept_count) - count_bytes + kept_bytes
-            out = _c.mr_varint_put(_c.mr_varint_put(out + bound_size, value_size), kept_count)
-            memcpy(out, kept, kept_bytes)
-            out += kept_bytes
-    return room[:out - begin]
+            value_size = _c.mr_varint_put(count_bytes, selected_count) - count_bytes + selected_bytes
+            out = _c.mr_varint_put(_c.mr_varint_put(out + bound_size, value_size), selected_count)
+            memcpy(out, selected_records, selected_bytes)
+            out += selected_bytes
+    return buffer[:out - begin]
 
 
 def put_before(const uint8_t[::1] block not None, bytes prefix not None):
-    """Returns a block in which each key begins with a prefix; its records are of kind ``bytes`` or ``states``.
+    """Returns a copy of a block of ``bytes`` or ``states`` records with ``prefix`` prepended to every key.
 
     Raises:
         CorruptionError: the block does not parse.
     """
     cdef const uint8_t *begin = &block[0] if block.shape[0] else NULL
     cdef const uint8_t *end = begin + block.shape[0]
-    cdef const uint8_t *at = begin
+    cdef const uint8_t *cursor = begin
     cdef const uint8_t *key
     cdef const uint8_t *value
-    cdef const uint8_t *after
-    cdef const uint8_t *first = prefix
+    cdef const uint8_t *record_end
+    cdef const uint8_t *prefix_bytes = prefix
     cdef size_t size, value_size
-    cdef size_t more = len(prefix)
+    cdef size_t prefix_size = len(prefix)
     cdef size_t records = 0
     cdef uint8_t *out
-    while at < end:
-        at = _c.mr_record_decode_bytes(at, end, &key, &size, &value, &value_size)
-        if at == NULL:
-            raise CorruptionError("a record of a block does not parse")
+    # The first pass validates and counts the records, to size the result. The second pass copies them.
+    while cursor < end:
+        cursor = _c.mr_record_decode_bytes(cursor, end, &key, &size, &value, &value_size)
+        if cursor == NULL:
+            raise CorruptionError("corrupt block: a record does not parse")
         records += 1
-    made = PyBytes_FromStringAndSize(NULL, block.shape[0] + records * (more + 2))
-    cdef uint8_t *start = <uint8_t *>PyBytes_AS_STRING(made)
+    result = PyBytes_FromStringAndSize(NULL, block.shape[0] + records * (prefix_size + 2))
+    cdef uint8_t *start = <uint8_t *>PyBytes_AS_STRING(result)
     out = start
-    at = begin
-    while at < end:
-        after = _c.mr_record_decode_bytes(at, end, &key, &size, &value, &value_size)
-        out = _c.mr_varint_put(out, size + more)
-        memcpy(out, first, more)
-        memcpy(out + more, key, <size_t>(after - key))
-        out += more + <size_t>(after - key)
-        at = after
-    return made[:out - start]
+    cursor = begin
+    while cursor < end:
+        record_end = _c.mr_record_decode_bytes(cursor, end, &key, &size, &value, &value_size)
+        out = _c.mr_varint_put(out, size + prefix_size)
+        memcpy(out, prefix_bytes, prefix_size)
+        memcpy(out + prefix_size, key, <size_t>(record_end - key))
+        out += prefix_size + <size_t>(record_end - key)
+        cursor = record_end
+    return result[:out - start]
 
 
-cdef inline const uint8_t *behind_record(const uint8_t *at, const uint8_t *end, bint is_sum, const uint8_t **key,
+cdef inline const uint8_t *skip_record(const uint8_t *record, const uint8_t *end, bint is_sum, const uint8_t **key,
                                          size_t *size) noexcept nogil:
-    """Returns the byte behind a record, and its key; NULL: it does not parse."""
+    """Sets ``key`` and ``size`` to a record's key. Returns the end of the record, or NULL if it does not parse."""
     cdef const uint8_t *value
     cdef size_t value_size
     cdef int64_t number
     if is_sum:
-        return _c.mr_record_decode(at, end, key, size, &number)
-    return _c.mr_record_decode_bytes(at, end, key, size, &value, &value_size)
+        return _c.mr_record_decode(record, end, key, size, &number)
+    return _c.mr_record_decode_bytes(record, end, key, size, &value, &value_size)
 
 
 cdef int part_of(const uint8_t *key, size_t size, uint32_t parts, int columns) noexcept nogil:
-    """Returns the part to which a key belongs; -1: it has fewer columns."""
-    cdef const uint8_t *behind = key + size if columns < 0 else key
+    """Returns the hash partition of a key's first ``columns`` columns, or -1 if the key has fewer columns.
+
+    If ``columns`` is negative, the whole key is hashed.
+    """
+    cdef const uint8_t *prefix_end = key + size if columns < 0 else key
     while columns > 0:
-        behind = mr_ordered_skip(behind, key + size)
-        if behind == NULL:
+        prefix_end = mr_ordered_skip(prefix_end, key + size)
+        if prefix_end == NULL:
             return -1
         columns -= 1
-    return <int>(_c.mr_hash_xxh3(key, behind - key, 0) % parts)
+    return <int>(_c.mr_hash_xxh3(key, prefix_end - key, 0) % parts)
 
 
 def divide(const uint8_t[::1] block not None, uint32_t parts, int columns=-1, *, str kind="states"):
-    """Divides the records of a block by the hash of their keys. In each part they stay in their order.
+    """Partitions the records of a block by the hash of their keys, keeping their order within each part.
 
     Args:
-        parts: how many parts there are; at most ``PARTS_MAX``.
-        columns: how many columns of a key decide; -1: all of its bytes.
-        kind: of the records, one of :data:`KINDS`.
+        parts: the number of parts, at most ``PARTS_MAX``.
+        columns: the number of leading key columns to hash, or -1 to hash the whole key.
+        kind: the kind of the records, one of :data:`KINDS`.
 
     Returns:
-        The records of all parts, one part after the other, and how many bytes each part has.
+        The concatenated records of all parts, and the size of each part in bytes.
 
     Raises:
         CorruptionError: the block does not parse.
     """
     if not 1 <= parts <= PARTS_MAX:
-        raise ValueError(f"{parts} parts: from 1 to {PARTS_MAX} are possible")
-    cdef size_t[PARTS_MAX] place
+        raise ValueError(f"cannot divide a block into {parts} parts: the number must be from 1 to {PARTS_MAX}")
+    cdef size_t[PARTS_MAX] offsets
     cdef size_t size = block.shape[0]
     cdef size_t key_size
-    cdef size_t number = 0
-    cdef size_t before = 0
-    cdef const uint8_t *at = &block[0] if size else NULL
-    cdef const uint8_t *end = at + size
-    cdef const uint8_t *after
+    cdef size_t record_index = 0
+    cdef size_t part_start = 0
+    cdef const uint8_t *cursor = &block[0] if size else NULL
+    cdef const uint8_t *end = cursor + size
+    cdef const uint8_t *record_end
     cdef const uint8_t *key
     cdef bint is_sum = kind == "sum"
     cdef int part = 0
-    chosen = PyBytes_FromStringAndSize(NULL, size // 2 + 1)  # a record has two bytes at least
-    made = PyBytes_FromStringAndSize(NULL, size)
-    cdef uint8_t *part_at = <uint8_t *>PyBytes_AS_STRING(chosen)
-    cdef uint8_t *out = <uint8_t *>PyBytes_AS_STRING(made)
-    memset(place, 0, sizeof(place))
+    parts_buffer = PyBytes_FromStringAndSize(NULL, size // 2 + 1)  # a record has at least two bytes
+    result = PyBytes_FromStringAndSize(NULL, size)
+    cdef uint8_t *record_parts = <uint8_t *>PyBytes_AS_STRING(parts_buffer)
+    cdef uint8_t *out = <uint8_t *>PyBytes_AS_STRING(result)
+    # A counting sort. First find each record's part, and sum the sizes of the parts in `offsets`.
+    memset(offsets, 0, sizeof(offsets))
     with nogil:
-        while at < end:
-            after = behind_record(at, end, is_sum, &key, &key_size)
-            part = -1 if after == NULL else part_of(key, key_size, parts, columns)
+        while cursor < end:
+            record_end = skip_record(cursor, end, is_sum, &key, &key_size)
+            part = -1 if record_end == NULL else part_of(key, key_size, parts, columns)
             if part < 0:
                 break
-            part_at[number] = <uint8_t>part
-            place[part_at[number]] += after - at
-            number += 1
-            at = after
+            record_parts[record_index] = <uint8_t>part
+            offsets[record_parts[record_index]] += record_end - cursor
+            record_index += 1
+            cursor = record_end
     if part < 0:
-        raise CorruptionError("a record of a block does not parse")
-    sizes = [place[one] for one in range(parts)]
-    for one, bytes_now in enumerate(sizes):
-        place[one] = before
-        before += bytes_now
-    at = end - size
-    number = 0
+        raise CorruptionError("corrupt block: a record does not parse")
+    # Turn the sizes into start offsets, then copy each record to its part.
+    sizes = [offsets[index] for index in range(parts)]
+    for index, part_size in enumerate(sizes):
+        offsets[index] = part_start
+        part_start += part_size
+    cursor = end - size
+    record_index = 0
     with nogil:
-        while at < end:
-            after = behind_record(at, end, is_sum, &key, &key_size)
-            memcpy(out + place[part_at[number]], at, after - at)
-            place[part_at[number]] += after - at
-            number += 1
-            at = after
-    return made, sizes
+        while cursor < end:
+            record_end = skip_record(cursor, end, is_sum, &key, &key_size)
+            memcpy(out + offsets[record_parts[record_index]], cursor, record_end - cursor)
+            offsets[record_parts[record_index]] += record_end - cursor
+            record_index += 1
+            cursor = record_end
+    return result, sizes
 
 
 cdef bytes varint(object number):
-    head = bytearray()
+    """Encodes a non-negative int as LEB128: seven bits per byte, least significant first."""
+    encoded = bytearray()
     while number >= 0x80:
-        head.append(number & 0x7F | 0x80)
+        encoded.append(number & 0x7F | 0x80)
         number >>= 7
-    head.append(number)
-    return bytes(head)
+    encoded.append(number)
+    return bytes(encoded)
 
 
 def encode_record(bytes key not None, int64_t value):
-    """Returns one record with a sum, in the format of ``csrc/shuffle/mr_record.h``."""
-    cdef object number = value  # a Python int, because the sum below may leave int64
+    """Encodes a key and an int64 value as one record, in the format of ``csrc/shuffle/mr_record.h``."""
+    cdef object number = value  # a Python int, because the zigzag encoding below may overflow int64
     return b"".join([varint(len(key)), key, varint(number * 2 if value >= 0 else -2 * number - 1)])
 
 

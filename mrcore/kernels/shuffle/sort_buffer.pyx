@@ -4,11 +4,16 @@ Records are scattered into buckets by partition and key range, and each bucket i
 (``csrc/shuffle/mr_radix.h``). Reduce tasks merge the runs (:mod:`mrcore.kernels.shuffle.merge`), which completes the
 external sort.
 
-It comes after the combiner (:mod:`mrcore.kernels.shuffle.combiner`), whose keys it takes when that is full. If nearly
-all tokens of a text are distinct, the buffer takes the tokens directly, because a hash table would only miss the cache.
-The order of calls: :meth:`SortBuffer.choose_ranges` while it is empty; ``feed`` and ``take`` until it is full; then the
-blocks of each partition in order, for each run that :meth:`SortBuffer.begin_run` starts, until that returns False; then
-``clear``.
+The buffer receives the keys of the combiner (:mod:`mrcore.kernels.shuffle.combiner`) whenever the combiner is full. If
+nearly all tokens of a text are distinct, it receives the tokens directly, because a hash table would only add cache
+misses.
+
+The order of calls is:
+
+1. :meth:`SortBuffer.choose_ranges`, while the buffer is empty.
+2. ``feed`` and ``take``, until it is full.
+3. While :meth:`SortBuffer.begin_run` returns True, ``blocks`` for each partition in order.
+4. ``clear``.
 
 Keys with a common prefix of more than seven bytes share a bucket, which may then exceed the L2 cache.
 """
@@ -29,12 +34,12 @@ cdef enum:
     BUCKET_RECORDS = 8192       # target size of a bucket, which is then sorted inside the L2 cache, with its entries
     SORT_RECORDS_MAX = 1 << 19  # most records sorted at once, if a bucket became larger than it should
     SORT_RECORDS_MIN = 1 << 11
-    CHUNKS_A_BUCKET = 4         # at least, so that partly filled chunks take less than half of the pool
+    CHUNKS_PER_BUCKET = 4         # at least, so that partly filled chunks take less than half of the pool
     SAMPLE_WORDS = 8192
-    STEP = 64 << 10             # size of the output buffer at first
-    FIXED_BYTES = 65536 * 2 + SAMPLE_WORDS * 8 + STEP + (16 << 10)  # tables of the ranges, a block, parts of pages
+    OUT_BYTES = 64 << 10             # size of the output buffer at first
+    FIXED_BYTES = 65536 * 2 + SAMPLE_WORDS * 8 + OUT_BYTES + (16 << 10)  # tables of the ranges, a block, parts of pages
 
-cdef uint32_t ALL = 0xFFFFFFFF  # all buckets
+cdef uint32_t ALL_BUCKETS = 0xFFFFFFFF
 
 KINDS = ("sum", "posting", "values")
 
@@ -49,33 +54,34 @@ cdef struct feed_call:
 
 
 cdef _c.mr_status run_feed(void *context) noexcept nogil:
+    """Calls ``mr_radix_feed`` with the arguments in a ``feed_call``. This is a callback for ``guard_call``."""
     cdef feed_call *call = <feed_call *>context
     return _c.mr_radix_feed(call.radix, call.tokenize, call.text, call.size, call.final, call.lower, &call.consumed)
 
 
 cdef class SortBuffer:
-    """Records that wait to be sorted by partition and key.
+    """Buffers records, and emits them sorted by partition and key.
 
     Args:
-        bytes_max: the total memory that it may hold; see :func:`bytes_min`.
-        partitions: number of partitions by ``xxh3_64(key) % partitions``, if no splitters are given.
+        bytes_max: the total memory budget, at least :func:`bytes_min`.
+        partitions: the number of partitions by ``xxh3_64(key) % partitions``, if no splitters are given.
         splitters: ascending keys; partition ``p`` holds ``splitters[p-1] <= key < splitters[p]``.
-        tokenizer, lower: how fed text is cut into tokens, and whether ``A-Z`` is folded.
-        kind: ``"sum"``: the counts of equal keys are added; ``"posting"``: each key gets one group of
-            (document, count) pairs (``csrc/text/mr_postings.h``); ``"values"``: each key keeps all its values, in the
-            order in which they were added.
-        tag: for values: the byte before each count that is taken from a table.
+        tokenizer, lower: how the text is split into tokens, and whether ``A-Z`` is folded to lower case.
+        kind: with ``"sum"``, the counts of equal keys are summed. With ``"posting"``, each key gets one group of
+            (document, count) pairs (``csrc/text/mr_postings.h``). With ``"values"``, each key keeps all its values in
+            insertion order.
+        tag: for the kind ``"values"``, the byte that is written before each count taken from a table.
 
-    Cost: about 15 ns per token to feed, and 30 ns to sort and encode; two bytes per record besides its key.
+    Cost: about 15 ns per token to feed, and 30 ns to sort and encode; two bytes per record in addition to its key.
     """
 
     def __init__(self, size_t bytes_max, uint32_t partitions=1, list splitters=None, *, str tokenizer="whitespace",
                  bint lower=False, str kind="sum", uint8_t tag=0):
         if partitions < 1:
             raise ValueError("partitions must be at least 1")
-        least = bytes_min(partitions if splitters is None else 1)
-        if bytes_max < least:
-            raise ValueError(f"bytes_max must be at least {least}")
+        required_bytes = bytes_min(partitions if splitters is None else 1)
+        if bytes_max < required_bytes:
+            raise ValueError(f"bytes_max must be at least {required_bytes}")
         cdef int value_kind = KINDS.index(kind)
         guard_install()
         self.tokenizer = TOKENIZERS.index(tokenizer)
@@ -89,10 +95,11 @@ cdef class SortBuffer:
         self.set_splitters(splitters)
         self.divide(bytes_max)
         self.radix.ranges = 1
-        self.only = ALL
-        _c.mr_radix_clear(&self.radix)  # no mr_radix_index: new pages are full of zeros, which is right for one range
+        self.only = ALL_BUCKETS
+        _c.mr_radix_clear(&self.radix)  # mr_radix_index() is not needed: zeroed pages are a valid index for one range
 
     cdef void set_splitters(self, list splitters) except *:
+        """Copies the splitter keys, and builds the sort entries that the range partitioner compares keys with."""
         cdef mr_entry *entry
         cdef const uint8_t[::1] key
         self.splitter_keys = []
@@ -101,21 +108,22 @@ cdef class SortBuffer:
         self.splitter_entries = Pages(max(len(splitters), 1) * sizeof(mr_entry))
         entry = <mr_entry *>self.splitter_entries.address
         for i, splitter in enumerate(splitters):
-            # A reference is an address and a length; a long key has its length in the bytes before it.
-            kept = len(splitter).to_bytes(8, "little") + splitter
-            self.splitter_keys.append(kept)
-            key = kept
+            # An entry refers to its key by address and length. A long key's length is stored just before the key.
+            stored_key = len(splitter).to_bytes(8, "little") + splitter
+            self.splitter_keys.append(stored_key)
+            key = stored_key
             entry[i] = _c.mr_entry_of(&key[0] + 8, len(splitter), 0)
         self.by.splitters = entry
 
     cdef void divide(self, size_t bytes_max) except *:
-        """Divides the memory among the sort arrays, the tables of the ranges, and the pool, which gets the rest."""
-        cdef size_t fixed, chunks
+        """Divides the budget among the sort arrays, the range tables and the chunk pool, and allocates them."""
+        cdef size_t overhead, chunks
+        # The two sort arrays get an eighth of the budget. The pool gets whatever remains after the tables.
         self.sort_records = min(max(bytes_max // 8 // (2 * sizeof(mr_entry)), SORT_RECORDS_MIN), SORT_RECORDS_MAX)
-        fixed = 2 * self.sort_records * sizeof(mr_entry) + FIXED_BYTES
-        chunks = (bytes_max - fixed) // (_c.MR_RADIX_CHUNK + (sizeof(_c.mr_bucket) + sizeof(_c.mr_radix_cursor)) // 2)
+        overhead = 2 * self.sort_records * sizeof(mr_entry) + FIXED_BYTES
+        chunks = (bytes_max - overhead) // (_c.MR_RADIX_CHUNK + (sizeof(_c.mr_bucket) + sizeof(_c.mr_radix_cursor)) // 2)
         chunks = min(chunks, <size_t>0xFFFFFFFE)  # because chunks are counted in 32 bits
-        self.buckets_max = max(min(chunks // CHUNKS_A_BUCKET, <size_t>self.radix.hashed * _c.MR_RADIX_RANGES_MAX),
+        self.buckets_max = max(min(chunks // CHUNKS_PER_BUCKET, <size_t>self.radix.hashed * _c.MR_RADIX_RANGES_MAX),
                                <size_t>self.radix.hashed)
         self.pool_bytes = chunks * _c.MR_RADIX_CHUNK
         self.pool = Pages(self.pool_bytes + _c.MR_RADIX_SLACK)
@@ -130,7 +138,7 @@ cdef class SortBuffer:
         self.radix.buckets = <_c.mr_bucket *>self.buckets.address
         self.radix.first_range = <uint16_t *>self.first_range.address
         self.radix.splitters = <uint64_t *>self.splitter_words.address
-        self.out = bytearray(STEP)
+        self.out = bytearray(OUT_BYTES)
 
     @property
     def partitions(self):
@@ -139,7 +147,7 @@ cdef class SortBuffer:
 
     @property
     def tokens(self):
-        """The number of tokens that were fed, and not taken from a table, since the buffer was cleared."""
+        """The number of tokens added by ``feed`` (not by ``take``) since the buffer was cleared."""
         return self.radix.tokens
 
     @property
@@ -149,10 +157,10 @@ cdef class SortBuffer:
 
     @property
     def memory_bytes(self):
-        """The most bytes that were in use since the memory was released. The rest of the limit was not touched."""
+        """The peak memory use in bytes since the last ``release``. The rest of the budget was never touched."""
         self.high = max(self.high, self.radix.used)
-        fixed = self.buckets.size + self.cursors.size + self.entries.size + self.scratch.size + self.first_range.size
-        return fixed + self.splitter_words.size + <size_t>self.high * _c.MR_RADIX_CHUNK + len(self.out)
+        arrays = self.buckets.size + self.cursors.size + self.entries.size + self.scratch.size + self.first_range.size
+        return arrays + self.splitter_words.size + <size_t>self.high * _c.MR_RADIX_CHUNK + len(self.out)
 
     def choose_ranges(self, CountTable table, uint64_t records):
         """Chooses the key ranges as quantiles of the table's keys, for about ``records`` records.
@@ -162,48 +170,49 @@ cdef class SortBuffer:
         self.set_ranges(_c.mr_table_sample(&table.table, self.sampled(), SAMPLE_WORDS), records)
 
     cdef uint64_t *sampled(self) except NULL:
-        """Returns the place for sampled words, from which :meth:`set_ranges` chooses. The buffer must be empty."""
+        """Returns the array to fill with sampled key prefixes for :meth:`set_ranges`. The buffer must be empty."""
         if not self.empty:
-            raise ValueError("the buffer holds records: their ranges stand")
+            raise ValueError("cannot change the key ranges while the buffer holds records")
         return <uint64_t *>self.splitter_words.address
 
     cdef void set_ranges(self, size_t n, uint64_t records) except *:
-        """Chooses the key ranges as quantiles of n sampled words."""
+        """Chooses the key ranges for about ``records`` records, as quantiles of ``n`` sampled key prefixes."""
         cdef uint64_t *words = <uint64_t *>self.splitter_words.address
-        cdef size_t i, kept = 0
+        cdef size_t i, splitter_count = 0
         cdef uint64_t ranges = min(records // min(BUCKET_RECORDS, self.sort_records) // self.radix.hashed + 1,
                                    self.buckets_max // self.radix.hashed, <uint64_t>_c.MR_RADIX_RANGES_MAX)
-        ordered = sorted([words[i] for i in range(n)]) if ranges > 1 else []
-        for i in range(1, ranges if ordered else 0):
-            word = ordered[n * i // ranges]
-            if not kept or word != words[kept - 1]:
-                words[kept] = word
-                kept += 1
-        is_same = not kept and self.radix.ranges == 1
-        self.radix.ranges = kept + 1
+        sample = sorted([words[i] for i in range(n)]) if ranges > 1 else []
+        # Overwrite the start of the array with the distinct quantiles, which become the splitters.
+        for i in range(1, ranges if sample else 0):
+            word = sample[n * i // ranges]
+            if not splitter_count or word != words[splitter_count - 1]:
+                words[splitter_count] = word
+                splitter_count += 1
+        is_unchanged = not splitter_count and self.radix.ranges == 1
+        self.radix.ranges = splitter_count + 1
         _c.mr_radix_clear(&self.radix)
-        if not is_same:  # a small task would spend much of its time here
+        if not is_unchanged:  # a needless rebuild would take much of a small task's time
             _c.mr_radix_index(&self.radix)
 
     def feed(self, const uint8_t[::1] data, size_t start, size_t stop, bint final):
         """Adds the tokens of ``data[start:stop]``, as :meth:`mrcore.kernels.shuffle.combiner.CountTable.feed` does.
 
-        It stops early if the buffer is :attr:`full`, or at a token that the table must count instead. In the second
-        case :attr:`long_size` is the length of this token, else 0. With the tokenizer ``lines``, continue after the
-        LF of the token.
+        It stops early if the buffer is :attr:`full`, or at a long token that a ``CountTable`` must count instead.
+        :attr:`long_size` is the length of that token, or 0 if there is none. With the tokenizer ``lines``, the caller
+        must resume after the token's LF.
 
         Raises:
-            TruncatedError: ``data`` is a mapping whose file became shorter.
-            ValueError: the buffer is not one of sums.
+            TruncatedError: ``data`` maps a file that has been truncated.
+            ValueError: the buffer's kind is not ``"sum"``.
         """
         cdef feed_call call
         cdef _c.mr_status status
         self.full = False
         self.long_size = 0
         if self.radix.kind != _c.MR_VALUE_SUM:
-            raise ValueError("text is fed to be counted, and this buffer is for other values")
+            raise ValueError("feed() counts tokens, so it needs a sort buffer of kind 'sum'")
         if start > stop or stop > <size_t>data.shape[0]:
-            raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes")
+            raise IndexError(f"the range [{start}, {stop}) is invalid for a buffer of {data.shape[0]} bytes")
         if start == stop:
             return start
         call = feed_call(&self.radix, dispatch().tokenize[self.tokenizer], &data[start], stop - start, final,
@@ -217,7 +226,7 @@ cdef class SortBuffer:
         return start + call.consumed
 
     def take(self, CountTable table, uint32_t document=0):
-        """Adds the table's keys with their counts; for postings, under ``document``.
+        """Adds the table's keys with their counts. Postings are attributed to the document number ``document``.
 
         If the buffer becomes :attr:`full`, clear it and repeat the call, which then continues where this one stopped.
         Until then the table must not change.
@@ -227,33 +236,36 @@ cdef class SortBuffer:
             ValueError: the table has more than 2^32 - 1 tokens, and the buffer is for postings, whose records hold
                 counts of 32 bits.
         """
-        cdef uint32_t want = 0
+        cdef uint32_t chunks_needed = 0
         cdef _c.mr_status status
         if self.radix.kind == _c.MR_VALUE_POSTING and table.table.tokens > 0xFFFFFFFFu:
-            raise ValueError(f"{table.table.tokens} tokens of one document: take the table's keys earlier")
+            raise ValueError(
+                f"{table.table.tokens} tokens of one document exceed the 32-bit count of a posting: take the table's "
+                "keys earlier"
+            )
         with nogil:
-            status = _c.mr_radix_take(&self.radix, &table.table, document, &self.taken, &want)
+            status = _c.mr_radix_take(&self.radix, &table.table, document, &self.taken, &chunks_needed)
         self.full = status == _c.MR_NEED_ROOM
         if not self.full:
             memset(&self.taken, 0, sizeof(_c.mr_table_cursor))
-        elif want > self.radix.chunks:
+        elif chunks_needed > self.radix.chunks:
             memset(&self.taken, 0, sizeof(_c.mr_table_cursor))
-            raise MemoryError(f"a key needs {<uint64_t>want * _c.MR_RADIX_CHUNK} bytes of a sort buffer of "
+            raise MemoryError(f"a key needs {<uint64_t>chunks_needed * _c.MR_RADIX_CHUNK} bytes of a sort buffer of "
                               f"{self.pool_bytes}")
 
     cdef bint add(self, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size) except -1:
-        """Adds a record of values. Returns False if the buffer is full.
+        """Adds a record to a buffer of kind ``"values"``. Returns False if the buffer is full.
 
         MR_RADIX_ADD_SLACK bytes must be readable at ``key``.
 
         Raises:
             MemoryError: the record is larger than the whole buffer.
         """
-        cdef uint32_t want = 0
-        if _c.mr_radix_add(&self.radix, key, size, NULL, value, value_size, &want) == _c.MR_OK:
+        cdef uint32_t chunks_needed = 0
+        if _c.mr_radix_add(&self.radix, key, size, NULL, value, value_size, &chunks_needed) == _c.MR_OK:
             return True
-        if want > self.radix.chunks:
-            raise MemoryError(f"a record needs {<uint64_t>want * _c.MR_RADIX_CHUNK} bytes of a sort buffer of "
+        if chunks_needed > self.radix.chunks:
+            raise MemoryError(f"a record needs {<uint64_t>chunks_needed * _c.MR_RADIX_CHUNK} bytes of a sort buffer of "
                               f"{self.pool_bytes}")
         return False
 
@@ -263,16 +275,16 @@ cdef class SortBuffer:
         If a bucket has more records than are sorted at once, it is written in several runs.
 
         Raises:
-            ValueError: not all blocks of the previous run were taken.
+            ValueError: the caller has not consumed all blocks of the previous run.
         """
-        cdef uint32_t b
+        cdef uint32_t bucket
         self.check_taken()
         cdef _c.mr_radix_cursor *cursors = <_c.mr_radix_cursor *>self.cursors.address
         self.bucket = 0
         self.at = 0
         self.end = 0
-        for b in range(self.radix.hashed * self.radix.ranges):
-            if self.only in (b, ALL) and not _c.mr_radix_at_end(&self.radix, b, &cursors[b]):
+        for bucket in range(self.radix.hashed * self.radix.ranges):
+            if self.only in (bucket, ALL_BUCKETS) and not _c.mr_radix_at_end(&self.radix, bucket, &cursors[bucket]):
                 return True
         return False
 
@@ -281,12 +293,12 @@ cdef class SortBuffer:
 
         Until :meth:`clear`, only this bucket is written and cleared, and the others continue to fill.
         """
-        cdef uint32_t b, largest = 0
-        for b in range(1, self.radix.hashed * self.radix.ranges):
-            if _c.mr_radix_size(&self.radix, b) > _c.mr_radix_size(&self.radix, largest):
-                largest = b
-        held = <size_t>(self.radix.used - self.radix.spares) * _c.MR_RADIX_CHUNK
-        if self.radix.hashed * self.radix.ranges > 1 and 2 * _c.mr_radix_size(&self.radix, largest) > held:
+        cdef uint32_t bucket, largest = 0
+        for bucket in range(1, self.radix.hashed * self.radix.ranges):
+            if _c.mr_radix_size(&self.radix, bucket) > _c.mr_radix_size(&self.radix, largest):
+                largest = bucket
+        used_bytes = <size_t>(self.radix.used - self.radix.spares) * _c.MR_RADIX_CHUNK
+        if self.radix.hashed * self.radix.ranges > 1 and 2 * _c.mr_radix_size(&self.radix, largest) > used_bytes:
             self.only = largest
 
     cdef void load(self) except *:
@@ -295,7 +307,7 @@ cdef class SortBuffer:
         cdef mr_entry *entries = <mr_entry *>self.entries.address
         cdef _c.mr_status status = _c.MR_OK
         with nogil:
-            if self.only == self.bucket or self.only == ALL:
+            if self.only == self.bucket or self.only == ALL_BUCKETS:
                 self.end = _c.mr_radix_load(&self.radix, self.bucket, cursor, entries, self.sort_records)
             else:
                 self.end = 0
@@ -308,11 +320,18 @@ cdef class SortBuffer:
         self.bucket += 1
 
     cdef void check_taken(self) except *:
+        """Raises ValueError if the caller abandoned ``blocks`` in the middle of a partition."""
         if self.writing:
-            raise ValueError("not all blocks of a partition were taken: its records are lost until clear()")
+            raise ValueError(
+                "not all blocks of a partition were consumed, so its records are lost: call clear() before reusing "
+                "the buffer"
+            )
 
     cdef _c.mr_status encode(self, size_t stop, uint8_t *out, size_t room, size_t *written, size_t *want) noexcept:
-        """Encodes loaded records before ``stop`` until the room is full."""
+        """Encodes the loaded entries before index ``stop`` into the ``room`` bytes at ``out``, and sets ``written``.
+
+        Returns MR_NEED_FLUSH if the next record does not fit. It then needs ``want`` bytes.
+        """
         cdef mr_entry *entries = <mr_entry *>self.entries.address
         cdef size_t next = self.at
         cdef size_t records = 0
@@ -337,30 +356,32 @@ cdef class SortBuffer:
 
         Raises:
             IndexError: there is no such partition.
-            ValueError: not all blocks of an earlier partition were taken.
+            ValueError: the caller has not consumed all blocks of an earlier partition.
         """
         cdef size_t filled = 0
         cdef size_t written = 0
-        cdef size_t want = 0
-        cdef size_t room = max(block_size, 64)
+        cdef size_t needed = 0
+        cdef size_t capacity = max(block_size, 64)
         cdef size_t stop
         cdef _c.mr_status status
-        cdef uint32_t last = self.radix.ranges
+        cdef uint32_t bucket_stop = self.radix.ranges
         if partition >= self.by.count:
-            raise IndexError(f"partition {partition} of {self.by.count}")
+            raise IndexError(f"partition {partition} of {self.by.count} is out of range")
         self.check_taken()
         self.writing = True
-        if <size_t>len(self.out) < room:
-            self.out = bytearray(room)
+        if <size_t>len(self.out) < capacity:
+            self.out = bytearray(capacity)
         self.records = 0
+        # A hash partition has its own buckets. A range partition resumes where the previous one ended, which may be in
+        # the middle of a bucket.
         if self.radix.hashed > 1:
-            last *= partition + 1
-            self.bucket = last - self.radix.ranges
+            bucket_stop *= partition + 1
+            self.bucket = bucket_stop - self.radix.ranges
             self.at = 0
             self.end = 0
         while True:
             if self.at == self.end:
-                if self.bucket == last:
+                if self.bucket == bucket_stop:
                     break
                 self.load()
                 continue
@@ -368,24 +389,25 @@ cdef class SortBuffer:
                                                  self.end - self.at)
             if stop == self.at:
                 break  # the rest of the bucket belongs to the next partition
-            status = self.encode(stop, <uint8_t *>self.out + filled, room - filled, &written, &want)
+            status = self.encode(stop, <uint8_t *>self.out + filled, capacity - filled, &written, &needed)
             filled += written
             if status == _c.MR_NEED_FLUSH and filled:
                 yield memoryview(self.out)[:filled]
                 filled = 0
-                room = max(block_size, 64)  # in case a larger record raised it
+                capacity = max(block_size, 64)  # in case a larger record raised it
             elif status == _c.MR_NEED_FLUSH:
-                if want > <size_t>len(self.out):
-                    self.out = bytearray(want)
-                room = want
+                # A single record is larger than a block.
+                if needed > <size_t>len(self.out):
+                    self.out = bytearray(needed)
+                capacity = needed
         self.writing = False
         if filled:
             yield memoryview(self.out)[:filled]
-        if <size_t>len(self.out) > max(block_size, <size_t>STEP):
-            self.out = bytearray(max(block_size, <size_t>STEP))
+        if <size_t>len(self.out) > max(block_size, <size_t>OUT_BYTES):
+            self.out = bytearray(max(block_size, <size_t>OUT_BYTES))
 
     def clear(self):
-        """Empties the buffer, or the bucket that was chosen. Keeps the memory and the ranges."""
+        """Empties the buffer, or only the bucket from :meth:`choose_largest`. Keeps the memory and the ranges."""
         cdef uint32_t n = self.radix.hashed * self.radix.ranges
         self.full = False
         self.writing = False
@@ -393,16 +415,16 @@ cdef class SortBuffer:
         self.end = 0
         self.high = max(self.high, self.radix.used)
         memset(<void *>self.cursors.address, 0, n * sizeof(_c.mr_radix_cursor))
-        if self.only == ALL:
+        if self.only == ALL_BUCKETS:
             _c.mr_radix_clear(&self.radix)
         else:
             _c.mr_radix_clear_bucket(&self.radix, self.only)
-        self.only = ALL
+        self.only = ALL_BUCKETS
 
     def release(self):
-        """Gives the memory of the records back to the system. The buffer must be empty."""
+        """Returns the memory of the records to the operating system. The buffer must be empty."""
         if not self.empty:
-            raise ValueError("the buffer holds records")
+            raise ValueError("cannot release memory while the buffer holds records: call clear() first")
         _c.mr_radix_clear(&self.radix)  # because the chain of spare chunks is in the pool
         self.pool.release()
         self.entries.release()
@@ -411,6 +433,6 @@ cdef class SortBuffer:
 
 
 def bytes_min(size_t hashed):
-    """Returns the least ``bytes_max`` of a buffer with ``hashed`` partitions by hash."""
+    """Returns the minimum ``bytes_max`` for a sort buffer with ``hashed`` hash partitions."""
     cdef size_t chunk = _c.MR_RADIX_CHUNK + sizeof(_c.mr_bucket) + sizeof(_c.mr_radix_cursor)
-    return FIXED_BYTES + 2 * SORT_RECORDS_MIN * sizeof(mr_entry) + max(CHUNKS_A_BUCKET * hashed, <size_t>128) * chunk
+    return FIXED_BYTES + 2 * SORT_RECORDS_MIN * sizeof(mr_entry) + max(CHUNKS_PER_BUCKET * hashed, <size_t>128) * chunk

@@ -1,4 +1,4 @@
-# What the kernels use of csrc/streaming/. Those of this folder cimport it as `_c`.
+# Cython declarations for csrc/streaming/. The kernels in this directory cimport this file as `_c`.
 from mrcore.kernels.base._c cimport *
 from mrcore.kernels.aggregates._c cimport mr_state_arena, mr_state_folder, mr_states
 from mrcore.kernels.groupby._c cimport mr_result_table

@@ -9,5 +9,5 @@ cdef class DenseTable:
     cdef _c.mr_dense table
     cdef States states
     cdef Pages groups
-    cdef uint64_t rows  # added since the last clear(), at most
+    cdef uint64_t rows  # upper bound on the rows added since the last clear()
     cdef bint add_near(self, Columns columns, DenseTable older, const uint64_t *times, int64_t border) except -1

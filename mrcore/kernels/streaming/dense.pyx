@@ -1,8 +1,8 @@
-"""Groups rows by a whole number, if all of these lie close together (``csrc/streaming/mr_dense.h``).
+"""Groups rows in an array indexed by an integer key with a narrow range (``csrc/streaming/mr_dense.h``).
 
-The group table has an index for such keys, too, but keeps its groups in the order in which they appeared. A dense table
-is in the order of its keys, so it closes without a sort, and panes are added element by element. That about doubles the
-throughput of windows.
+The general group table also has an index for such keys, but stores its groups in order of appearance. A dense table is
+in key order, so closing a window needs no sort, and panes (the time slices that make up windows) are merged element by
+element. That about doubles the throughput of windows.
 """
 from libc.string cimport memset
 
@@ -17,35 +17,38 @@ from mrcore.kernels.values.columns cimport Columns
 
 
 cdef enum:
-    TEXT_WORDS = 64 << 10  # room for the strings of a table's states, if there may be any
+    TEXT_WORDS = 64 << 10  # 64-bit words reserved for strings, if any aggregate state holds text
 
 
-cdef uint64_t ROWS_MAX = 0xFFFFFFFF  # because numbers of nulls have 32 bits
+cdef uint64_t ROWS_MAX = 0xFFFFFFFF  # because null counts have 32 bits
 
 
 cdef size_t arena_words(States states):
+    """Returns the number of 64-bit words to reserve for the parts of aggregate states stored outside the array."""
     cdef mr_states *packed = &states.packed
-    has_text = any(_c.mr_type_is_text(packed.state[at].type) for at in range(packed.count))
+    has_text = any(_c.mr_type_is_text(packed.state[i].type) for i in range(packed.count))
     return 2 * _c.MR_BATCH * packed.limbs + (TEXT_WORDS if has_text else 0)
 
 
 def dense_bytes(States states not None, uint64_t size):
-    """Returns how many bytes a table for so many keys takes."""
+    """Returns the size in bytes of a dense table for ``size`` keys."""
     return (size * states.packed.words + arena_words(states)) * sizeof(uint64_t)
 
 
 cdef class DenseTable:
-    """The groups of rows.
+    """An array of aggregate states, with one group for each key in ``[first, first + size)``.
 
     Args:
-        by: index of the column that is the key. Its type must be one of whole numbers.
-        states: what a group keeps.
-        first, size: the least key, and how many there may be, less than 2**32.
+        by: the index of the key column, which must have an integer type.
+        states: the layout of each group's aggregate states.
+        first, size: the smallest key, and the number of possible keys, which must be less than 2**32.
     """
 
     def __init__(self, uint32_t by, States states not None, int64_t first, uint64_t size):
         if not 0 < size < 1 << 32:
-            raise ValueError(f"a table for {size} keys")
+            raise ValueError(
+                f"cannot create a dense table for {size} keys: the size must be from 1 to 2**32 - 1"
+            )
         self.states = states
         self.groups = Pages(dense_bytes(states, size))
         self.table.by = by
@@ -53,21 +56,27 @@ cdef class DenseTable:
         self.table.range = size
         self.table.states = &states.packed
         self.table.groups = <uint64_t *>self.groups.address
-        self.begin()  # the pages are zeroed, and touching all of them at once would take long
+        self.begin()  # not clear(): new pages are already zeroed, and touching all of them at once is slow
 
     @property
     def keys(self):
-        """The least key, and how many there may be."""
+        """The key range, as ``(smallest key, number of possible keys)``."""
         return self.table.first, self.table.range
 
     def add(self, Columns columns not None):
-        """Adds the rows of a batch. Returns whether it did, which is all or nothing: keys may be out of range."""
+        """Adds all rows of a batch and returns True, or none of them (for example if a key is out of range)."""
         if self.table.by >= columns.count or _c.mr_type_is_text(columns.column[self.table.by].type):
-            raise ValueError(f"column {self.table.by} of {columns.types} has no keys")
+            raise ValueError(
+                f"column {self.table.by} of {columns.types} cannot be the key of a dense table: it is missing or "
+                "holds text"
+            )
         return self.add_near(columns, None, NULL, 0)
 
     cdef bint add_near(self, Columns columns, DenseTable older, const uint64_t *times, int64_t border) except -1:
-        """Does the same, with rows before the border for an older table."""
+        """Adds a batch, sending the rows with a time before ``border`` to the table ``older``, if one is given.
+
+        Returns whether the rows were added, which is all or nothing.
+        """
         self.rows += columns.rows
         if older is not None:
             older.rows += columns.rows
@@ -77,16 +86,20 @@ cdef class DenseTable:
             &self.table, NULL if older is None else &older.table, times, border, columns.column, columns.rows) != 0
 
     def count(self):
-        """Returns the number of groups, and their least and greatest key; these are 0 if there is none."""
-        cdef int64_t least = 0
-        cdef int64_t most = 0
-        return _c.mr_dense_count(&self.table, &least, &most), least, most
+        """Returns ``(number of groups, smallest key, largest key)``. The keys are 0 if the table is empty."""
+        cdef int64_t min_key = 0
+        cdef int64_t max_key = 0
+        return _c.mr_dense_count(&self.table, &min_key, &max_key), min_key, max_key
 
     def join(self, DenseTable other not None):
-        """Adds the groups of another table, which must not be changed before this one is cleared. Returns whether all
-        fitted; if not, clear the table."""
+        """Merges the groups of another table into this one, and returns whether all of them fit.
+
+        If they did not, the caller must clear this table. ``other`` must not change until this table is cleared.
+        """
         if self.states is not other.states or not self.states.can_join:
-            raise ValueError("these states cannot be joined")
+            raise ValueError(
+                "the dense tables cannot be joined: their aggregate states differ or do not support merging"
+            )
         self.rows += other.rows
         return self.rows <= ROWS_MAX and _c.mr_dense_join(&self.table, &other.table) != 0
 
@@ -108,7 +121,7 @@ cdef class DenseTable:
         self.begin()
 
     def begin(self):
-        """Notes that the table is empty."""
+        """Resets the row count and the arena. The groups must already be zeroed."""
         cdef size_t words = self.table.range * self.table.states.words
         self.rows = 0
         self.table.arena.at = self.table.groups + words
@@ -116,31 +129,33 @@ cdef class DenseTable:
 
 
 cdef class NearPanes:
-    """Adds batches of rows to the dense tables of the two newest panes, if all rows are there and on time.
+    """A fast path that adds a batch directly to the dense tables of the two newest panes (time slices).
+
+    It applies only if every row falls into one of these panes and is on time.
 
     Args:
-        clock: of the partition whose rows come.
+        clock: the watermark clock of the partition that the rows come from.
     """
 
     cdef Clock clock
     cdef DenseTable newer, older
     cdef _c.mr_near near
     cdef Columns newer_rows, older_rows
-    cdef Pages taken
+    cdef Pages selection
 
     def __init__(self, Clock clock not None):
         self.clock = clock
         self.newer_rows = Columns(clock.types)
         self.older_rows = Columns(clock.types)
-        self.taken = Pages(_c.MR_BATCH * sizeof(uint32_t))
+        self.selection = Pages(_c.MR_BATCH * sizeof(uint32_t))
 
     def choose(self, DenseTable newer, DenseTable older, int64_t begin, int64_t border, int64_t end, late):
-        """Chooses the panes.
+        """Sets the two panes that :meth:`take` adds rows to.
 
         Args:
-            newer, older: their tables; None: there is none.
-            begin, border, end: the older pane begins, the newer one begins, and ends.
-            late: for both panes, the watermark from which on their rows are late for one of their windows.
+            newer, older: the dense table of each pane, or None if it has none.
+            begin, border, end: the older pane covers ``[begin, border)``, and the newer pane ``[border, end)``.
+            late: for each pane, the watermark at which its rows become late for one of their windows.
         """
         self.newer = newer
         self.older = older
@@ -150,11 +165,11 @@ cdef class NearPanes:
         self.near.late[0], self.near.late[1] = late
 
     def take(self, Columns columns not None):
-        """Moves the clock on by a batch, and adds its rows to their tables.
+        """Advances the clock over a batch, and adds the rows to the tables of their panes.
 
         Returns:
-            Pairs of a pane's start and its rows, for those that did not fit the tables: all or none. None: nothing has
-            changed, because rows are in other panes, or may be late.
+            An empty tuple if the rows were added. If they did not fit, ``(pane start, rows)`` pairs with all of the
+            rows, for the caller to add. None, with nothing changed, if some rows are in other panes or may be late.
         """
         cdef mr_column *time = &columns.column[self.clock.time]
         cdef int64_t border
@@ -163,23 +178,25 @@ cdef class NearPanes:
         if not _c.mr_places_near(&self.near, &self.clock.clock, time, columns.rows, &border):
             return None
         if border == _c.MR_PLACES_ALL:
+            # All rows are in the newer pane.
             if self.newer is not None and self.newer.add_near(columns, None, NULL, 0):
                 return ()
             return ((self.near.border, columns),)
         if (self.newer is not None and self.older is not None and
                 self.newer.add_near(columns, self.older, time.numbers, border)):
             return ()
-        return self.divided(columns, border)
+        return self.split_by_pane(columns, border)
 
-    cdef object divided(self, Columns columns, int64_t border):
-        """Returns the rows of each pane."""
-        cdef uint32_t *taken = <uint32_t *>self.taken.address
-        cdef size_t older = _c.mr_places_divide(&columns.column[self.clock.time], columns.rows, border, taken)
-        cdef uint32_t at
-        for at in range(columns.count):
-            mr_lookup_take(&columns.column[at], taken, older, &self.older_rows.column[at])
-            mr_lookup_take(&columns.column[at], taken + older, columns.rows - older, &self.newer_rows.column[at])
-        self.newer_rows.rows = columns.rows - older
-        self.older_rows.rows = older
-        found = (self.near.begin, self.older_rows), (self.near.border, self.newer_rows)
-        return found if self.newer_rows.rows else found[:1]
+    cdef object split_by_pane(self, Columns columns, int64_t border):
+        """Splits a batch at the time ``border`` into ``(pane start, rows)`` pairs. An empty newer pane is omitted."""
+        cdef uint32_t *selection = <uint32_t *>self.selection.address
+        cdef size_t older_count = _c.mr_places_divide(&columns.column[self.clock.time], columns.rows, border, selection)
+        cdef uint32_t i
+        for i in range(columns.count):
+            mr_lookup_take(&columns.column[i], selection, older_count, &self.older_rows.column[i])
+            mr_lookup_take(&columns.column[i], selection + older_count, columns.rows - older_count,
+                           &self.newer_rows.column[i])
+        self.newer_rows.rows = columns.rows - older_count
+        self.older_rows.rows = older_count
+        panes = (self.near.begin, self.older_rows), (self.near.border, self.newer_rows)
+        return panes if self.newer_rows.rows else panes[:1]
