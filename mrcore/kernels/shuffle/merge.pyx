@@ -61,9 +61,11 @@ cdef class Merge:
     def __init__(self, runs, str emit="lines", value_min=None, names=None, size_t room=1 << 20, *, str kind="sum",
                  States states=None, bint keeps_first=False, uint32_t changed_from=0):
         if kind != "sum" and emit == "lines":
-            raise ValueError("only sums have lines")
+            raise ValueError(f"only sums can be emitted as lines, but the records are of kind {kind!r}")
         if (states is None) != (kind != "states"):
-            raise ValueError(f"states for records of {kind}")
+            raise ValueError(
+                f"states= is required for the kind 'states' and not allowed for other kinds, got the kind {kind!r}"
+            )
         self.runs = [iter(run) for run in runs]
         self.names = list(names) if names is not None else [f"run {i}" for i in range(len(self.runs))]
         self.views = [None] * len(self.runs)
@@ -359,7 +361,7 @@ def put_before(const uint8_t[::1] block not None, bytes prefix not None):
 
 
 cdef inline const uint8_t *skip_record(const uint8_t *record, const uint8_t *end, bint is_sum, const uint8_t **key,
-                                         size_t *size) noexcept nogil:
+                                       size_t *size) noexcept nogil:
     """Sets ``key`` and ``size`` to a record's key. Returns the end of the record, or NULL if it does not parse."""
     cdef const uint8_t *value
     cdef size_t value_size

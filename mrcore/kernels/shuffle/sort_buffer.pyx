@@ -31,13 +31,14 @@ from mrcore.kernels.base.fault import TruncatedError
 from mrcore.kernels.text.tokenize import TOKENIZERS
 
 cdef enum:
-    BUCKET_RECORDS = 8192       # target size of a bucket, which is then sorted inside the L2 cache, with its entries
-    SORT_RECORDS_MAX = 1 << 19  # most records sorted at once, if a bucket became larger than it should
-    SORT_RECORDS_MIN = 1 << 11
-    CHUNKS_PER_BUCKET = 4         # at least, so that partly filled chunks take less than half of the pool
-    SAMPLE_WORDS = 8192
-    OUT_BYTES = 64 << 10             # size of the output buffer at first
-    FIXED_BYTES = 65536 * 2 + SAMPLE_WORDS * 8 + OUT_BYTES + (16 << 10)  # tables of the ranges, a block, parts of pages
+    BUCKET_RECORDS = 8192       # target size of a bucket, so that its records and entries are sorted in the L2 cache
+    SORT_RECORDS_MAX = 1 << 19  # maximum number of records sorted at once, for buckets that outgrow the target
+    SORT_RECORDS_MIN = 1 << 11  # minimum capacity of the sort arrays
+    CHUNKS_PER_BUCKET = 4       # minimum, so that partly filled chunks take less than half of the pool
+    SAMPLE_WORDS = 8192         # number of key prefixes that are sampled to choose the key ranges
+    OUT_BYTES = 64 << 10        # initial size of the output buffer
+    # The range lookup table, the sample, the output buffer, and an allowance for partly used pages.
+    FIXED_BYTES = 65536 * 2 + SAMPLE_WORDS * 8 + OUT_BYTES + (16 << 10)
 
 cdef uint32_t ALL_BUCKETS = 0xFFFFFFFF
 
@@ -121,7 +122,9 @@ cdef class SortBuffer:
         # The two sort arrays get an eighth of the budget. The pool gets whatever remains after the tables.
         self.sort_records = min(max(bytes_max // 8 // (2 * sizeof(mr_entry)), SORT_RECORDS_MIN), SORT_RECORDS_MAX)
         overhead = 2 * self.sort_records * sizeof(mr_entry) + FIXED_BYTES
-        chunks = (bytes_max - overhead) // (_c.MR_RADIX_CHUNK + (sizeof(_c.mr_bucket) + sizeof(_c.mr_radix_cursor)) // 2)
+        chunks = (bytes_max - overhead) // (
+            _c.MR_RADIX_CHUNK + (sizeof(_c.mr_bucket) + sizeof(_c.mr_radix_cursor)) // 2
+        )
         chunks = min(chunks, <size_t>0xFFFFFFFE)  # because chunks are counted in 32 bits
         self.buckets_max = max(min(chunks // CHUNKS_PER_BUCKET, <size_t>self.radix.hashed * _c.MR_RADIX_RANGES_MAX),
                                <size_t>self.radix.hashed)
@@ -250,8 +253,8 @@ cdef class SortBuffer:
             memset(&self.taken, 0, sizeof(_c.mr_table_cursor))
         elif chunks_needed > self.radix.chunks:
             memset(&self.taken, 0, sizeof(_c.mr_table_cursor))
-            raise MemoryError(f"a key needs {<uint64_t>chunks_needed * _c.MR_RADIX_CHUNK} bytes of a sort buffer of "
-                              f"{self.pool_bytes}")
+            raise MemoryError(f"a key needs {<uint64_t>chunks_needed * _c.MR_RADIX_CHUNK} bytes, but the sort buffer "
+                              f"has only {self.pool_bytes}")
 
     cdef bint add(self, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size) except -1:
         """Adds a record to a buffer of kind ``"values"``. Returns False if the buffer is full.
@@ -265,8 +268,8 @@ cdef class SortBuffer:
         if _c.mr_radix_add(&self.radix, key, size, NULL, value, value_size, &chunks_needed) == _c.MR_OK:
             return True
         if chunks_needed > self.radix.chunks:
-            raise MemoryError(f"a record needs {<uint64_t>chunks_needed * _c.MR_RADIX_CHUNK} bytes of a sort buffer of "
-                              f"{self.pool_bytes}")
+            raise MemoryError(f"a record needs {<uint64_t>chunks_needed * _c.MR_RADIX_CHUNK} bytes, but the sort "
+                              f"buffer has only {self.pool_bytes}")
         return False
 
     def begin_run(self):
