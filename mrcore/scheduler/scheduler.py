@@ -1,21 +1,20 @@
-"""The scheduler: events in, actions out.
+"""The scheduler: a state machine that turns events into actions.
 
-It is total: it answers every event in every state, and raises an error only for a defect of its own. It is pure: its
-answers follow from the events and times that it was given, and from nothing else, so a story can be played again. The
-driver
+It accepts every event in every state, and raises an exception only on an internal bug. It is also deterministic: its
+actions depend only on the events and timestamps that it was given, so any run can be replayed. The caller
 
-1. recovers it from the journal's snapshot and records, or from nothing;
-2. tells it each event with the time, and ``TimePassed`` every ``config.tick_ns``;
-3. carries out the actions of each answer in their order, and nothing behind an ``AppendJournal`` before that record is
+1. recovers the scheduler from the journal's snapshot and records, or from an empty ledger;
+2. passes it each event with the current time, and ``TimePassed`` every ``config.tick_ns``;
+3. executes the returned actions in order, and executes no action after an ``AppendJournal`` until that record is
    durable;
-4. stops for good if the journal fails, because the scheduler then knows more than is durable;
-5. may replace the journal by :meth:`Scheduler.snapshot` when all actions so far have been carried out.
+4. stops permanently if a journal write fails, because the scheduler's state is then ahead of the durable state;
+5. may replace the journal with :meth:`Scheduler.snapshot` once all actions so far have been executed.
 
-Receivers must tolerate duplicates: after a recovery the scheduler repeats actions, and each names a unique attempt or
-job.
+Receivers must tolerate duplicates, because the scheduler repeats actions after recovery. Each action names a unique
+attempt or job.
 
-The scheduler never looks into a task. The worker to which it assigns an attempt gets the task's spec, and passes it to
-:func:`mrcore.engine.task.run_task`, which calls ``run`` in the ``tasks.py`` of its kind of stage.
+Tasks are opaque to the scheduler. The worker that is assigned an attempt receives the task's spec and passes it to
+:func:`mrcore.engine.task.run_task`, which calls ``run`` in the ``tasks.py`` for that kind of stage.
 """
 
 from __future__ import annotations
@@ -62,32 +61,33 @@ if TYPE_CHECKING:
 
 
 COUNTERS_MAX = 10_000
-"""How many names of counters a stage may have, because each is a column over all tasks."""
+"""The maximum number of distinct counters in a stage. Each counter takes an array with one entry per task."""
 COUNTERS_LEAST = 100
 COLUMNS_MAX = 1 << 27
-"""A stage of very many tasks may have fewer names: 100, and so many more that their columns have 1 GiB."""
+"""Limits the counters of a very large stage to ``COUNTERS_LEAST`` plus as many as fit in this many entries (1 GiB)."""
 
 
 class Output(NamedTuple):
-    """A committed output that is there."""
+    """A committed output that is currently available."""
 
     attempt: AttemptId
     size_bytes: int
     check: int  # XXH3-64 of its bytes
-    holder: str  # the worker on whose disk it is; empty: the disk that all share
-    digest: bytes = b""  # of its bytes, if workers have agreed on it
+    holder: str  # the worker that stores it, or empty for shared storage
+    digest: bytes = b""  # digest of its bytes, if workers have agreed on one
 
 
 class Scheduler:
-    """The scheduler of one cluster; made by :meth:`recover`.
+    """The scheduler of one cluster. Create it with :meth:`recover`.
 
-    Cost: some 10 us an event, whatever the number of tasks; ``docs/benchmarks.md`` has the figures.
+    An event takes about 10 us, regardless of the number of tasks (see ``docs/benchmarks.md``).
 
     Attributes:
-        config: as given.
-        ledger: what is durable; to be read only.
-        machines: by name; they count how often each row of their tables fired.
-        is_torn: whether an error came out of the middle of an event. Only a new scheduler can go on then.
+        config: the settings.
+        ledger: the durable state. Callers must not modify it.
+        machines: the state machines by name. They count how often each transition was taken.
+        is_torn: whether an exception interrupted an event and left the state inconsistent. The scheduler must then be
+            replaced.
     """
 
     def __init__(self, config: SchedulerConfig, ledger: Ledger) -> None:
@@ -115,15 +115,15 @@ class Scheduler:
 
     @classmethod
     def recover(cls, config: SchedulerConfig, ledger: Ledger, now_ns: int) -> tuple[Scheduler, list[Action]]:
-        """Makes a scheduler that goes on from a ledger; returns it and the actions to carry out first.
+        """Creates a scheduler that resumes from a ledger. Returns it with the actions to execute first.
 
-        It forgets what was running, because workers register anew. It waits for the workers that hold outputs, and
-        publishes once more the outputs of stages that no other stage reads.
+        Running attempts are not restored, because workers register again. The scheduler waits for the workers that
+        store outputs, and republishes the outputs of final stages.
 
         Args:
-            config: settings; they may differ from those before.
-            ledger: what the one before has left. It belongs to this one from now on.
-            now_ns: the time.
+            config: the settings, which may differ from the previous scheduler's.
+            ledger: the recovered ledger. The new scheduler takes ownership of it.
+            now_ns: the current time.
         """
         scheduler = cls(config, ledger)
         core = scheduler._core
@@ -138,10 +138,11 @@ class Scheduler:
         return scheduler, scheduler._answer()
 
     def handle(self, event: of.Event, now_ns: int) -> list[Action]:
-        """Returns what is to be done about an event. A time before the last one counts as the last one."""
+        """Handles an event and returns the actions to execute. ``now_ns`` is clamped so that time never decreases."""
         core = self._core
         if now_ns > core.now_ns:
             core.now_ns = now_ns
+        # The flag stays set if a handler raises an exception.
         self.is_torn = True
         self._handlers[type(event)](core, event)
         if core.has_new_pending or core.newly_free:
@@ -153,40 +154,40 @@ class Scheduler:
         return self._answer()
 
     def keep(self, record: Loose) -> list[Action]:
-        """Returns what is to be done so that a record is durable on which nothing here depends."""
+        """Journals a record that does not affect scheduling. Returns the actions that make it durable."""
         self._core.journal(record)
         return self._answer()
 
     def snapshot(self) -> bytes:
-        """Returns what is durable, in bytes; a scheduler that recovers from it has the same ledger."""
+        """Returns the serialized ledger. A scheduler that recovers from it has an identical ledger."""
         return encode_ledger(self.ledger)
 
     def outputs(self, inputs: InputRange, holder: str | None = None) -> list[Output]:
-        """Returns the outputs of a range that are there now: all, or those of one holder.
+        """Returns the available outputs in a range of a stage's commit log, optionally only those on ``holder``.
 
-        Of an output that was made again it returns the new one.
+        For a task that was recomputed, the new output is returned.
         """
-        running = self._core.jobs.get(inputs.job)
-        number = None if holder is None else self.ledger.holder_number(holder)
-        if running is None or (number is None and holder is not None):
+        job = self._core.jobs.get(inputs.job)
+        holder_number = None if holder is None else self.ledger.holder_number(holder)
+        if job is None or (holder_number is None and holder is not None):
             return []
-        stage = running.stages[inputs.stage]
+        stage = job.stages[inputs.stage]
         ledger = stage.ledger
         return [
             self._output(stage, task)
             for task in stage.log[inputs.start : inputs.stop]
-            if ledger.attempts[task] != NO_ATTEMPT and (number is None or ledger.holders[task] == number)
+            if ledger.attempts[task] != NO_ATTEMPT and (holder_number is None or ledger.holders[task] == holder_number)
         ]
 
     def output(self, attempt: AttemptId) -> Output | None:
-        """Returns the output of an attempt; None if it is not that of its task, or if the job has ended."""
+        """Returns an attempt's output, or None if it is not the task's committed output or the job has ended."""
         stage = self._core.stage_of(attempt)
         if stage is None or attempt.attempt == NO_ATTEMPT or stage.ledger.attempts[attempt.task] != attempt.attempt:
             return None
         return self._output(stage, attempt.task)
 
     def committed(self, attempt: AttemptId) -> Output | None:
-        """Returns the output that counts of a task, by any of its attempts; None if there is none now."""
+        """Returns the committed output of the task that ``attempt`` belongs to, or None if there is none at present."""
         stage = self._core.stage_of(attempt)
         if stage is None or stage.ledger.attempts[attempt.task] == NO_ATTEMPT:
             return None
@@ -198,6 +199,7 @@ class Scheduler:
         return stage is None or stage.is_done
 
     def _output(self, stage: Stage, task: int) -> Output:
+        """Returns the ledger's description of a committed task's output."""
         ledger = stage.ledger
         holder = stage.ledger.holders[task]
         return Output(
@@ -209,9 +211,9 @@ class Scheduler:
         )
 
     def why_waiting(self, job: str) -> str:
-        """Returns why no worker can take any pending task of a running job, with the nearest miss; empty if one could.
+        """Explains why no worker can run any pending task of a job. Returns an empty string if some worker can.
 
-        It may be asked each second.
+        The text names the worker that comes closest. This is cheap enough to call every second.
         """
         return waiting.why_waiting(self._core, job)
 
@@ -220,63 +222,69 @@ class Scheduler:
         return sum(stage.pending for job in self._core.jobs.values() for stage in job.stages if stage.is_active)
 
     def slots(self, build: str) -> int:
-        """Returns how many attempts of a job that wants a build can run at a time, as far as workers are here."""
-        gone = (workers_of.ABSENT, workers_of.LOST)
-        here = [worker for worker in self._core.workers.values() if worker.state not in gone]
-        return sum(worker.slots for worker in here if build in ("", worker.build))
+        """Returns the total slots of the available workers that have ``build``. An empty build matches all workers."""
+        unavailable_states = (workers_of.ABSENT, workers_of.LOST)
+        available = [worker for worker in self._core.workers.values() if worker.state not in unavailable_states]
+        return sum(worker.slots for worker in available if build in ("", worker.build))
 
     def count_workers(self, build: str) -> int:
-        """Returns how many workers may get attempts of a job that wants a build, as far as they are here."""
-        gone = (workers_of.ABSENT, workers_of.LOST)
+        """Returns how many available, non-evicted workers have ``build``. An empty build matches all workers."""
+        unavailable_states = (workers_of.ABSENT, workers_of.LOST)
         evicted = self.ledger.evicted
-        here = [one for one in self._core.workers.values() if one.state not in gone and one.name not in evicted]
-        return sum(build in ("", worker.build) for worker in here)
+        available = [
+            worker
+            for worker in self._core.workers.values()
+            if worker.state not in unavailable_states and worker.name not in evicted
+        ]
+        return sum(build in ("", worker.build) for worker in available)
 
     def hosts(self) -> dict[str, str]:
-        """Returns the hosts with live workers, and one of these for each."""
-        return {one.host: one.name for one in self._core.workers.values() if one.state == workers_of.LIVE}
+        """Returns a map from each host with a live worker to the name of one such worker."""
+        return {worker.host: worker.name for worker in self._core.workers.values() if worker.state == workers_of.LIVE}
 
     def workers(self) -> list[Worker]:
-        """Returns the workers that are known, by name; to be read only."""
+        """Returns all known workers, sorted by name. Callers must not modify them."""
         return sorted(self._core.workers.values(), key=lambda worker: worker.name)
 
     def runs(self, is_wanted: Callable[[str], bool]) -> bool:
-        """Whether a worker runs an attempt of a job with a wanted name, also one that it was told to stop."""
+        """Whether any job whose name satisfies ``is_wanted`` has an attempt on a worker, even a cancelled one."""
         return any(is_wanted(attempt.job) for worker in self._core.workers.values() for attempt in worker.attempts)
 
-    def quiet_s(self, now_ns: int, most_s: float) -> float:
-        """Returns for how many seconds no task will be ready to be tried again after a failure, and ``most_s`` at most.
+    def quiet_s(self, now_ns: int, max_s: float) -> float:
+        """Returns the seconds until the next retry back-off ends, capped at ``max_s``.
 
-        Then somebody should say that time has passed (:class:`mrcore.scheduler.events.TimePassed`).
+        The caller should send :class:`mrcore.scheduler.events.TimePassed` after that time.
         """
         paused = self._core.paused
-        return min(most_s, max(0, paused[0][0] - now_ns) / 1e9) if paused else most_s
+        return min(max_s, max(0, paused[0][0] - now_ns) / 1e9) if paused else max_s
 
     def has(self, worker: str, attempt: AttemptId) -> bool:
-        """Whether a worker was told to run an attempt that has not ended."""
-        known = self._core.workers.get(worker)
-        return known is not None and attempt in known.attempts
+        """Whether an attempt is assigned to a worker and has not ended."""
+        worker_state = self._core.workers.get(worker)
+        return worker_state is not None and attempt in worker_state.attempts
 
     def is_lost(self, worker: str) -> bool:
-        """Whether a worker's lease has run out and the worker has not come back."""
+        """Whether a worker's lease has expired and the worker has not registered again."""
         return worker in self._core.lost
 
     @property
     def lost_count(self) -> int:
-        """How many leases have run out in this life."""
+        """The number of leases that have expired since this coordinator started."""
         return self._core.lost_count
 
     def _answer(self) -> list[Action]:
+        """Returns the accumulated actions and clears the list."""
         actions = self._core.actions
         self._core.actions = []
         return actions
 
 
 def _finish(core: Core, event: of.AttemptFinished) -> None:
+    """Frees a finished attempt's slot and commits its output, or discards the output if the attempt was cancelled."""
     worker = leases.speaker(core, event.worker, event.generation)
     attempt = worker.attempts.get(event.attempt) if worker is not None else None
     if attempt is None:
-        return  # said twice, or too late to count
+        return  # a duplicate or stale message
     was_running = attempt.state == attempts_of.RUN
     attempt.state = core.attempt.step(attempt.state, attempts_of.FINISHED)
     core.release(attempt)
@@ -287,25 +295,25 @@ def _finish(core: Core, event: of.AttemptFinished) -> None:
 
 
 def _commit(core: Core, attempt: Attempt, event: of.AttemptFinished) -> None:
-    """Commits the first attempt of a task that has finished: its output is the task's output from now on.
+    """Commits a finished attempt, cancels the task's other attempts, and advances the stage and its readers.
 
-    If results are checked, it is the first whose answer enough others have given.
+    If the job verifies tasks, the attempt is committed only if enough other workers have reported the same result.
     """
     stage = attempt.stage
     worker = attempt.worker
-    (name, index, task, number) = attempt.id
+    (job_name, stage_index, task, attempt_number) = attempt.id
     if stage.job.ledger.options.verify_tasks and not verification.hear(core, attempt, event):
         return
-    too_many = _names_beyond(stage, event.counters) if event.counters else 0
-    has_file = event.output_bytes or event.output_check  # else the output is a number in the result
+    exceeded_limit = _names_beyond(stage, event.counters) if event.counters else 0
+    has_file = event.output_bytes or event.output_check  # otherwise the output is just a number in the result
     holder = worker.name if worker.keeps_outputs and has_file else ""
-    counters = {} if too_many else event.counters
+    counters = {} if exceeded_limit else event.counters
     core.journal(
         AttemptCommitted(
-            name,
-            index,
+            job_name,
+            stage_index,
             task,
-            number,
+            attempt_number,
             holder,
             event.output_bytes,
             event.output_check,
@@ -315,12 +323,12 @@ def _commit(core: Core, attempt: Attempt, event: of.AttemptFinished) -> None:
         )
     )
     stage.tasks[task] = core.task.step(stage.tasks[task], COMMIT)
-    twins = stage.running.pop(task)
-    if len(twins) > 1:
-        for twin in twins:
-            if twin is not attempt:
-                core.cancel(twin, CancelReason.TWIN_COMMITTED)
-    if worker.failures:  # only failures in a row count against a worker
+    task_attempts = stage.running.pop(task)
+    if len(task_attempts) > 1:
+        for sibling in task_attempts:
+            if sibling is not attempt:
+                core.cancel(sibling, CancelReason.TWIN_COMMITTED)
+    if worker.failures:  # only consecutive failures count against a worker
         worker.failures.clear()
     if stage.excluded:
         stage.excluded.pop(worker.name, None)
@@ -328,27 +336,30 @@ def _commit(core: Core, attempt: Attempt, event: of.AttemptFinished) -> None:
     stage.committed += 1
     stage.log.append(task)
     stage.durations.append(core.now_ns - speculation.begun(attempt))
-    if too_many:
-        lifecycle.doom(core, stage.job, f"more than {too_many} names of counters: use fewer", attempt.id)
+    if exceeded_limit:
+        lifecycle.doom(
+            core, stage.job, f"the stage has more than {exceeded_limit} distinct counter names: use fewer", attempt.id
+        )
         return
     if stage.is_final:
         stage.job.unpublished += bool(holder)
         core.actions.append(PublishOutput(attempt.id))
-    if stage.readers and not stage.pending:  # as long as tasks here wait for slots, readers need none
-        for reader in stage.readers.copy():  # jobs that end leave it
+    if stage.readers and not stage.pending:  # readers need no slots while this stage has tasks waiting for one
+        for reader in stage.readers.copy():  # copied, because ending a job removes its stages from this list
             lifecycle.check(core, reader)
     if stage.is_done:
         lifecycle.complete(core, stage)
 
 
 def _names_beyond(stage: Stage, counters: Mapping[str, int]) -> int:
-    """Returns how many names of counters a stage may have if these would be more; else 0."""
-    known = stage.ledger.counters
-    most = min(COUNTERS_MAX, COUNTERS_LEAST + COLUMNS_MAX // stage.spec.tasks)
-    return most if len(known) + sum(name not in known for name in counters) > most else 0
+    """Returns the stage's limit on distinct counter names if adding ``counters`` would exceed it, and otherwise 0."""
+    existing = stage.ledger.counters
+    limit = min(COUNTERS_MAX, COUNTERS_LEAST + COLUMNS_MAX // stage.spec.tasks)
+    return limit if len(existing) + sum(name not in existing for name in counters) > limit else 0
 
 
 def _fail(core: Core, event: of.AttemptFailed) -> None:
+    """Frees a failed attempt's slot and, unless the attempt was cancelled, applies the policy for its failure."""
     worker = leases.speaker(core, event.worker, event.generation)
     attempt = worker.attempts.get(event.attempt) if worker is not None else None
     if attempt is None:
@@ -365,11 +376,14 @@ def _fail(core: Core, event: of.AttemptFailed) -> None:
 
 
 def _miss(core: Core, event: of.FetchFailed) -> None:
+    """Handles a fetch failure reported by the coordinator or by a worker's current generation."""
     if not event.worker or leases.speaker(core, event.worker, event.generation) is not None:
         losses.report(core, event)
 
 
 def _pass_time(core: Core, event: of.TimePassed) -> None:
+    """Runs the periodic work: lease expiry, retries, timeouts, speculation and preemption."""
+    # A late tick means that the coordinator itself stalled, which must not expire the workers' leases.
     late_ns = core.now_ns - core.ticked_ns - core.config.tick_ns
     if late_ns > core.config.tick_ns and core.ticked_ns:
         leases.extend(core, late_ns)
@@ -378,7 +392,7 @@ def _pass_time(core: Core, event: of.TimePassed) -> None:
     failures.readmit(core)
     checkers.reassign(core)
     _release_paused(core)
-    if core.free:  # tasks that were kept from a worker for a while, or had no room
+    if core.free:  # retry tasks that were temporarily barred from a worker or did not fit
         core.has_new_pending = True
         placement.place(core)
     if core.now_ns - core.speculated_ns >= core.config.speculation_interval_ns:
@@ -390,6 +404,7 @@ def _pass_time(core: Core, event: of.TimePassed) -> None:
 
 
 def _release_paused(core: Core) -> None:
+    """Requeues the tasks whose retry back-off has elapsed."""
     paused = core.paused
     by_number = {job.number: job for job in core.jobs.values()} if paused else {}
     while paused and paused[0][0] <= core.now_ns:

@@ -1,6 +1,6 @@
 """A stage: the tasks between two shuffles, which read the outputs of the stages before it.
 
-Its tasks are stored as arrays. Their states are here, and their durable state is in :mod:`mrcore.scheduler.ledger`.
+Task state is stored in arrays. The volatile state is here, and the durable state is in :mod:`mrcore.scheduler.ledger`.
 """
 
 from __future__ import annotations
@@ -52,36 +52,36 @@ INPUTS_NEAR, INPUTS_COMPLETE, RESTORED, INPUT_LOST, ALL_COMMITTED, OUTPUT_LOST, 
 )
 
 DURATIONS_MAX = 255
-"""How many durations of a stage are remembered. An attempt is compared with their median."""
+"""How many recent attempt durations a stage keeps. Speculation compares running attempts with their median."""
 
 
 class Stage:
     """A stage of a job that has not ended.
 
     Attributes:
-        job, index, spec, ledger: its job, its place there, its specification, and what is durable of it.
-        sources, readers: the stages that it reads, and those that read it, also of other jobs.
-        is_final: whether no stage of its own job reads it, so that its outputs are the job's.
-        gone: the name of a job that it read and that has ended, so that its tasks cannot run again; or empty.
-        state: one of the table.
-        tasks: state of each task.
-        numbers: how many attempts each task has had in this life of the coordinator.
-        pending, committed, vanished: how many tasks are in these states.
-        running: by task, its attempts that were not told to stop.
-        requeued: tasks that are pending again; some entries are stale.
-        local: by host, the tasks whose input it has; some entries are stale.
-        cursor: tasks before this one have been started, or are in ``requeued``.
-        log: committed tasks in the order of their commits; a task whose output was lost comes again.
-        opened_ns: when the last of its inputs was committed.
-        inputs_sent: length of the sources' logs when attempts were last told of inputs.
-        durations: of the attempts that finished last, in ns.
-        failed_on: by task, the workers that it should not run on, and until when.
-        excluded: by worker with a local fault since its last commit here, until when it gets no tasks of the stage.
-        slow_faults: by task, the workers on which it has met such a fault after a long time.
-        losses: by task, how its output was lost each time that it had to run again.
-        checks: by worker, the pending tasks that wait for it because others have answered them; with an empty name,
-            those that nobody may run now.
-        starved_ns: when it was first seen to have pending tasks and no room for them; 0: it has room.
+        job, index, spec, ledger: the stage's job, its index in the job, its specification and its durable state.
+        sources, readers: the stages that it reads and the stages that read it, including stages of other jobs.
+        is_final: whether no stage of the same job reads it, which makes its outputs the job's outputs.
+        gone: the name of a source job that has ended, or empty. If set, the stage's tasks cannot run again.
+        state: the current state in ``TABLE``.
+        tasks: the state of each task.
+        numbers: how many attempts of each task have started since the coordinator started.
+        pending, committed, vanished: the number of tasks in each of these states.
+        running: the running attempts of each task, excluding cancelled ones.
+        requeued: tasks that have become pending again. May contain stale entries.
+        local: for each host, the tasks whose input it stores. May contain stale entries.
+        cursor: the index at which the search for a new task resumes. Earlier tasks have started or are in a queue.
+        log: committed tasks in commit order. A recomputed task appears again.
+        opened_ns: when the last input was committed.
+        inputs_sent: the total length of the sources' logs when attempts were last notified of inputs.
+        durations: the durations of the most recently finished attempts, in nanoseconds.
+        failed_on: for each task, the workers to avoid and until when.
+        excluded: for each worker with a local fault since its last commit in this stage, when its exclusion ends.
+        slow_faults: for each task, the workers on which it hit a local fault after running for over a lease period.
+        losses: for each task, the output losses that made it run again.
+        checks: for each worker, the pending tasks that it was chosen to verify. Tasks with no eligible worker are under
+            the empty name.
+        starved_ns: when the stage was first seen to have pending tasks and no slot for them; 0 if it is not starved.
     """
 
     __slots__ = (
@@ -120,7 +120,7 @@ class Stage:
         self.index = index
         self.spec = spec
         self.ledger = ledger
-        self.sources = [job.stages[read] for read in spec.reads]
+        self.sources = [job.stages[source_index] for source_index in spec.reads]
         self.readers: list[Stage] = []
         self.is_final = True
         self.gone = ""
@@ -161,35 +161,35 @@ class Stage:
 
     @property
     def is_active(self) -> bool:
-        """Whether its tasks may be started."""
+        """Whether the stage's tasks may be started."""
         return self.state == OPEN or self.state == FETCHING
 
     @property
     def is_done(self) -> bool:
-        """Whether none of its tasks has to run."""
+        """Whether every task is committed, or has lost an output that is no longer needed."""
         return self.committed + self.vanished == self.spec.tasks
 
     def inputs_complete(self) -> bool:
-        """Whether everything that it reads is committed."""
+        """Whether all tasks of all source stages are committed."""
         return all(source.committed == source.spec.tasks for source in self.sources)
 
     def inputs_near(self) -> bool:
-        """Whether its tasks, if it has any, may begin to fetch, because enough of what they read is committed."""
+        """Whether the stage has tasks, and enough of every source is committed for them to start fetching."""
         spec = self.spec
         return spec.tasks > 0 and all(
             source.committed * 100 >= spec.fetch_from_percent * source.spec.tasks for source in self.sources
         )
 
     def is_needed(self) -> bool:
-        """Whether somebody still has to read its outputs: a later stage, or whoever submitted the job.
+        """Whether a later stage or the driver still has to read this stage's outputs.
 
-        Final outputs of a job that is held may be there for other jobs only: then these count alone.
+        If a job has the hold option and other jobs read its final stage, only those readers are considered.
         """
         if self.is_final and not self.job.ledger.options.hold:
             return True
         return not self.readers or any(reader.state != COMPLETE for reader in self.readers)
 
     def task_bytes(self, task: int) -> int:
-        """Returns the size of a task's input; 0: not known."""
+        """Returns the size of a task's input in bytes, or 0 if it is unknown."""
         sizes = self.spec.task_bytes
         return sizes if isinstance(sizes, int) else sizes[task]

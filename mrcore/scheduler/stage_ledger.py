@@ -1,4 +1,4 @@
-"""The ledger of a stage: what is durable of its tasks, as a row over several arrays."""
+"""The durable state of a stage's tasks, stored in parallel arrays."""
 
 from __future__ import annotations
 
@@ -10,27 +10,27 @@ if TYPE_CHECKING:
 
 NO_ATTEMPT = -1
 SHARED = -1
-"""The holder of an output that is on the disk that all workers share."""
+"""The holder number of an output that is on shared storage rather than on a worker's local disk."""
 
 
 class StageLedger:
-    """What is durable of a stage. In each array, the index is the number of the task.
+    """The durable state of a stage. The arrays are indexed by task number.
 
     Attributes:
-        attempts: number of the committed attempt, or NO_ATTEMPT.
-        holders: who holds its output: an index into ``Ledger.holders``, or SHARED.
-        sizes: bytes of its output.
-        checks: XXH3-64 of its output.
-        failures: how many attempts failed, of those that count, since a record was skipped.
-        counters: by name, those of the attempt that was committed last, even if its output was lost since.
-        results: by task, the results of committed attempts that have one.
-        charged: by task and record, how often the task failed on it.
-        skipped: by task, the records that it skips.
-        spent: by task, the attempts that failed and count, and those whose output was lost. They can do nothing more,
-            also if a worker says again how they ended.
-        digests: by task, those of committed outputs, if workers say them.
-        answers: by task, what workers have answered, if results are checked; of a committed task, the answer that
-            counts, once for each worker that gave it.
+        attempts: the number of the committed attempt, or NO_ATTEMPT.
+        holders: the worker that stores the output, as an index into ``Ledger.holders``, or SHARED.
+        sizes: the size of the output in bytes.
+        checks: the XXH3-64 checksum of the output.
+        failures: the number of failures charged to the task since it last skipped a bad record.
+        counters: for each counter name, the values of the last committed attempts, even if their outputs were lost.
+        results: the result of each committed task that has one.
+        charged: the number of failures for each pair of task and input record.
+        skipped: the input records that each task skips.
+        spent: for each task, the attempts that were charged with a failure or whose output was lost. They are ignored
+            if a worker reports their outcome again.
+        digests: the digest of each committed output, if workers report digests.
+        answers: if tasks are verified, the results that workers reported for each task. A committed task keeps only the
+            accepted answer, once per worker that gave it.
     """
 
     __slots__ = (
@@ -53,7 +53,7 @@ class StageLedger:
         self.answers: dict[int, list[AnswerGiven]] = {}
 
     def column(self, name: str) -> array[int]:
-        """Returns a counter's values for all tasks; a new counter is 0 for each."""
+        """Returns a counter's array of per-task values, creating it filled with zeros if the counter is new."""
         column = self.counters.get(name)
         if column is None:
             column = array("q", [0]) * len(self.attempts)
@@ -61,9 +61,9 @@ class StageLedger:
         return column
 
     def settle(self, task: int, attempt: int) -> None:
-        """Keeps of a task's answers that of the committed attempt, once for each worker that gave it."""
+        """Drops a task's verification answers, except one per worker that agrees with the committed ``attempt``."""
         answers = self.answers.pop(task, [])
-        right = next((one.digest for one in answers if one.attempt == attempt), None)
-        if right is not None:
-            agreeing = {one.worker: one for one in reversed(answers) if one.digest == right}
+        accepted_digest = next((answer.digest for answer in answers if answer.attempt == attempt), None)
+        if accepted_digest is not None:
+            agreeing = {answer.worker: answer for answer in reversed(answers) if answer.digest == accepted_digest}
             self.answers[task] = list(reversed(agreeing.values()))

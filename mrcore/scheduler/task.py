@@ -1,7 +1,7 @@
 """A task: one part of a stage, which needs one committed attempt.
 
-Tasks are not objects, because there may be millions. The state of a task is a byte in its stage's array, and everything
-else about it stands in other arrays at the same index (:class:`mrcore.scheduler.stage.Stage`,
+Tasks are not objects, because there may be millions. A task's state is one byte in an array of its stage, and its other
+fields are at the same index in parallel arrays (:class:`mrcore.scheduler.stage.Stage`,
 :class:`mrcore.scheduler.ledger.StageLedger`).
 """
 

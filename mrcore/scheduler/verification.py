@@ -1,19 +1,20 @@
-"""Verification: the output of a task counts when G + 1 different workers have given the same answer.
+"""Task verification: an output is committed only when G + 1 different workers have given the same answer.
 
-A job asks for it with ``JobOptions.verify_tasks``, which is G. An answer is all that an attempt says of its task: a
-digest of the output, its size, the counters and the result. Each answer is a record, so that nobody can change his own
-after a crash, and its output is removed. Then another worker runs the task (:mod:`mrcore.scheduler.checkers`). The
-attempt whose answer makes it G + 1 is committed, so the holder of an output is always one that agrees.
+G is ``JobOptions.verify_tasks``. An *answer* is everything that an attempt reports: the output's digest and size, the
+counters and the result. Each answer is journaled, so that a worker cannot change it after a crash. Until the quorum of
+G + 1 is reached, the output is discarded and another worker runs the task (:mod:`mrcore.scheduler.checkers`). The
+attempt that completes the quorum is committed, so an output is always stored on a worker of the quorum.
 
-If two answers differ, somebody is wrong, or the task gives another result each time. These are told apart by counting.
-Assume that the function is deterministic and that at most G workers are wrong. Then one answer is right, and whoever
-gave another one is wrong. If that makes more than G wrong workers whichever answer is right, together with those that
-this job has evicted already, the assumption does not hold: the job fails with a line that names the task, and the
-workers that it has evicted get work again. It follows that G workers can neither have a wrong output committed nor make
-the job fail in this way, and that 2 G + 1 answers always decide.
+If two answers differ, either a worker is faulty or the task is nondeterministic. Counting distinguishes the two cases.
+Assume that the task is deterministic and that at most G workers are faulty. Then one answer is correct, and every
+worker that gave a different answer is faulty. If every choice of the correct answer implies more than G faulty workers,
+including those that this job has already evicted, the assumption is false: the job fails with a message that names the
+task, and the workers that it evicted are readmitted. It follows that G workers can neither get a wrong output committed
+nor fail the job in this way, and that 2 G + 1 answers always decide.
 
-Otherwise, a worker that gave another answer than G + 1 others is evicted: it gets no work of any job any more. The
-record has both answers. What it holds stays valid, because others have agreed to it, and readers check what they get.
+Otherwise, a worker that disagrees with a quorum is evicted and gets no more tasks of any job. The eviction record
+contains both answers. The outputs stored on that worker stay valid, because other workers agreed on them and readers
+verify the bytes that they fetch.
 """
 
 from __future__ import annotations
@@ -37,55 +38,68 @@ if TYPE_CHECKING:
 
 
 def digest_of(event: AttemptFinished) -> bytes:
-    """Returns the digest of an answer: 32 bytes, BLAKE2b of all that counts of it."""
+    """Returns a 32-byte BLAKE2b digest of an attempt's output size, checksums, counters and result."""
     counters = sorted(event.counters.items())
-    said = (event.output_bytes, event.output_check, event.output_digest, counters, event.result)
-    return hashlib.blake2b(msgspec.msgpack.encode(said), digest_size=32).digest()
+    fields = (event.output_bytes, event.output_check, event.output_digest, counters, event.result)
+    return hashlib.blake2b(msgspec.msgpack.encode(fields), digest_size=32).digest()
 
 
 def hear(core: Core, attempt: Attempt, event: AttemptFinished) -> bool:
-    """Takes the answer of an attempt that has finished; returns whether its output may be committed."""
-    (name, index, task, number) = attempt.id
+    """Journals a finished attempt's result and compares it with the results of other workers.
+
+    Returns True if a quorum agrees with the result, so that the attempt may be committed. Otherwise the task is
+    requeued, or the job fails if the task appears to be nondeterministic. Workers that contradict a quorum are evicted.
+    """
+    (job_name, stage_index, task, number) = attempt.id
     worker = attempt.worker
     ledger = core.ledger
-    said = digest_of(event)
-    lot = draw_lot(ledger.lot, core.now_ns)
-    core.journal(AnswerGiven(name, index, task, number, worker.name, worker.host, said, event.output_digest, lot))
+    answer_digest = digest_of(event)
+    seed = draw_lot(ledger.lot, core.now_ns)
+    core.journal(
+        AnswerGiven(
+            job_name, stage_index, task, number, worker.name, worker.host, answer_digest, event.output_digest, seed
+        )
+    )
     answers = agreeing(attempt.stage.ledger.answers[task])
-    further = attempt.stage.job.ledger.options.verify_tasks
-    right = next((digest for digest, workers in answers.items() if len(workers) > further), None)
-    evicted = [one for one, record in ledger.evicted.items() if record.job == name]
-    wrong = [[*evicted, *_differing(answers, digest)] for digest in (answers if right is None else [right])]
-    if min(len(dict.fromkeys(some)) for some in wrong) > further:
+    faulty_max = attempt.stage.job.ledger.options.verify_tasks
+    quorum_digest = next((digest for digest, workers in answers.items() if len(workers) > faulty_max), None)
+    evicted = [one for one, record in ledger.evicted.items() if record.job == job_name]
+    wrong = [
+        [*evicted, *_differing(answers, digest)] for digest in (answers if quorum_digest is None else [quorum_digest])
+    ]
+    if min(len(dict.fromkeys(some)) for some in wrong) > faulty_max:
         _set_aside(core, attempt)
         _give_up(core, attempt, answers, evicted)
         return False
-    if right is not None:
-        for one, (digest, number) in _differing(answers, right).items():
-            others = tuple([(number, other) for other, number in answers[right].items()])
-            _evict(core, WorkerEvicted(one, name, index, task, number, digest, right, others))
-    if said != right:
+    if quorum_digest is not None:
+        for dissenter, (digest, number) in _differing(answers, quorum_digest).items():
+            quorum = tuple([(number, member) for member, number in answers[quorum_digest].items()])
+            _evict(core, WorkerEvicted(dissenter, job_name, stage_index, task, number, digest, quorum_digest, quorum))
+    if answer_digest != quorum_digest:
         _set_aside(core, attempt)
-    return said == right
+    return answer_digest == quorum_digest
 
 
-def _differing(answers: dict[bytes, dict[str, int]], right: bytes) -> dict[str, tuple[bytes, int]]:
-    """Returns the workers that gave another answer than ``right``, with that answer and the attempt."""
+def _differing(answers: dict[bytes, dict[str, int]], expected_digest: bytes) -> dict[str, tuple[bytes, int]]:
+    """Returns (digest, attempt number) for each worker whose answer differs from ``expected_digest``."""
     return {
         worker: (digest, number)
         for digest, workers in answers.items()
-        if digest != right
+        if digest != expected_digest
         for worker, number in workers.items()
     }
 
 
 def _set_aside(core: Core, attempt: Attempt) -> None:
-    """Has a task run again whose answer is noted. The output is not needed: the last one that agrees has another."""
+    """Requeues a task whose result is not confirmed yet, and cancels its other attempts.
+
+    The output is discarded, because the attempt that completes the quorum produces its own.
+    """
     stage = attempt.stage
     task = attempt.id.task
-    for twin in [one for one in stage.running[task] if one is not attempt]:
-        core.forget(twin)
-        core.cancel(twin, CancelReason.TWIN_COMMITTED)
+    for sibling in [running for running in stage.running[task] if running is not attempt]:
+        core.forget(sibling)
+        core.cancel(sibling, CancelReason.TWIN_COMMITTED)
     attempt.worker.failures.clear()
     stage.durations.append(core.now_ns - speculation.begun(attempt))
     core.put_back(attempt)
@@ -93,7 +107,7 @@ def _set_aside(core: Core, attempt: Attempt) -> None:
 
 
 def _evict(core: Core, record: WorkerEvicted) -> None:
-    """Gives a worker no work any more, and has others do what it does now."""
+    """Journals an eviction, bans the worker and requeues its running attempts."""
     if record.worker in core.ledger.evicted:
         return
     core.journal(record)
@@ -107,17 +121,17 @@ def _evict(core: Core, record: WorkerEvicted) -> None:
 
 
 def _give_up(core: Core, attempt: Attempt, answers: dict[bytes, dict[str, int]], evicted: list[str]) -> None:
-    """Fails a job whose task gives another result each time, and gives work again to those who were blamed for it."""
+    """Fails a job whose task is nondeterministic, and readmits the workers that the job has evicted."""
     job = attempt.stage.job
-    for one in evicted:
-        core.journal(WorkerReadmitted(one, job.ledger.name))
-        if (worker := core.workers.get(one)) is not None:
+    for worker_name in evicted:
+        core.journal(WorkerReadmitted(worker_name, job.ledger.name))
+        if (worker := core.workers.get(worker_name)) is not None:
             failures.pardon(core, worker)
-    who = ", ".join(dict.fromkeys([one for workers in answers.values() for one in workers]))
-    before = f", and {', '.join(evicted)} had differed before" if evicted else ""
+    worker_names = ", ".join(dict.fromkeys([worker_name for workers in answers.values() for worker_name in workers]))
+    evicted_note = f", and {', '.join(evicted)} had differed before" if evicted else ""
     text = (
-        f"gives another result each time: {who} do not agree{before}: make its function deterministic, or run the job "
-        "without --verify-tasks; if it is, more workers are wrong than "
-        f"--verify-tasks {job.ledger.options.verify_tasks} protects from"
+        f"the task gives a different result each time: {worker_names} do not agree{evicted_note}: make its function "
+        "deterministic, or run the job without --verify-tasks; if it is already deterministic, more workers are "
+        f"faulty than --verify-tasks {job.ledger.options.verify_tasks} tolerates"
     )
     doom(core, job, text, attempt.id)

@@ -1,7 +1,7 @@
-"""Why a job waits, in words: what its tasks need, and which worker comes nearest to that.
+"""Explains to the user why a job cannot run: what its tasks require, and which worker comes closest.
 
-A job whose tasks wait for a free slot is not told of here: it only has to be patient. These functions decide nothing.
-They cost next to nothing while some live worker is large enough, and otherwise one pass over the workers.
+A job that merely waits for a free slot gets no explanation. These functions do not affect scheduling. They return as
+soon as they find a live worker that is large enough, and otherwise make one pass over the workers.
 """
 
 from __future__ import annotations
@@ -19,32 +19,37 @@ _MIB = 1 << 20
 
 
 def _why_unchecked(job: Job) -> str:
-    """Returns why nobody can check the results of tasks, if all that is left to start are such tasks; else empty."""
+    """Returns an explanation if every pending task lacks a worker to verify its result, or else an empty string."""
     unchecked = [(stage, task) for stage in job.stages for task in stage.checks.get("", ())]
     if not unchecked or len(unchecked) < sum(stage.pending for stage in job.stages if stage.is_active):
         return ""
     stage, task = unchecked[0]
-    answers = dict.fromkeys([one.digest for one in stage.ledger.answers[task]])
-    said = "gave different results" if len(answers) > 1 else "ran it"
-    who = ", ".join(dict.fromkeys([one.worker for one in stage.ledger.answers[task]]))
-    return f"task {stage.index}/{task} needs one more worker that has not run it, to check its result: {who} {said}"
+    digests = dict.fromkeys([answer.digest for answer in stage.ledger.answers[task]])
+    outcome = "gave different results" if len(digests) > 1 else "ran it"
+    worker_names = ", ".join(dict.fromkeys([answer.worker for answer in stage.ledger.answers[task]]))
+    return (
+        f"task {stage.index}/{task} needs one more worker that has not run it, to check its result: {worker_names} "
+        f"{outcome}"
+    )
 
 
 class _Need(NamedTuple):
+    """The build and resources that a task requires of a worker."""
+
     build: str
     memory_bytes: int
     cpu_milli: int
 
 
 def why_waiting(core: Core, name: str) -> str:
-    """Returns why no worker can take any pending task of a running job; empty if one could."""
+    """Explains why no worker can run any pending task of a job. Returns an empty string if some worker can."""
     job = core.jobs.get(name)
     if job is None:
         return ""
-    if why := _why_unchecked(job):
-        return why
+    if reason := _why_unchecked(job):
+        return reason
     build = job.ledger.options.build
-    needs = dict.fromkeys(  # stages are often alike
+    needs = dict.fromkeys(  # deduplicated, since stages often have the same requirements
         _Need(build, stage.spec.memory_bytes, stage.spec.cpu_milli)
         for stage in job.stages
         if stage.pending and stage.is_active
@@ -65,7 +70,11 @@ def why_waiting(core: Core, name: str) -> str:
 
 
 def _distance(worker: Worker, need: _Need) -> tuple[int, int]:
-    """Returns how far a worker is from taking a task: by kind, the worst first, then by what it lacks."""
+    """Returns a sort key for how far a worker is from meeting a task's requirements; (0, 0) if it meets them.
+
+    The first element ranks the obstacle: 4 for the build, 3 for memory, 2 for CPU, 1 for a worker that is not live. The
+    second is the shortfall. Among builds, a later first mismatch counts as closer.
+    """
     if need.build not in ("", worker.build):
         same = next((at for at, (a, b) in enumerate(zip(need.build, worker.build, strict=False)) if a != b), 0)
         return 4, -same
@@ -77,19 +86,23 @@ def _distance(worker: Worker, need: _Need) -> tuple[int, int]:
 
 
 def _say(worker: Worker, need: _Need) -> str:
+    """Returns a message that explains why ``worker``, the closest match, cannot run a task that requires ``need``."""
     name = worker.name
     if need.build not in ("", worker.build):
-        return f"no worker has its build, {need.build}: {name} has {worker.build or 'none that it names'}"
+        return f"no worker has its build, {need.build}: {name} has {worker.build or 'not reported a build'}"
     if worker.memory_bytes < need.memory_bytes:
-        wanted_mib = -(-need.memory_bytes // _MIB)
-        there_mib = worker.memory_bytes // _MIB
-        return f"no worker has enough memory: a task needs {wanted_mib:,} MiB, and {name} has {there_mib:,}"
+        required_mib = -(-need.memory_bytes // _MIB)
+        available_mib = worker.memory_bytes // _MIB
+        return f"no worker has enough memory: a task needs {required_mib:,} MiB, and {name} has {available_mib:,}"
     if worker.cpu_milli < need.cpu_milli:
-        wanted = f"{need.cpu_milli / 1000:g}"
-        there = f"{worker.cpu_milli / 1000:g}"
-        return f"no worker has enough processors: a task needs {wanted}, and {name} has {there}"
+        required_cpus = f"{need.cpu_milli / 1000:g}"
+        available_cpus = f"{worker.cpu_milli / 1000:g}"
+        return f"no worker has enough processors: a task needs {required_cpus}, and {name} has {available_cpus}"
     if worker.state == workers_of.AVOIDED:
-        return f"all workers that could take its tasks are avoided for a time, as {name}: attempts kept failing there"
+        return (
+            f"all workers that could take its tasks, such as {name}, are temporarily avoided: attempts kept failing "
+            "there"
+        )
     if worker.state == workers_of.DRAINING:
-        return f"all workers that could take its tasks are about to leave, as {name}"
-    return f"all workers that could take its tasks have lost their connection, as {name}"
+        return f"all workers that could take its tasks, such as {name}, are about to leave"
+    return f"all workers that could take its tasks, such as {name}, have lost their connection"

@@ -1,9 +1,9 @@
-"""A worker as the scheduler knows it: a lease that its heartbeats renew.
+"""The scheduler's view of a worker: a lease that heartbeats renew.
 
-A worker has a name and a generation. Each connection has a generation of its own: a worker that connects anew registers
-anew, and messages under the old generation no longer count. This keeps out a worker that was taken for dead and comes
-back. If the worker comes back within its lease, it may go on with its attempts (:mod:`mrcore.scheduler.resumption`);
-otherwise they are over. The outputs on its disk belong to the name, not to a generation.
+A worker has a name and a generation. Each time it connects, it registers and gets a new generation, after which
+messages with the old generation are ignored. This fences off a worker that was presumed dead and comes back. A worker
+that reconnects within its lease may continue its attempts (:mod:`mrcore.scheduler.resumption`); otherwise they are
+lost. The outputs on its disk belong to the name, not to a generation.
 """
 
 from __future__ import annotations
@@ -56,32 +56,33 @@ HEARD, EXCLUDED, DRAINED, SILENT, ENDED, CUT_OFF, REGISTERED, READMITTED = map(
     TABLE.event, ("heard", "excluded", "drained", "silent", "ended", "link lost", "registered", "readmitted")
 )
 GONE = (SUSPENDED, ABSENT, LOST)
-"""States in which nothing that is said under the worker's generation counts."""
+"""States in which messages from the worker's generation are ignored."""
 
 LIFE_SHIFT = 32
-"""Bits for the generations of one life: one coordinator can take 2**32 registrations."""
+"""A generation has the coordinator's incarnation number above this many bits, which allows 2**32 registrations each."""
 
 
 class Worker:
     """One generation of a worker.
 
     Attributes:
-        name: the same in all generations.
-        generation: rises with each registration of any worker; 0 for one that the journal names and that has not
-            registered yet.
-        resumed: the last generation that it had heard of when it registered; 0: none.
-        host: where it runs; tasks prefer hosts that have their input.
-        build: what it runs tasks with, such as versions of mrcore and Python.
-        keeps_outputs: whether its outputs are on its own disk, and lost with it.
-        slots, memory_bytes, cpu_milli: what its attempts may have together.
-        free_slots, free_memory_bytes, free_cpu_milli: what new attempts may have.
-        attempts: those that hold a slot.
-        expires_ns: when its lease is over.
-        idle_ns: when it last ended a task whose input was on its host, or on none, and was there.
-        state: one of the table.
-        failures: for each attempt that failed since one finished, its task.
-        avoidances: how often it was avoided since it registered.
-        avoided_until_ns: when it gets work again.
+        name: the worker's name, which is stable across generations.
+    generation: increases with each registration of any worker; 0 for a worker that is known from the journal but has
+    not registered yet.
+    resumed: the last generation that the worker knew of when it registered, or 0.
+    host: the host that it runs on. Tasks prefer hosts that store their input.
+    build: identifies its software, such as the versions of mrcore and Python.
+    keeps_outputs: whether outputs are stored on its local disk, and are therefore lost with it.
+    slots, memory_bytes, cpu_milli: its total capacity.
+    free_slots, free_memory_bytes, free_cpu_milli: the capacity available to new attempts.
+    attempts: the attempts that occupy a slot.
+    expires_ns: when its lease expires.
+    idle_ns: when it last ended a task whose inputs were complete, and either local or without a preferred host. Delay
+    scheduling measures the wait from this time.
+    state: the current state in ``TABLE``.
+    failures: the task of each attempt that has failed since the last successful one.
+    avoidances: how many times it has been avoided since it registered.
+    avoided_until_ns: when an avoided worker gets tasks again.
     """
 
     __slots__ = (
