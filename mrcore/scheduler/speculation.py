@@ -48,13 +48,12 @@ def _double_slow(core: Core, stage: Stage) -> None:
     if stage.committed < min_committed or len(stage.durations) < min_samples:
         return
     median_ns = sorted(stage.durations)[len(stage.durations) // 2]
-    slow = [
-        (left_ns, attempts[0])
-        for attempts in stage.running.values()
-        if len(attempts) == 1
-        and stage.numbers[attempts[0].id.task] < ATTEMPTS_PER_LIFE
-        and (left_ns := _left_if_slow(core, stage, attempts[0], median_ns))
-    ]
+    slow: list[tuple[int, Attempt]] = []
+    for attempts in stage.running.values():
+        if len(attempts) == 1 and stage.numbers[attempts[0].id.task] < ATTEMPTS_PER_LIFE:
+            remaining_ns = _left_if_slow(core, stage, attempts[0], median_ns)
+            if remaining_ns:
+                slow.append((remaining_ns, attempts[0]))
     free_workers = [worker for worker in core.free.values() if fits(stage, worker)] if slow else []
     slow.sort(key=lambda entry: (-entry[0], entry[1].id))
     for _, attempt in slow:

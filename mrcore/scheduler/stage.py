@@ -154,10 +154,12 @@ class Stage:
         self.slow_faults: dict[int, set[str]] = {}
         self.losses: dict[int, list[Loss]] = {}
         self.checks: dict[str, deque[int]] = {}
-        for task in ledger.answers if self.pending else ():
-            if self.tasks[task] == tasks_of.PENDING:
-                self.checks.setdefault("", deque()).append(task)
-                self.failed_on[task] = {}  # so that nobody takes it for a new one
+        if self.pending:
+            # Requeue the verifications that an earlier coordinator left unfinished.
+            for task in ledger.answers:
+                if self.tasks[task] == tasks_of.PENDING:
+                    self.checks.setdefault("", deque()).append(task)
+                    self.failed_on[task] = {}  # keeps placement from treating it as a new task
 
     @property
     def is_active(self) -> bool:

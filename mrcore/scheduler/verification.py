@@ -63,11 +63,11 @@ def hear(core: Core, attempt: Attempt, event: AttemptFinished) -> bool:
     answers = agreeing(attempt.stage.ledger.answers[task])
     faulty_max = attempt.stage.job.ledger.options.verify_tasks
     quorum_digest = next((digest for digest, workers in answers.items() if len(workers) > faulty_max), None)
-    evicted = [one for one, record in ledger.evicted.items() if record.job == job_name]
-    wrong = [
-        [*evicted, *_differing(answers, digest)] for digest in (answers if quorum_digest is None else [quorum_digest])
-    ]
-    if min(len(dict.fromkeys(some)) for some in wrong) > faulty_max:
+    evicted = [worker_name for worker_name, record in ledger.evicted.items() if record.job == job_name]
+    # For each answer that could be correct, count the workers that would then be faulty.
+    candidates = list(answers) if quorum_digest is None else [quorum_digest]
+    faulty_counts = [len(dict.fromkeys([*evicted, *_differing(answers, digest)])) for digest in candidates]
+    if min(faulty_counts) > faulty_max:
         _set_aside(core, attempt)
         _give_up(core, attempt, answers, evicted)
         return False
@@ -112,12 +112,13 @@ def _evict(core: Core, record: WorkerEvicted) -> None:
         return
     core.journal(record)
     worker = core.workers.get(record.worker)
-    for attempt in list(worker.attempts.values()) if worker is not None else ():
+    if worker is None:
+        return
+    for attempt in list(worker.attempts.values()):
         if attempt.state == attempts_of.RUN:
             core.put_back(attempt)
             core.cancel(attempt, CancelReason.MOVED)
-    if worker is not None:
-        failures.ban(core, worker)
+    failures.ban(core, worker)
 
 
 def _give_up(core: Core, attempt: Attempt, answers: dict[bytes, dict[str, int]], evicted: list[str]) -> None:

@@ -76,8 +76,10 @@ def _distance(worker: Worker, need: _Need) -> tuple[int, int]:
     second is the shortfall. Among builds, a later first mismatch counts as closer.
     """
     if need.build not in ("", worker.build):
-        same = next((at for at, (a, b) in enumerate(zip(need.build, worker.build, strict=False)) if a != b), 0)
-        return 4, -same
+        for position, (required, actual) in enumerate(zip(need.build, worker.build, strict=False)):
+            if required != actual:
+                return 4, -position
+        return 4, 0
     if worker.memory_bytes < need.memory_bytes:
         return 3, need.memory_bytes - worker.memory_bytes
     if worker.cpu_milli < need.cpu_milli:
