@@ -1,9 +1,9 @@
-/* Compresses prefix words (mr_key.h) into short codes that keep their order, so that a radix sort needs two passes.
+/* Compresses prefix words (mr_key.h) into short order-preserving codes, so that a radix sort needs two passes.
  *
- * Keys use few of the 256 values of a byte: digits, letters, or just two or three where a range of keys begins. A
- * sample shows which values occur at each position. A word's code is the mixed-radix number of the ranks of its bytes
- * among these, as far as MR_WORD_CODE_BITS hold it. A byte that the sample lacks gets the lowest code of the next
- * greater one.
+ * Keys use few of a byte's 256 values: digits, letters, or just two or three values in the first bytes of a key range.
+ * A sample shows which values occur at each position. A word's code is a mixed-radix number: each digit is the rank of
+ * a byte among the sampled values of its position, for as many positions as fit in MR_WORD_CODE_BITS. A byte value that
+ * is not in the sample gets the lowest code of the next greater sampled value.
  *
  * Invariant, for any words and any sample: a < b implies code(a) <= code(b). So only ties have to be sorted again.
  */
@@ -12,17 +12,18 @@
 
 #include "base/mr_key.h"
 
+/* Width of a code in bits, short enough for two radix sort passes. */
 #define MR_WORD_CODE_BITS 22
-#define MR_WORD_CODE_UNSEEN (1u << 28) /* added to the term of a byte that the sample lacks */
+#define MR_WORD_CODE_UNSEEN (1u << 28) /* added to the term of a byte value that is not in the sample */
 
 typedef struct {
-    uint32_t term[MR_WORD_BYTES][256]; /* what a byte adds to the code, by position and value */
+    uint32_t term[MR_WORD_BYTES][256]; /* a byte's contribution to the code, by position and value */
 } mr_word_code;
 
-/* Makes the code of n > 0 sampled words. */
+/* Builds the code table from n > 0 sampled words. */
 void mr_word_code_make(mr_word_code *code, const uint64_t *sample, size_t n);
 
-/* Does what mr_word_code_of() does, for a word with a byte that the sample lacks. */
+/* Returns the code of a word that has a byte value not in the sample. This is the slow path of mr_word_code_of(). */
 uint32_t mr_word_code_of_unseen(const mr_word_code *code, uint64_t word);
 
 /* Returns the code of a word. It takes the address, because loading single bytes is faster than shifting them out. */

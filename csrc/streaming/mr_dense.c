@@ -5,32 +5,36 @@
 #include "values/mr_ordered.h"
 #include "shuffle/mr_record.h"
 
-static uint64_t *group_at(const mr_dense *table, uint64_t number)
+/* Returns a group's row of aggregate states. Its first word is the row count. */
+static uint64_t *group_at(const mr_dense *table, uint64_t index)
 {
-    return table->groups + number * table->states->words;
+    return table->groups + index * table->states->words;
 }
 
-/* Returns where the group of key 0 would be, modulo 2^64. */
-static uint64_t base_of(const mr_dense *table)
+/* Returns the address that the group of key 0 would have, modulo 2^64. */
+static uint64_t base_address(const mr_dense *table)
 {
     return (uint64_t)(uintptr_t)table->groups - (uint64_t)table->first * table->states->words * sizeof *table->groups;
 }
 
-/* Sets the groups of all rows. Returns the greatest distance of a key from `first`, modulo 2^64. */
+/* Sets groups[i] to the address of row i's group, and prefetches it. Rows with a time before `border` use the table at
+ * base[0], and the others the table at base[1]. Returns the maximum of key - first, modulo 2^64, which the caller must
+ * check before it uses the addresses. */
 static uint64_t find_groups(const uint64_t base[2], uint64_t first, uint64_t stride, const uint64_t *keys,
-                            const uint64_t *times, int64_t border, size_t rows, uint64_t **found)
+                            const uint64_t *times, int64_t border, size_t rows, uint64_t **groups)
 {
-    uint64_t most = 0;
+    uint64_t max_offset = 0;
     for (size_t i = 0; i < rows; i++) {
         uint64_t start = times ? base[(int64_t)times[i] >= border] : base[1];
-        found[i] = (uint64_t *)(uintptr_t)(start + keys[i] * stride);
-        __builtin_prefetch(found[i], 1);
-        most = keys[i] - first > most ? keys[i] - first : most;
+        groups[i] = (uint64_t *)(uintptr_t)(start + keys[i] * stride);
+        __builtin_prefetch(groups[i], 1);
+        max_offset = keys[i] - first > max_offset ? keys[i] - first : max_offset;
     }
-    return most;
+    return max_offset;
 }
 
-static int has_room(const mr_dense *table, const mr_column *columns, size_t rows)
+/* Returns whether the arena is large enough to add the batch in the worst case. */
+static int arena_has_space(const mr_dense *table, const mr_column *columns, size_t rows)
 {
     size_t words = 0;
     for (uint32_t s = 1; s < table->states->count; s++)
@@ -43,34 +47,36 @@ int mr_dense_add(mr_dense *table, mr_dense *older, const uint64_t *times, int64_
 {
     const mr_column *key = &columns[table->by];
     const mr_states *states = table->states;
-    uint64_t base[2] = {base_of(older ? older : table), base_of(table)}, stride = states->words * sizeof *table->groups;
+    uint64_t base[2] = {base_address(older ? older : table), base_address(table)},
+             stride = states->words * sizeof *table->groups;
     int64_t first = table->first, end = first + (int64_t)table->range;
-    uint64_t *found[MR_BATCH];
+    uint64_t *groups[MR_BATCH];
+    /* With two tables, every key must be in both key ranges. */
     if (older) {
         int64_t older_end = older->first + (int64_t)older->range;
         first = older->first > first ? older->first : first;
         end = older_end < end ? older_end : end;
     }
-    if (key->nulls || first >= end || !has_room(table, columns, rows))
+    if (key->nulls || first >= end || !arena_has_space(table, columns, rows))
         return 0;
-    uint64_t most = older ? find_groups(base, (uint64_t)first, stride, key->numbers, times, border, rows, found)
-                          : find_groups(base, (uint64_t)first, stride, key->numbers, 0, 0, rows, found);
-    if (most >= (uint64_t)(end - first))
+    uint64_t max_offset = older ? find_groups(base, (uint64_t)first, stride, key->numbers, times, border, rows, groups)
+                                : find_groups(base, (uint64_t)first, stride, key->numbers, 0, 0, rows, groups);
+    if (max_offset >= (uint64_t)(end - first))
         return 0;
     for (uint32_t s = 0; s < states->count; s++)
-        mr_state_add(&states->state[s], columns, found, 0, rows, &table->arena);
+        mr_state_add(&states->state[s], columns, groups, 0, rows, &table->arena);
     return 1;
 }
 
-uint64_t mr_dense_count(const mr_dense *table, int64_t *least, int64_t *most)
+uint64_t mr_dense_count(const mr_dense *table, int64_t *min_key, int64_t *max_key)
 {
     uint64_t count = 0;
     for (uint64_t n = 0; n < table->range; n++) {
         if (!*group_at(table, n))
             continue;
-        *most = table->first + (int64_t)n;
+        *max_key = table->first + (int64_t)n;
         if (!count++)
-            *least = *most;
+            *min_key = *max_key;
     }
     return count;
 }
@@ -82,52 +88,52 @@ int mr_dense_join(mr_dense *table, const mr_dense *other)
         const uint64_t *group = group_at(other, n);
         if (!*group)
             continue;
-        uint64_t place = (uint64_t)(other->first + (int64_t)n) - (uint64_t)table->first;
-        if (place >= table->range || states->limbs > (size_t)(table->arena.end - table->arena.at))
+        uint64_t index = (uint64_t)(other->first + (int64_t)n) - (uint64_t)table->first;
+        if (index >= table->range || states->limbs > (size_t)(table->arena.end - table->arena.at))
             return 0;
-        mr_states_join(states, group, group_at(table, place), &table->arena);
+        mr_states_join(states, group, group_at(table, index), &table->arena);
     }
     return 1;
 }
 
-size_t mr_dense_records(const mr_dense *table, uint64_t *next, uint8_t *out, size_t room)
+size_t mr_dense_records(const mr_dense *table, uint64_t *next, uint8_t *out, size_t capacity)
 {
-    uint8_t *at = out, key[MR_ORDERED_NUMBER_MAX];
+    uint8_t *cursor = out, key[MR_ORDERED_NUMBER_MAX];
     for (; *next < table->range; ++*next) {
         const uint64_t *group = group_at(table, *next);
         if (!*group)
             continue;
-        size_t most = mr_states_size(table->states, group) + MR_ORDERED_NUMBER_MAX + MR_RECORD_OVERHEAD;
-        if (most > room - (size_t)(at - out))
+        size_t max_size = mr_states_size(table->states, group) + MR_ORDERED_NUMBER_MAX + MR_RECORD_OVERHEAD;
+        if (max_size > capacity - (size_t)(cursor - out))
             break;
         size_t key_size = (size_t)(mr_ordered_put_int(key, table->first + (int64_t)*next) - key);
-        *at++ = (uint8_t)key_size;
-        memcpy(at, key, MR_ORDERED_NUMBER_MAX);
-        at += key_size;
-        /* The size of the states takes a byte, or more: then they move. */
-        uint8_t *end = mr_states_encode(table->states, group, at + 1);
-        size_t size = (size_t)(end - at) - 1;
+        *cursor++ = (uint8_t)key_size;
+        memcpy(cursor, key, MR_ORDERED_NUMBER_MAX);
+        cursor += key_size;
+        /* Reserve one byte for the varint size of the states, and move them if the size turns out to need more. */
+        uint8_t *end = mr_states_encode(table->states, group, cursor + 1);
+        size_t size = (size_t)(end - cursor) - 1;
         if (size >= 0x80) {
             uint8_t length[10], *length_end = mr_varint_put(length, size);
             size_t length_size = (size_t)(length_end - length);
-            memmove(at + length_size, at + 1, size);
-            memcpy(at, length, length_size);
-            at += length_size + size;
+            memmove(cursor + length_size, cursor + 1, size);
+            memcpy(cursor, length, length_size);
+            cursor += length_size + size;
             continue;
         }
-        *at = (uint8_t)size;
-        at = end;
+        *cursor = (uint8_t)size;
+        cursor = end;
     }
-    return (size_t)(at - out);
+    return (size_t)(cursor - out);
 }
 
-/* Writes the numbers of the next groups. Returns how many. */
-static size_t next_groups(const mr_dense *table, uint64_t *next, uint32_t *found)
+/* Writes the indices of up to MR_BATCH non-empty groups, starting at *next, and advances *next. Returns their count. */
+static size_t next_groups(const mr_dense *table, uint64_t *next, uint32_t *indices)
 {
     size_t count = 0, words = table->states->words;
     const uint64_t *group = group_at(table, *next);
     for (; *next < table->range && count < MR_BATCH; ++*next, group += words) {
-        found[count] = (uint32_t)*next;
+        indices[count] = (uint32_t)*next;
         count += *group != 0;
     }
     return count;
@@ -136,21 +142,21 @@ static size_t next_groups(const mr_dense *table, uint64_t *next, uint32_t *found
 mr_status mr_dense_results(const mr_dense *table, uint64_t *next, const int64_t bounds[2], mr_result_table *results,
                            size_t *rows)
 {
-    uint32_t found[MR_BATCH + 1];
-    size_t count = *rows = next_groups(table, next, found);
+    uint32_t indices[MR_BATCH + 1];
+    size_t count = *rows = next_groups(table, next, indices);
     mr_result_begin(results);
     for (uint32_t r = 0; r < results->results; r++) {
         const mr_result *result = &results->result[r];
         uint64_t *numbers = results->column[r].numbers;
         if (result->kind == MR_RESULT_KEY) {
             for (size_t i = 0; i < count; i++)
-                numbers[i] = (uint64_t)(result->index < 2 ? bounds[result->index] : table->first + (int64_t)found[i]);
+                numbers[i] = (uint64_t)(result->index < 2 ? bounds[result->index] : table->first + (int64_t)indices[i]);
         } else if (result->kind == MR_RESULT_ROWS) {
             for (size_t i = 0; i < count; i++)
-                numbers[i] = *group_at(table, found[i]);
+                numbers[i] = *group_at(table, indices[i]);
         } else {
             for (size_t i = 0; i < count; i++)
-                if (mr_result_put(results, r, table->states, group_at(table, found[i]), i) != MR_OK)
+                if (mr_result_put(results, r, table->states, group_at(table, indices[i]), i) != MR_OK)
                     return MR_OVERFLOW;
         }
     }

@@ -1,10 +1,11 @@
-/* The dense table: groups whose key is one whole number, if these lie close together, as most ids do.
+/* A direct-indexed aggregation table for a single integer key with a narrow range, as most ids have.
  *
- * Each number of a range has a row of states (mr_state.h), whether it occurs or not. So the key says where its group
- * is: nothing is hashed or compared, and the groups are in the order of their keys. A group without rows is none.
+ * Every key in the range has a row of aggregate states (mr_state.h), whether or not the key occurs. The key is the
+ * index of its group, so nothing is hashed or compared, and the groups are in key order. A group with a row count of 0
+ * is treated as absent.
  *
- * A stream has a table for each pane of its windows, and most batches have rows of two neighbouring panes. These are
- * added in one pass. What the states of the older table need besides their rows is then in the arena of the newer one,
+ * A stream has one table for each pane of its windows. Most batches span two adjacent panes, and are added to both
+ * tables in one pass. The states of the older table then allocate their extra memory from the arena of the newer table,
  * so the older table must be emptied first.
  *
  * The caller owns all memory.
@@ -15,33 +16,35 @@
 #include "groupby/mr_result.h"
 
 typedef struct {
-    uint32_t by;             /* the column whose numbers are the keys */
-    int64_t first;           /* the least key */
-    uint64_t range;          /* how many keys there may be, below 2^32 */
-    const mr_states *states; /* packed */
-    uint64_t *groups;        /* a row of states for each key, which the caller has zeroed */
+    uint32_t by;             /* index of the key column */
+    int64_t first;           /* the smallest key in the range */
+    uint64_t range;          /* number of keys in the range, below 2^32 */
+    const mr_states *states; /* layout of the aggregate states; must be packed */
+    uint64_t *groups;        /* one row of states per key, zeroed by the caller */
     mr_state_arena arena;
 } mr_dense;
 
-/* Adds a batch. Returns 0, and adds nothing, if a key is null or out of range, or if the arena is too small.
+/* Aggregates a batch. Returns 0, and adds nothing, if a key is null or out of range, or if the arena is too small.
  *
- * With an older table, rows whose value in `times` is less than `border` go there. */
+ * If `older` is not NULL, it receives the rows whose value in `times` is less than `border`.
+ */
 int mr_dense_add(mr_dense *table, mr_dense *older, const uint64_t *times, int64_t border, const mr_column *columns,
                  size_t rows);
 
-/* Returns the number of groups, and sets the least and the greatest key, if there are any. */
-uint64_t mr_dense_count(const mr_dense *table, int64_t *least, int64_t *most);
+/* Returns the number of non-empty groups. If there are any, sets *min_key and *max_key. */
+uint64_t mr_dense_count(const mr_dense *table, int64_t *min_key, int64_t *max_key);
 
-/* Adds the groups of another table, which then must live as long as this one. Returns 0 if they do not fit; it may have
- * added some of them. The states must be those that mr_states_can_join() knows. */
+/* Merges the groups of `other` into `table`. Afterwards `other` must live as long as `table`. Returns 0 if the groups
+ * do not fit, possibly after merging some of them. mr_states_can_join() must be true for the states. */
 int mr_dense_join(mr_dense *table, const mr_dense *other);
 
-/* Writes the groups from key number *next on as records, until `out` is full, and advances *next. Returns how many
- * bytes. 0: there are no more; or `room` is too small, and *next is not `range`. */
-size_t mr_dense_records(const mr_dense *table, uint64_t *next, uint8_t *out, size_t room);
+/* Encodes groups as records, starting at group index *next, until `out` is full, and advances *next. Returns the number
+ * of bytes written. 0 means that no groups are left or, if *next is less than `range`, that `capacity` is too small. */
+size_t mr_dense_records(const mr_dense *table, uint64_t *next, uint8_t *out, size_t capacity);
 
-/* Makes rows of the groups from key number *next on, at most MR_BATCH, and advances *next. The table of results has the
- * bounds of a window as the first two columns of its key, and these are given. MR_OVERFLOW as of mr_result_read(). */
+/* Converts up to MR_BATCH groups to result rows, starting at group index *next. Advances *next and sets *rows. The
+ * first two key columns of `results` are the window's start and end, taken from `bounds`. Returns MR_OVERFLOW in the
+ * same cases as mr_result_read(). */
 mr_status mr_dense_results(const mr_dense *table, uint64_t *next, const int64_t bounds[2], mr_result_table *results,
                            size_t *rows);
 

@@ -1,19 +1,20 @@
-/* Windows that overlap and have no fixed size, such as three months that begin each month. */
+/* Sliding windows of varying size, such as a three-month window that starts every month. */
 #ifndef MR_OVERLAPS_H
 #define MR_OVERLAPS_H
 
 #include "streaming/mr_windows.h"
 
-/* Windows are made of the entries of an mr_days, which have no gaps then. */
+/* Defines each window as consecutive entries of an mr_days, which must have no gaps. */
 typedef struct {
-    size_t span;   /* entries of a window */
-    size_t stride; /* a window begins at each multiple of it */
-    int only_last; /* write only the last window of a row that is not late */
+    size_t span;   /* number of entries in a window */
+    size_t stride; /* a window starts at every entry whose index is a multiple of this */
+    int only_last; /* for each row that is not late, write only its last window */
 } mr_overlaps;
 
-/* Does the same as mr_days_run(). A row is known if all of its windows are. */
+/* Assigns rows to sliding calendar windows, with the same outputs as mr_days_run(). Stops at the first row for which
+ * `days` does not cover all windows. */
 size_t mr_overlaps_run(const mr_days *days, const mr_overlaps *overlaps, const uint64_t *times,
-                       const uint64_t *watermarks, size_t rows, mr_windows_at *at, uint32_t *taken, uint64_t *starts,
-                       uint64_t *ends);
+                       const uint64_t *watermarks, size_t rows, mr_windows_at *cursor, uint32_t *selection,
+                       uint64_t *starts, uint64_t *ends);
 
 #endif

@@ -6,137 +6,139 @@
 #include "streaming/mr_windows.h"
 
 void mr_seen_hash(const mr_column *columns, const uint32_t *by, size_t count, mr_hash128 partition,
-                  const uint32_t *taken, size_t rows, mr_seen_id *ids)
+                  const uint32_t *selection, size_t rows, mr_seen_id *ids)
 {
+    /* Start from the partition's hash and chain in one column at a time. high == 0 is reserved for "no id". */
     partition.high += !partition.high;
     for (size_t i = 0; i < rows; i++)
         ids[i].hash = partition;
-    for (size_t at = 0; at < count; at++) {
-        const mr_column *column = &columns[by[at]];
+    for (size_t c = 0; c < count; c++) {
+        const mr_column *column = &columns[by[c]];
         int is_text = mr_type_is_text(column->type), is_float = column->type == MR_TYPE_FLOAT;
         for (size_t i = 0; i < rows; i++) {
-            uint32_t row = taken[i];
+            uint32_t row = selection[i];
             if (column->nulls && column->null[row]) {
                 ids[i].hash.high = 0;
             } else if (ids[i].hash.high) {
-                mr_hash128 both[2] = {ids[i].hash, {0, 0}};
+                mr_hash128 hash_and_value[2] = {ids[i].hash, {0, 0}};
                 if (is_text)
-                    both[1] = mr_hash_xxh3_128(column->strings[row].at, column->strings[row].size);
+                    hash_and_value[1] = mr_hash_xxh3_128(column->strings[row].at, column->strings[row].size);
                 else
-                    both[1].low = is_float ? mr_ordered_of_float(column->numbers[row]) : column->numbers[row];
-                ids[i].hash = mr_hash_xxh3_128((const uint8_t *)both, sizeof both);
+                    hash_and_value[1].low = is_float ? mr_ordered_of_float(column->numbers[row]) : column->numbers[row];
+                ids[i].hash = mr_hash_xxh3_128((const uint8_t *)hash_and_value, sizeof hash_and_value);
                 ids[i].hash.high += !ids[i].hash.high;
             }
         }
     }
 }
 
-static uint64_t home(const mr_seen *seen, mr_hash128 hash)
+/* Returns the index of the first slot to probe for a hash. */
+static uint64_t home_slot(const mr_seen *seen, mr_hash128 hash)
 {
     return hash.low >> (64 - seen->bits);
 }
 
-/* Returns the slot of an id, or the empty one that it may take. */
-static mr_seen_id *find(const mr_seen *seen, mr_hash128 hash)
+/* Returns the slot of an id, or the empty slot in which to insert it. */
+static mr_seen_id *find_slot(const mr_seen *seen, mr_hash128 hash)
 {
-    uint64_t mask = ((uint64_t)1 << seen->bits) - 1, at = home(seen, hash);
-    while (seen->slots[at].hash.high &&
-           (seen->slots[at].hash.low != hash.low || seen->slots[at].hash.high != hash.high))
-        at = (at + 1) & mask;
-    return &seen->slots[at];
+    uint64_t mask = ((uint64_t)1 << seen->bits) - 1, index = home_slot(seen, hash);
+    while (seen->slots[index].hash.high &&
+           (seen->slots[index].hash.low != hash.low || seen->slots[index].hash.high != hash.high))
+        index = (index + 1) & mask;
+    return &seen->slots[index];
 }
 
-/* Notes an id with a time. Returns the greatest time that it had before. */
-static int64_t note(mr_seen *seen, mr_hash128 hash, int64_t time)
+/* Inserts an id, or raises its time. Returns its previous time, or MR_TIME_NONE if the id is new. */
+static int64_t upsert(mr_seen *seen, mr_hash128 hash, int64_t time)
 {
-    mr_seen_id *slot = find(seen, hash);
-    int64_t before = slot->hash.high ? slot->time : MR_TIME_NONE;
-    if (before == MR_TIME_NONE) {
+    mr_seen_id *slot = find_slot(seen, hash);
+    int64_t previous_time = slot->hash.high ? slot->time : MR_TIME_NONE;
+    if (previous_time == MR_TIME_NONE) {
         slot->hash = hash;
         seen->used++;
     }
-    if (time > before)
+    if (time > previous_time)
         slot->time = time;
-    return before;
+    return previous_time;
 }
 
-/* Whether an id that came with a time is still known when its partition has this watermark. */
-static int is_known(const mr_seen *seen, int64_t time, int64_t watermark)
+/* Returns whether an id seen at `time` is still retained when its partition reaches `watermark`. */
+static int is_within_retention(const mr_seen *seen, int64_t time, int64_t watermark)
 {
     return time != MR_TIME_NONE && time + seen->within > watermark;
 }
 
-size_t mr_seen_take(mr_seen *seen, mr_seen_id *ids, size_t rows, uint32_t *taken, uint64_t *times, uint64_t *watermarks,
-                    size_t *changed, uint64_t *late)
+size_t mr_seen_take(mr_seen *seen, mr_seen_id *ids, size_t rows, uint32_t *selection, uint64_t *times,
+                    uint64_t *watermarks, size_t *changed, uint64_t *late)
 {
-    size_t found = 0;
+    size_t count = 0;
     *changed = 0;
     for (size_t i = 0; i < rows; i++)
-        __builtin_prefetch(&seen->slots[home(seen, ids[i].hash)], 1);
+        __builtin_prefetch(&seen->slots[home_slot(seen, ids[i].hash)], 1);
     for (size_t i = 0; i < rows; i++) {
         int64_t time = (int64_t)times[i], watermark = (int64_t)watermarks[i];
-        if (!is_known(seen, time, watermark)) {
+        if (!is_within_retention(seen, time, watermark)) {
             ++*late;
             continue;
         }
         if (ids[i].hash.high) {
-            int64_t before = note(seen, ids[i].hash, time);
-            if (time > before)
+            int64_t previous_time = upsert(seen, ids[i].hash, time);
+            if (time > previous_time)
                 ids[(*changed)++] = (mr_seen_id){ids[i].hash, time};
-            if (is_known(seen, before, watermark))
+            if (is_within_retention(seen, previous_time, watermark))
                 continue;
         }
-        taken[found] = taken[i];
-        times[found] = times[i];
-        watermarks[found++] = watermarks[i];
+        selection[count] = selection[i];
+        times[count] = times[i];
+        watermarks[count++] = watermarks[i];
     }
-    return found;
+    return count;
 }
 
 void mr_seen_put(mr_seen *seen, const mr_seen_id *ids, size_t count)
 {
     for (size_t i = 0; i < count; i++)
         if (ids[i].hash.high)
-            note(seen, ids[i].hash, ids[i].time);
+            upsert(seen, ids[i].hash, ids[i].time);
 }
 
-int64_t mr_seen_know(const mr_seen *seen, const mr_bloom *known)
+int64_t mr_seen_know(const mr_seen *seen, const mr_bloom *filter)
 {
     int64_t greatest = MR_TIME_NONE;
-    for (uint64_t at = 0; at >> seen->bits == 0; at++) {
-        const mr_seen_id *slot = &seen->slots[at];
+    for (uint64_t index = 0; index >> seen->bits == 0; index++) {
+        const mr_seen_id *slot = &seen->slots[index];
         if (!slot->hash.high)
             continue;
-        mr_bloom_add(known, slot->hash.high);
+        mr_bloom_add(filter, slot->hash.high);
         greatest = slot->time > greatest ? slot->time : greatest;
     }
     return greatest;
 }
 
-void mr_seen_fetch(mr_seen *seen, const mr_seen *older, const mr_bloom *known, const mr_seen_id *ids, size_t rows)
+void mr_seen_fetch(mr_seen *seen, const mr_seen *older, const mr_bloom *filter, const mr_seen_id *ids, size_t rows)
 {
     for (size_t i = 0; i < rows; i++) {
         mr_hash128 hash = ids[i].hash;
-        if (!hash.high || !mr_bloom_has(known, hash.high) || find(seen, hash)->hash.high)
+        if (!hash.high || !mr_bloom_has(filter, hash.high) || find_slot(seen, hash)->hash.high)
             continue;
-        const mr_seen_id *slot = find(older, hash);
+        const mr_seen_id *slot = find_slot(older, hash);
         if (slot->hash.high)
-            note(seen, hash, slot->time);
+            upsert(seen, hash, slot->time);
     }
 }
 
-/* Empties a slot, and moves up what stands behind it and would not be found any more (Knuth, "The Art of Computer
+/* Empties a slot, and shifts back the later entries that the hole would make unreachable (Knuth, "The Art of Computer
  * Programming", volume 3, section 6.4, algorithm R). */
-static void take_out(mr_seen *seen, uint64_t at)
+static void remove_slot(mr_seen *seen, uint64_t hole)
 {
     uint64_t mask = ((uint64_t)1 << seen->bits) - 1;
-    for (uint64_t next = (at + 1) & mask; seen->slots[next].hash.high; next = (next + 1) & mask) {
-        if (((next - home(seen, seen->slots[next].hash)) & mask) >= ((next - at) & mask)) {
-            seen->slots[at] = seen->slots[next];
-            at = next;
+    for (uint64_t next = (hole + 1) & mask; seen->slots[next].hash.high; next = (next + 1) & mask) {
+        if (((next - home_slot(seen, seen->slots[next].hash)) & mask) >= ((next - hole) & mask)) {
+            seen->slots[hole] = seen->slots[next];
+            hole = next;
         }
     }
-    memset(&seen->slots[at], 0, sizeof *seen->slots);
+    memset(&seen->slots[hole], 0, sizeof *seen->slots);
     seen->used--;
 }
 
@@ -145,8 +147,8 @@ void mr_seen_forget(mr_seen *seen, int64_t watermark, uint64_t slots)
     uint64_t mask = ((uint64_t)1 << seen->bits) - 1;
     for (; slots; slots--, seen->swept = (seen->swept + 1) & mask) {
         const mr_seen_id *slot = &seen->slots[seen->swept];
-        /* Half of the slots are empty, in no order: with one branch for both questions, few are guessed wrongly. */
+        /* Half of the slots are empty, at random. Testing both conditions in one branch keeps mispredictions rare. */
         while ((slot->hash.high != 0) & (slot->time + seen->within <= watermark))
-            take_out(seen, seen->swept);
+            remove_slot(seen, seen->swept);
     }
 }

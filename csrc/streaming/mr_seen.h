@@ -1,14 +1,14 @@
-/* Events that come again: which ids came not long ago, and with which time.
+/* Event deduplication: a hash table of recently seen ids and their latest event times.
  *
- * mrcore/windowing/seen_ids.py says which event is new, and computes the same, one event at a time. An id is the values
- * of some columns in a row of a partition. The table holds its XXH3-128 instead, so an id takes 24 bytes however long
- * it is, and ids of all types and partitions are in one table. An event would be left out wrongly if its hash were that
- * of another id: with a billion ids in the table, this happens to one event of 10^29. Nobody gains by searching for ids
- * of one hash, because whoever can send an event can also send the id of another one.
+ * mrcore/windowing/seen_ids.py defines which events are new, and implements the same rule one event at a time. An id
+ * consists of a row's partition and its values in the id columns. The table stores the id's XXH3-128 hash, so every
+ * entry takes 24 bytes, and ids of all types and partitions share one table. A hash collision would wrongly drop an
+ * event: with a billion ids in the table, this happens to one event in 10^29. An attacker gains nothing from finding
+ * collisions, because a sender can already reuse the id of another event.
  *
- * Slots are found by the upper bits of the hash and then one after the other. So the table is nearly sorted: a larger
- * one is filled from its beginning to its end. Old ids are taken out a few slots at a time, with each batch. A table
- * that has no room left is written into a file as it is. It is looked into from there, for ids that a Bloom filter has.
+ * The table uses linear probing from the slot given by the upper bits of the hash. It is therefore nearly sorted, and
+ * rehashing fills a larger table sequentially. Each batch sweeps a few slots for expired ids. A full table is spilled
+ * to a file unchanged, and probed there only for ids that pass its Bloom filter.
  *
  * The caller owns all memory.
  */
@@ -20,42 +20,44 @@
 #include "base/mr_hash.h"
 
 typedef struct {
-    mr_hash128 hash; /* its upper half is never 0 in a slot, so that zeros are an empty one; 0: a row has no id */
-    int64_t time;    /* the greatest with which the id came */
+    mr_hash128 hash; /* hash.high is 0 only in an empty slot, or for a row without an id */
+    int64_t time;    /* the latest event time seen with this id */
 } mr_seen_id;
 
 typedef struct {
-    mr_seen_id *slots; /* 2^bits of them, which the caller has zeroed; the fourth part or more is empty */
+    mr_seen_id *slots; /* 2^bits slots, zeroed by the caller; at least a quarter must stay empty */
     unsigned bits;     /* 1 to 40 */
     uint64_t used;
-    uint64_t swept; /* the slot at which mr_seen_forget() goes on */
-    int64_t within; /* microseconds for which an id is known */
+    uint64_t swept; /* the slot at which mr_seen_forget() resumes */
+    int64_t within; /* retention of an id, in microseconds */
 } mr_seen;
 
-/* Writes the hashes of rows' ids. A row has none if one of its columns is null. */
+/* Hashes the `count` id columns `by` of the selected rows into `ids`. A row with a null in any of them has no id. */
 void mr_seen_hash(const mr_column *columns, const uint32_t *by, size_t count, mr_hash128 partition,
-                  const uint32_t *taken, size_t rows, mr_seen_id *ids);
+                  const uint32_t *selection, size_t rows, mr_seen_id *ids);
 
-/* Keeps of a batch what is new, in its order: the indices, times and watermarks of these rows. Returns how many.
+/* Removes duplicate and late rows from a batch by compacting `selection`, `times` and `watermarks` in place, in order.
+ * Returns the number of rows left.
  *
- * ids: of the rows; those that are new or have a later time than before are moved to the front, and *changed is set to
- *      their number.
- * late: is raised by the number of rows that are too old to know. */
-size_t mr_seen_take(mr_seen *seen, mr_seen_id *ids, size_t rows, uint32_t *taken, uint64_t *times, uint64_t *watermarks,
-                    size_t *changed, uint64_t *late);
+ * ids: the rows' ids. Ids that are new or have a later time than before move to the front; *changed is their count.
+ * late: incremented for each row that is older than the retention, and so cannot be checked.
+ */
+size_t mr_seen_take(mr_seen *seen, mr_seen_id *ids, size_t rows, uint32_t *selection, uint64_t *times,
+                    uint64_t *watermarks, size_t *changed, uint64_t *late);
 
-/* Adds ids, or gives them a later time. */
+/* Inserts ids. An id that is already present keeps the later of the two times. */
 void mr_seen_put(mr_seen *seen, const mr_seen_id *ids, size_t count);
 
-/* Takes note of all ids of a table in a set, and returns their greatest time; MR_TIME_NONE: there are none. */
-int64_t mr_seen_know(const mr_seen *seen, const mr_bloom *known);
+/* Adds all ids of the table to a Bloom filter. Returns their latest time, or MR_TIME_NONE if the table is empty. */
+int64_t mr_seen_know(const mr_seen *seen, const mr_bloom *filter);
 
-/* Adds those ids of a batch that are in an older table, with their times, unless the table has them already.
+/* Copies the entries for a batch's ids from the table `older` to `seen`, unless `seen` already has them.
  *
- * known: the ids of the older table, which may be in a file. */
-void mr_seen_fetch(mr_seen *seen, const mr_seen *older, const mr_bloom *known, const mr_seen_id *ids, size_t rows);
+ * filter: the Bloom filter of `older`, which avoids most probes of a table that may be in a file.
+ */
+void mr_seen_fetch(mr_seen *seen, const mr_seen *older, const mr_bloom *filter, const mr_seen_id *ids, size_t rows);
 
-/* Forgets the ids in the next slots that are not known any more behind a watermark. */
+/* Sweeps the next `slots` slots, and removes the ids that have expired at `watermark`. */
 void mr_seen_forget(mr_seen *seen, int64_t watermark, uint64_t slots);
 
 #endif

@@ -1,27 +1,28 @@
-/* Sessions: the rows of a key until none comes for a while, which is their gap.
+/* Session windows: groups the rows of a key until no row arrives for a given time, the gap.
  *
- * A session that is closed does not grow any more. So whether a row joins one depends on how far time had come before
- * the row, and rows would have to be taken in the order of their partitions' watermarks (mrcore/windowing/sessions.py).
- * But nearly all rows need no order. The *cutoff* of a row is the time up to which sessions are closed for it: those
- * that end there or before do not take the row. A row with a time behind its cutoff is *sure*: whatever session it
- * meets ends behind the row's time, so it is open. Therefore sure rows make the same sessions in any order, also if
- * they are all taken before the *doubtful* rows, whose times are not behind their cutoffs. So:
+ * A closed session cannot grow. Whether a row joins a session therefore depends on the watermark before the row, so in
+ * principle rows must be applied in the order of their partitions' watermarks (mrcore/windowing/sessions.py). But the
+ * order is irrelevant for nearly all rows. Each row has a *cutoff*: sessions that end at or before it are closed to the
+ * row. A row with a time after its cutoff is *on time*: any session that it touches ends after the row's time, and so
+ * is open. On-time rows thus form the same sessions in any order, even if they are all applied before the other rows,
+ * which are *possibly late* (`doubtful` in the structs). The algorithm:
  *
- *   1. Map tasks group sure rows by key and *cell*, which is a part of time as long as the gap. All sure rows of a cell
- *      are in one session. A doubtful row is a group of its own. Each group is a *piece*.
- *   2. A merge brings the pieces of a key in the order of their cells. Sure pieces at most a gap apart are a session,
- * to which their states are added as they come. So a session may have any number of rows.
- *   3. Doubtful rows are kept until no later piece can meet them, or what they meet. Then they are taken in the order
- * of their cutoffs and turns. Each one joins the open sessions that it meets. If there are none, it begins a session;
- * if that would have ended at the cutoff or before, the row is late. All open sessions end behind the row's time, so it
- *      meets the first ones of them, and a stack of sessions is enough.
+ * 1. Map tasks group on-time rows by key and time bucket. A bucket is as long as the gap, so all of its on-time rows
+ *    are in one session. Each possibly late row is a group of its own. Every group is a partial session, or *piece*.
+ * 2. A merge delivers the pieces of a key in bucket order. On-time pieces at most a gap apart form a session. Their
+ *    aggregate states are merged as they arrive, so a session may have any number of rows.
+ * 3. Possibly late rows are buffered until no later piece can touch them or the sessions that they touch. They are then
+ *    applied in order of cutoff and sequence number. Each row merges with the open sessions that it touches, or else
+ *    starts a session. If that new session would end at or before the cutoff, the row is late. All open sessions end
+ *    after the row's time, so the row can touch only the earliest of them, and a stack of sessions is enough.
  *
- * For aggregates that need all values (mr_series.h), those of a session are held until it comes out.
+ * For aggregates that need all values (mr_series.h), a session's values are buffered until it is emitted.
  *
- * A stream looks at its sessions again and again, each time when all rows up to a *border* have come. Sessions that end
- * there or before give a row. The others are *kept*: the next look gets them back as pieces, and doubtful rows behind
- * the border, too. Late rows may change a session for a while after it has closed, which is the *grace*; and open
- * sessions may give early rows. So a session has the windows of earlier rows whose place its next row takes.
+ * A stream makes repeated passes over its sessions, each time all rows up to a time `border` have arrived. Sessions
+ * that end at or before the border are emitted. The others are *retained*: the next pass reads them back as pieces,
+ * along with the possibly late rows beyond the border. Late rows may update a closed session during the allowed
+ * lateness (`grace`), and open sessions may fire early. So each session tracks the windows of the emitted rows that its
+ * next row supersedes.
  */
 #ifndef MR_SESSIONS_H
 #define MR_SESSIONS_H
@@ -29,98 +30,105 @@
 #include "aggregates/mr_state.h"
 #include "base/mr_status.h"
 
-/* Rows of a key of which each is at most a gap behind the one before. */
+/* A partial session: rows of one key, each at most a gap after the previous row. */
 typedef struct {
     int64_t start, last;   /* times of the first and the last row */
-    int doubtful;          /* it is a single row, and not sure */
-    int changed;           /* no row of the output has all of it */
-    int64_t cutoff, turn;  /* of a doubtful row */
-    const uint8_t *states; /* as mr_state.h encodes them */
+    int doubtful;          /* the piece is a single, possibly late row */
+    int changed;           /* it has rows that no emitted result includes */
+    int64_t cutoff, turn;  /* cutoff and sequence number of a possibly late row */
+    const uint8_t *states; /* aggregate states, encoded as in mr_state.h */
     size_t size;
 } mr_piece;
 
+/* The reason why mr_sessions_next() returns a session. */
 typedef enum {
-    MR_SESSION_ON_TIME = 0, /* it closes */
-    MR_SESSION_LATE = 1,    /* it was closed, and has changed */
-    MR_SESSION_EARLY = 2,   /* it has changed, and may still grow */
-    MR_SESSION_KEPT = 3     /* the next look needs it: a session, or a doubtful row */
+    MR_SESSION_ON_TIME = 0, /* the session closes now */
+    MR_SESSION_LATE = 1,    /* the session has changed since it closed */
+    MR_SESSION_EARLY = 2,   /* the session has changed and is still open */
+    MR_SESSION_KEPT = 3     /* a session or possibly late row that is retained for the next pass */
 } mr_session_kind;
 
-/* A session, or a doubtful row, until no later piece can meet it. */
+/* A session or a possibly late row, buffered until no later piece can merge with it. */
 typedef struct {
-    int64_t start, end; /* the end is a gap behind the last row */
+    int64_t start, end; /* `end` is the last row's time plus the gap */
     int doubtful;
-    int changed; /* it has rows that no row of the output has */
+    int changed; /* it has rows that no emitted result includes */
     int64_t cutoff, turn;
-    size_t first, last; /* its states and values: the first and the last link of a chain in `bytes` */
-    size_t shown;       /* the first of the windows in whose place it is, as in mr_shown.next */
+    size_t first, last; /* head and tail of the linked list of its states and values, as offsets in `bytes` */
+    size_t shown;       /* head of the list of windows that it supersedes, encoded like mr_shown.next */
     mr_session_kind kind;
 } mr_session;
 
-/* A window that a row of the output has. */
+/* The window of a row that was already emitted, as a node of a linked list. */
 typedef struct {
     int64_t start, end;
-    size_t next; /* 1 + the index of another one of the same session; 0: none */
+    size_t next; /* 1 + the index of the session's next window, or 0 at the end of the list */
 } mr_shown;
 
-/* The sessions of one key after the other. The caller zeroes this, sets the first group of fields, and owns all
+/* Builds sessions for one key at a time. The caller zeroes the struct, sets the first group of fields, and owns all
  * memory. */
 typedef struct {
     int64_t gap;
     const mr_state_folder *folder;
-    int64_t border; /* sessions that end here or before are closed; INT64_MAX: all rows have come */
-    int64_t before; /* the border of the last look; INT64_MIN: there was none */
-    int64_t grace;  /* for so long behind its end, a session is kept; 0 if cutoffs have it */
-    int early;      /* open sessions that have changed give rows */
-    int prompt;     /* doubtful rows whose cutoff is the border are taken, too */
-    int replaces;   /* sessions need the windows of earlier rows */
+    int64_t border; /* sessions that end at or before this time are closed; INT64_MAX at the end of the input */
+    int64_t before; /* the border of the previous pass; INT64_MIN in the first pass */
+    int64_t grace;  /* how long a session is retained after its end; 0 if the cutoffs already include this */
+    int early;      /* emit open sessions that have changed */
+    int prompt;     /* also apply possibly late rows whose cutoff equals the border */
+    int replaces;   /* track the emitted windows that each session supersedes */
     mr_session *held;
-    uint8_t *bytes;  /* states and values of those that are held */
-    uint8_t *open;   /* states of the newest session, to which sure pieces are added */
-    uint8_t *values; /* its values */
-    mr_shown *shown; /* windows of earlier rows */
+    uint8_t *bytes;  /* states and values of the entries in `held` */
+    uint8_t *open;   /* states of the newest session, to which on-time pieces are added */
+    uint8_t *values; /* values of the newest session */
+    mr_shown *shown; /* windows of emitted rows */
     size_t held_room, bytes_room, open_room, values_room, shown_room;
-    /* With MR_NEED_ROOM: the room that a buffer must have, or 0. */
+    /* After MR_NEED_ROOM: the required capacity of each buffer, or 0. */
     size_t want_held, want_bytes, want_open, want_values, want_shown;
 
-    size_t count, used, values_used; /* of `held`, `bytes` and `values` */
-    size_t open_used;                /* 0: there is no newest session */
-    size_t open_folded;              /* the same, when they were folded last */
-    int64_t start, end;              /* of the newest session */
-    int open_changed;                /* it has changed */
-    size_t open_shown;               /* the first window in whose place it is */
+    size_t count, used, values_used; /* used lengths of `held`, `bytes` and `values` */
+    size_t open_used;                /* used length of `open`; 0 if there is no newest session */
+    size_t open_folded;              /* open_used after the states were last folded */
+    int64_t start, end;              /* bounds of the newest session */
+    int open_changed;                /* the newest session has changed since it was last emitted */
+    size_t open_shown;               /* head of the list of windows that the newest session supersedes */
     size_t shown_used;
-    int64_t reach;   /* a piece that begins behind this time meets nothing that came before */
-    size_t doubtful; /* number of doubtful rows; they are the first of `held` when these are taken */
-    size_t next;     /* then, the first session that is left */
-    size_t at;       /* the next one to look at */
-    int64_t passed;  /* those that end here or before were closed */
-    int leaving;     /* all rows whose turn has come were taken */
-    size_t given;    /* 1 + index of the session whose row was returned last; 0: it was none */
-    int taking;      /* mr_sessions_next() goes through `held` */
-    int is_held;     /* the piece that was taken last is a doubtful row */
-    uint64_t late;   /* number of rows that no session took */
+    int64_t reach;   /* a piece that starts after this time cannot merge with any earlier piece */
+    size_t doubtful; /* number of possibly late rows; during a flush they are at the front of `held` */
+    size_t next;     /* during a flush: index of the first remaining session, the top of the stack */
+    size_t at;       /* during a flush: index of the next session to examine */
+    int64_t passed;  /* sessions that end at or before this time have already been closed */
+    int leaving;     /* all possibly late rows that are due in this pass have been applied */
+    size_t given;    /* 1 + index of the session that the last call emitted, or 0 */
+    int taking;      /* a flush is in progress: mr_sessions_next() is iterating over `held` */
+    int is_held;     /* the last piece added was a possibly late row */
+    uint64_t late;   /* number of rows dropped as late */
 } mr_sessions;
 
-/* Takes a piece. `from` is a time before which neither this piece nor a later one of the key begins. MR_NEED_FLUSH:
- * first call mr_sessions_next() until no session is left. MR_NEED_ROOM: enlarge a buffer, with its contents, and call
- * again. MR_CORRUPT: the states do not parse. */
+/* Adds a partial session. `from` is a lower bound for the start of this piece and of all later pieces of the key.
+ *
+ * MR_NEED_FLUSH: call mr_sessions_next() until no session is left, then retry.
+ * MR_NEED_ROOM: grow the requested buffer, keeping its contents, then retry.
+ * MR_CORRUPT: the aggregate states cannot be decoded.
+ */
 mr_status mr_sessions_add(mr_sessions *sessions, const mr_piece *piece, int64_t from);
 
-/* Adds a value to the piece that was taken last: a record (mr_record.h) of a series, without the key of its group. */
+/* Attaches a value to the last piece added. The value is a series record (mr_record.h) without its group key. */
 mr_status mr_sessions_add_value(mr_sessions *sessions, const uint8_t *key, size_t key_size, const uint8_t *value,
                                 size_t value_size);
 
-/* Adds a window in whose place the piece is that was taken last, a kept session. */
+/* Records that the last piece added, a retained session, supersedes the emitted window from `start` to `end`. */
 mr_status mr_sessions_add_shown(mr_sessions *sessions, int64_t start, int64_t end);
 
-/* Sets *found to whether a session was left. Then *session has its bounds, and folder->row its states until the next
- * call. A session may come several times, last as a kept one. If none was left, pieces may come again, also those of
- * another key. Errors are those of mr_sessions_add(). */
+/* Fetches the next session to emit or retain, and sets *found to whether there was one.
+ *
+ * If so, *session has its bounds, and folder->row has its aggregate states until the next call. A session may be
+ * returned several times, with MR_SESSION_KEPT coming last. Once *found is 0, the caller may add pieces again, for the
+ * same key or another. Returns the same errors as mr_sessions_add().
+ */
 mr_status mr_sessions_next(mr_sessions *sessions, mr_session *session, int *found);
 
-/* Sets [*at, *end) to some of the values of that session, and goes on with the others in the next call. Returns 0 when
- * there are no more. */
-int mr_sessions_values(const mr_sessions *sessions, mr_session *session, const uint8_t **at, const uint8_t **end);
+/* Sets [*start, *end) to the next chunk of values of a session returned by mr_sessions_next(). Returns 0 when there are
+ * no more chunks. */
+int mr_sessions_values(const mr_sessions *sessions, mr_session *session, const uint8_t **start, const uint8_t **end);
 
 #endif
