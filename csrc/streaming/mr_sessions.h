@@ -70,17 +70,17 @@ typedef struct {
 typedef struct {
     int64_t gap;
     const mr_state_folder *folder;
-    int64_t border; /* sessions that end at or before this time are closed; INT64_MAX at the end of the input */
-    int64_t before; /* the border of the previous pass; INT64_MIN in the first pass */
-    int64_t grace;  /* how long a session is retained after its end; 0 if the cutoffs already include this */
-    int early;      /* emit open sessions that have changed */
-    int prompt;     /* also apply possibly late rows whose cutoff equals the border */
-    int replaces;   /* track the emitted windows that each session supersedes */
-    mr_session *held;
-    uint8_t *bytes;  /* states and values of the entries in `held` */
-    uint8_t *open;   /* states of the newest session, to which on-time pieces are added */
-    uint8_t *values; /* values of the newest session */
-    mr_shown *shown; /* windows of emitted rows */
+    int64_t border;   /* sessions that end at or before this time are closed; INT64_MAX at the end of the input */
+    int64_t before;   /* the border of the previous pass; INT64_MIN in the first pass */
+    int64_t grace;    /* how long a session is retained after its end; 0 if the cutoffs already include this */
+    int early;        /* emit open sessions that have changed */
+    int prompt;       /* also apply possibly late rows whose cutoff equals the border */
+    int replaces;     /* track the emitted windows that each session supersedes */
+    mr_session *held; /* buffered sessions and possibly late rows */
+    uint8_t *bytes;   /* states and values of the entries in `held` */
+    uint8_t *open;    /* states of the newest session, to which on-time pieces are added */
+    uint8_t *values;  /* values of the newest session */
+    mr_shown *shown;  /* windows of emitted rows */
     size_t held_room, bytes_room, open_room, values_room, shown_room;
     /* After MR_NEED_ROOM: the required capacity of each buffer, or 0. */
     size_t want_held, want_bytes, want_open, want_values, want_shown;
