@@ -1,8 +1,9 @@
 #include "streaming/mr_sessions_held.h"
 
-/* Whether a stands before b when the sessions are taken: first the doubtful rows, the last turn first; then the
- * sessions, the first one first. So the next row and the top of the stack are neighbours. */
-static int stands_before(const mr_session *a, const mr_session *b)
+/* Returns whether `a` sorts before `b` in the order used to flush sessions. Possibly late rows come first, by
+ * descending cutoff and sequence number; then sessions, by ascending start. This puts the next row to apply directly
+ * before the top of the session stack. */
+static int sorts_before(const mr_session *a, const mr_session *b)
 {
     if (a->doubtful != b->doubtful)
         return a->doubtful;
@@ -11,38 +12,38 @@ static int stands_before(const mr_session *a, const mr_session *b)
     return a->cutoff != b->cutoff ? a->cutoff > b->cutoff : a->turn > b->turn;
 }
 
-/* Moves held[at] down in a heap of `count`, in which no child stands behind its parent. */
-static void sift(mr_session *held, size_t at, size_t count)
+/* Moves heap[index] down to its position in a max-heap of `count` entries. */
+static void sift_down(mr_session *heap, size_t index, size_t count)
 {
-    mr_session moved = held[at];
-    for (size_t child; (child = 2 * at + 1) < count; at = child) {
-        child += child + 1 < count && stands_before(&held[child], &held[child + 1]);
-        if (!stands_before(&moved, &held[child]))
+    mr_session entry = heap[index];
+    for (size_t child; (child = 2 * index + 1) < count; index = child) {
+        child += child + 1 < count && sorts_before(&heap[child], &heap[child + 1]);
+        if (!sorts_before(&entry, &heap[child]))
             break;
-        held[at] = held[child];
+        heap[index] = heap[child];
     }
-    held[at] = moved;
+    heap[index] = entry;
 }
 
-static void sort(mr_session *held, size_t count)
+static void heap_sort(mr_session *entries, size_t count)
 {
-    for (size_t at = count / 2; at-- > 0;)
-        sift(held, at, count);
+    for (size_t parent = count / 2; parent-- > 0;)
+        sift_down(entries, parent, count);
     for (size_t end = count; end-- > 1;) {
-        mr_session last = held[0];
-        held[0] = held[end];
-        held[end] = last;
-        sift(held, 0, end);
+        mr_session last = entries[0];
+        entries[0] = entries[end];
+        entries[end] = last;
+        sift_down(entries, 0, end);
     }
 }
 
-/* Adds all that another session has. */
-static void join(mr_sessions *sessions, mr_session *session, const mr_session *other)
+/* Merges `other` into `session`: widens the bounds, and concatenates the lists of states and of superseded windows. */
+static void merge_sessions(mr_sessions *sessions, mr_session *session, const mr_session *other)
 {
     session->start = other->start < session->start ? other->start : session->start;
     session->end = other->end > session->end ? other->end : session->end;
     session->changed |= other->changed;
-    memcpy(sessions->bytes + session->last, &other->first, sizeof other->first); /* the next link */
+    memcpy(sessions->bytes + session->last, &other->first, sizeof other->first); /* sets the tail node's `next` */
     session->last = other->last;
     size_t *next = &session->shown;
     while (*next)
@@ -50,48 +51,51 @@ static void join(mr_sessions *sessions, mr_session *session, const mr_session *o
     *next = other->shown;
 }
 
-/* Sets the folder's row to the states of a session. */
-static mr_status load(const mr_sessions *sessions, const mr_session *session)
+/* Merges all encoded aggregate states of a session into sessions->folder->row. */
+static mr_status load_states(const mr_sessions *sessions, const mr_session *session)
 {
     const mr_state_folder *folder = sessions->folder;
     mr_state_arena arena = {folder->limbs, folder->limbs + folder->states->limbs};
     memset(folder->row, 0, folder->states->words * sizeof *folder->row);
-    for (size_t place = session->first; place != MR_LINK_NONE;) {
-        mr_link found = mr_link_at(sessions, place);
-        const uint8_t *at = sessions->bytes + place + sizeof found, *end = at + found.states;
-        while (at && at != end)
-            at = mr_states_merge(folder->states, at, end, folder->row, &arena);
-        if (!at)
+    for (size_t offset = session->first; offset != MR_LINK_NONE;) {
+        mr_link link = mr_link_at(sessions, offset);
+        const uint8_t *cursor = sessions->bytes + offset + sizeof link, *end = cursor + link.states;
+        while (cursor && cursor != end)
+            cursor = mr_states_merge(folder->states, cursor, end, folder->row, &arena);
+        if (!cursor)
             return MR_CORRUPT;
-        place = found.next;
+        offset = link.next;
     }
     return MR_OK;
 }
 
-/* Lets the next doubtful row join the sessions that it meets, or begin one. Returns how many rows were late. */
-static uint64_t take_doubtful(mr_sessions *sessions)
+/* Merges the next possibly late row with the sessions that it touches, or starts a new session with it. Returns 1 if
+ * the row is dropped as late, otherwise 0. */
+static uint64_t apply_possibly_late_row(mr_sessions *sessions)
 {
-    mr_session *held = sessions->held, row = held[--sessions->doubtful];
+    mr_session *entries = sessions->held, row = entries[--sessions->doubtful];
     size_t first = sessions->next;
-    while (first < sessions->count && held[first].end < row.start) /* without a grace, these have gone */
+    while (first < sessions->count && entries[first].end < row.start) /* only the allowed lateness retains these */
         first++;
     size_t last = first;
-    int64_t reach = row.end;
-    while (last < sessions->count && held[last].start <= reach)
-        join(sessions, &row, &held[last++]);
-    if (first == last && reach <= row.cutoff - sessions->grace)
+    int64_t row_end = row.end;
+    while (last < sessions->count && entries[last].start <= row_end)
+        merge_sessions(sessions, &row, &entries[last++]);
+    if (first == last && row_end <= row.cutoff - sessions->grace)
         return 1;
-    /* The place of the row, or of a session that it has joined, is free now. */
-    size_t others = first - sessions->next, next = last - 1 - others;
-    memmove(held + next, held + sessions->next, others * sizeof *held);
+    /* Store the result at last - 1, and close up the earlier sessions in front of it. The row and the merged sessions
+     * have freed the slots for this. */
+    size_t earlier_count = first - sessions->next, next = last - 1 - earlier_count;
+    memmove(entries + next, entries + sessions->next, earlier_count * sizeof *entries);
     row.doubtful = 0;
-    held[last - 1] = row;
+    entries[last - 1] = row;
     sessions->next = next;
     return 0;
 }
 
-/* Returns the newest session, if nothing else is there and it comes out once. That is nearly always so. */
-static int take_newest(mr_sessions *sessions, mr_session *session)
+/* Handles the common case in which the newest session is the only pending one, and is either emitted or retained but
+ * not both. Then sets *session and returns 1; otherwise returns 0. */
+static int try_single_session(mr_sessions *sessions, mr_session *session)
 {
     int is_open = sessions->end > sessions->border;
     if (sessions->count ||
@@ -107,22 +111,24 @@ static int take_newest(mr_sessions *sessions, mr_session *session)
     return 1;
 }
 
-/* Joins sessions that meet. A kept one comes before new rows of its cell that may lie before it, and these may meet the
- * session before, too. */
-static void join_neighbours(mr_sessions *sessions)
+/* Merges sorted sessions that touch or overlap. That can happen because a retained session is read before the new rows
+ * of its time bucket, which may extend it backwards to the previous session. */
+static void merge_touching_sessions(mr_sessions *sessions)
 {
-    mr_session *held = sessions->held;
+    mr_session *entries = sessions->held;
     size_t last = sessions->doubtful;
     for (size_t i = last + 1; i < sessions->count; i++) {
-        if (held[i].start <= held[last].end)
-            join(sessions, &held[last], &held[i]);
+        if (entries[i].start <= entries[last].end)
+            merge_sessions(sessions, &entries[last], &entries[i]);
         else
-            held[++last] = held[i];
+            entries[++last] = entries[i];
     }
     sessions->count = last < sessions->count ? last + 1 : sessions->count;
 }
 
-static mr_status begin_taking(mr_sessions *sessions)
+/* Prepares to flush the pending sessions: buffers the newest one, sorts the buffer, and resets the cursors. Returns
+ * MR_NEED_ROOM if a buffer must grow first. */
+static mr_status begin_flush(mr_sessions *sessions)
 {
     if (sessions->open_used && mr_sessions_hold_newest(sessions) != MR_OK)
         return MR_NEED_ROOM;
@@ -130,8 +136,8 @@ static mr_status begin_taking(mr_sessions *sessions)
     sessions->want_shown = need > sessions->shown_room ? 2 * need : 0;
     if (sessions->want_shown)
         return MR_NEED_ROOM;
-    sort(sessions->held, sessions->count);
-    join_neighbours(sessions);
+    heap_sort(sessions->held, sessions->count);
+    merge_touching_sessions(sessions);
     sessions->next = sessions->at = sessions->doubtful;
     sessions->passed = sessions->before;
     sessions->given = 0;
@@ -140,8 +146,8 @@ static mr_status begin_taking(mr_sessions *sessions)
     return MR_OK;
 }
 
-/* Notes that a row of the output has the session as it is. */
-static void note_given(mr_sessions *sessions)
+/* Records the bounds of the session that was just emitted as the one window that its next row supersedes. */
+static void record_emitted_window(mr_sessions *sessions)
 {
     mr_session *session = sessions->given ? &sessions->held[sessions->given - 1] : 0;
     sessions->given = 0;
@@ -152,39 +158,42 @@ static void note_given(mr_sessions *sessions)
     sessions->shown[session->shown - 1] = (mr_shown){session->start, session->end, 0};
 }
 
-/* Returns a session that gives a row. */
-static mr_session *give(mr_sessions *sessions, size_t at, mr_session_kind kind)
+/* Marks the buffered session at `index` as emitted in the pane `kind`, and returns it. */
+static mr_session *mark_emitted(mr_sessions *sessions, size_t index, mr_session_kind kind)
 {
-    mr_session *session = &sessions->held[at];
+    mr_session *session = &sessions->held[index];
     session->kind = kind;
     session->changed = 0;
-    sessions->given = at + 1;
+    sessions->given = index + 1;
     return session;
 }
 
-/* Returns the next session that gives a row before time has come to `until`; NULL if there is none. */
+/* Returns the next session that emits a row as event time advances to `until`, or NULL if there is none. */
 static mr_session *close_next(mr_sessions *sessions, int64_t until)
 {
-    mr_session *held = sessions->held;
-    while (sessions->at < sessions->count && held[sessions->at].end <= until)
-        if (held[sessions->at++].end > sessions->passed)
-            return give(sessions, sessions->at - 1, MR_SESSION_ON_TIME);
-    while (sessions->next < sessions->count && held[sessions->next].end <= until - sessions->grace) {
-        if (held[sessions->next].changed)
-            return give(sessions, sessions->next, MR_SESSION_LATE);
+    mr_session *entries = sessions->held;
+    /* Emit the sessions that close now. */
+    while (sessions->at < sessions->count && entries[sessions->at].end <= until)
+        if (entries[sessions->at++].end > sessions->passed)
+            return mark_emitted(sessions, sessions->at - 1, MR_SESSION_ON_TIME);
+    /* Pop the sessions whose allowed lateness has ended, after emitting any late update. */
+    while (sessions->next < sessions->count && entries[sessions->next].end <= until - sessions->grace) {
+        if (entries[sessions->next].changed)
+            return mark_emitted(sessions, sessions->next, MR_SESSION_LATE);
         sessions->next++;
     }
     return 0;
 }
 
-/* Returns the next session that gives a row or is kept, when all others were closed; NULL if there is none. */
-static mr_session *leave_next(mr_sessions *sessions)
+/* Returns the next entry that outlives this pass, or NULL if there is none. A changed session may first be returned as
+ * an early or late row, and is then returned to be retained. The unapplied possibly late rows come last. */
+static mr_session *next_remaining(mr_sessions *sessions)
 {
     if (sessions->at < sessions->count) {
         mr_session *session = &sessions->held[sessions->at];
         int is_open = session->end > sessions->border;
         if (session->changed && (!is_open || sessions->early))
-            return give(sessions, sessions->at, is_open ? MR_SESSION_EARLY : MR_SESSION_LATE);
+            return mark_emitted(sessions, sessions->at, is_open ? MR_SESSION_EARLY : MR_SESSION_LATE);
         sessions->at++;
         session->kind = MR_SESSION_KEPT;
         return session;
@@ -196,9 +205,12 @@ static mr_session *leave_next(mr_sessions *sessions)
     return row;
 }
 
-static mr_session *take_next(mr_sessions *sessions)
+/* Returns the next session to emit or retain, or NULL when the flush is complete. */
+static mr_session *next_to_flush(mr_sessions *sessions)
 {
-    note_given(sessions);
+    record_emitted_window(sessions);
+    /* Replay event time: close sessions up to the cutoff of the next possibly late row, apply that row, and repeat
+     * until the border is reached. */
     while (!sessions->leaving) {
         size_t last = sessions->doubtful;
         int has_row = last && sessions->held[last - 1].cutoff - sessions->prompt < sessions->border;
@@ -208,11 +220,11 @@ static mr_session *take_next(mr_sessions *sessions)
             return session;
         sessions->passed = until;
         if (has_row)
-            sessions->late += take_doubtful(sessions);
+            sessions->late += apply_possibly_late_row(sessions);
         sessions->leaving = !has_row;
         sessions->at = sessions->next;
     }
-    return leave_next(sessions);
+    return next_remaining(sessions);
 }
 
 mr_status mr_sessions_next(mr_sessions *sessions, mr_session *session, int *found)
@@ -221,14 +233,14 @@ mr_status mr_sessions_next(mr_sessions *sessions, mr_session *session, int *foun
     mr_sessions_forget_wants(sessions);
     if (!sessions->taking && !sessions->count && !sessions->open_used)
         return MR_OK;
-    if (!sessions->taking && take_newest(sessions, session)) {
+    if (!sessions->taking && try_single_session(sessions, session)) {
         *found = mr_states_load(sessions->folder, sessions->open, sessions->open_used);
         sessions->open_used = 0;
         return *found ? MR_OK : MR_CORRUPT;
     }
-    if (!sessions->taking && begin_taking(sessions) != MR_OK)
+    if (!sessions->taking && begin_flush(sessions) != MR_OK)
         return MR_NEED_ROOM;
-    const mr_session *next = take_next(sessions);
+    const mr_session *next = next_to_flush(sessions);
     if (!next) {
         sessions->count = sessions->used = 0;
         sessions->taking = 0;
@@ -236,23 +248,23 @@ mr_status mr_sessions_next(mr_sessions *sessions, mr_session *session, int *foun
     }
     *session = *next;
     *found = 1;
-    return load(sessions, session);
+    return load_states(sessions, session);
 }
 
-int mr_sessions_values(const mr_sessions *sessions, mr_session *session, const uint8_t **at, const uint8_t **end)
+int mr_sessions_values(const mr_sessions *sessions, mr_session *session, const uint8_t **start, const uint8_t **end)
 {
-    size_t place = session->first;
-    if (place == MR_LINK_NONE)
+    size_t offset = session->first;
+    if (offset == MR_LINK_NONE)
         return 0;
     session->first = MR_LINK_NONE;
-    if (place == MR_LINK_NEWEST) {
-        *at = sessions->values;
+    if (offset == MR_LINK_NEWEST) {
+        *start = sessions->values;
         *end = sessions->values + sessions->values_used;
         return 1;
     }
-    mr_link found = mr_link_at(sessions, place);
-    *at = sessions->bytes + place + sizeof found + found.states;
-    *end = *at + found.values;
-    session->first = found.next;
+    mr_link link = mr_link_at(sessions, offset);
+    *start = sessions->bytes + offset + sizeof link + link.states;
+    *end = *start + link.values;
+    session->first = link.next;
     return 1;
 }

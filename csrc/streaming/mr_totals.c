@@ -6,25 +6,26 @@
 #define BATCH 128 /* records whose slots are prefetched before the first is probed */
 #define LOAD_PERCENT 75
 #define LINE_OVERHEAD (MR_INT64_CHARS + 2)
-#define SPARE 8 /* bytes by which states may grow before they have to move */
+#define STATE_HEADROOM 8 /* bytes by which states may grow before they have to move */
 
 typedef struct {
-    const uint8_t *key, *value, *next; /* `next` is behind the record */
+    const uint8_t *key, *value, *next; /* `next` is the end of the record */
     size_t len, value_len;
     int64_t sum;
     uint64_t hash;
 } record;
 
-static const uint8_t *decode(mr_value_kind kind, const uint8_t *at, const uint8_t *end, record *found)
+/* Decodes one record into *decoded. Returns the end of the record, or NULL if it is corrupt. */
+static const uint8_t *decode(mr_value_kind kind, const uint8_t *start, const uint8_t *end, record *decoded)
 {
-    found->value_len = 0;
-    found->next = kind == MR_VALUE_SUM
-                      ? mr_record_decode(at, end, &found->key, &found->len, &found->sum)
-                      : mr_record_decode_bytes(at, end, &found->key, &found->len, &found->value, &found->value_len);
-    return found->next;
+    decoded->value_len = 0;
+    decoded->next = kind == MR_VALUE_SUM ? mr_record_decode(start, end, &decoded->key, &decoded->len, &decoded->sum)
+                                         : mr_record_decode_bytes(start, end, &decoded->key, &decoded->len,
+                                                                  &decoded->value, &decoded->value_len);
+    return decoded->next;
 }
 
-/* Loads a key of up to 16 bytes into two words that are 0. With its length they say what the key is. */
+/* Loads a key of up to 16 bytes into two zeroed words. Together with the length, they identify the key. */
 static inline void load_short(const uint8_t *key, size_t len, uint64_t words[2])
 {
     if (len >= 8) {
@@ -38,7 +39,8 @@ static inline void load_short(const uint8_t *key, size_t len, uint64_t words[2])
     }
 }
 
-/* Most keys are short words, for which a call would cost more than these few instructions. No file has these hashes. */
+/* Hashes a key. Most keys are short words, and are hashed inline because a call would cost more than these few
+ * instructions. The hashes are never written to a file. */
 static inline uint64_t hash_of(const uint8_t *key, size_t len)
 {
     if (len > 16)
@@ -50,28 +52,31 @@ static inline uint64_t hash_of(const uint8_t *key, size_t len)
     return hash ^ hash >> 32;
 }
 
-static inline int is_same(const uint8_t *a, const uint8_t *b, size_t len)
+static inline int keys_equal(const uint8_t *a, const uint8_t *b, size_t len)
 {
-    uint64_t here[2] = {0, 0}, there[2] = {0, 0};
+    uint64_t a_words[2] = {0, 0}, b_words[2] = {0, 0};
     if (len > 16)
         return !memcmp(a, b, len);
-    load_short(a, len, here);
-    load_short(b, len, there);
-    return here[0] == there[0] && here[1] == there[1];
+    load_short(a, len, a_words);
+    load_short(b, len, b_words);
+    return a_words[0] == b_words[0] && a_words[1] == b_words[1];
 }
 
-/* ---- places ------------------------------------------------------------------------ */
+/* ---- slots and arena --------------------------------------------------------------- */
 
+/* Returns the low 16 bits of a hash, shifted to the tag field of a slot. */
 static inline uint64_t tag_of(uint64_t hash)
 {
     return hash << 48;
 }
 
-static inline uint64_t home(uint64_t hash, unsigned bits)
+/* Returns the index of the first slot to probe. Uses only the 32 hash bits that mr_total stores. */
+static inline uint64_t home_slot(uint64_t hash, unsigned bits)
 {
     return (hash & 0xFFFFFFFF) >> (32 - bits);
 }
 
+/* Returns the total that a non-empty slot points to. */
 static inline mr_total *total_at(const mr_totals *totals, uint64_t slot)
 {
     return (mr_total *)(void *)(totals->arena + ((slot & 0xFFFFFFFFFFFFull) - 1) * 8);
@@ -87,64 +92,66 @@ static inline uint8_t *value_of(mr_total *total)
     return key_of(total) + total->len;
 }
 
-static inline size_t size_of(size_t len, size_t room)
+/* Returns the arena bytes of a total, including its header and padding. */
+static inline size_t total_size(size_t key_len, size_t value_capacity)
 {
-    return (sizeof(mr_total) + len + room + 7) / 8 * 8;
+    return (sizeof(mr_total) + key_len + value_capacity + 7) / 8 * 8;
 }
 
-/* Returns the slot of a key, or the empty one where it belongs. */
-static uint64_t *find(const mr_totals *totals, const record *wanted)
+/* Returns the slot of a record's key, or the empty slot in which to insert it. */
+static uint64_t *find_slot(const mr_totals *totals, const record *probe)
 {
-    uint64_t mask = ((uint64_t)1 << totals->bits) - 1, tag = tag_of(wanted->hash);
-    for (uint64_t i = home(wanted->hash, totals->bits);; i = (i + 1) & mask) {
+    uint64_t mask = ((uint64_t)1 << totals->bits) - 1, tag = tag_of(probe->hash);
+    for (uint64_t i = home_slot(probe->hash, totals->bits);; i = (i + 1) & mask) {
         uint64_t *slot = &totals->slots[i];
         if (!*slot)
             return slot;
         if ((*slot ^ tag) >> 48)
             continue;
         mr_total *total = total_at(totals, *slot);
-        if (total->len == wanted->len && is_same(key_of(total), wanted->key, wanted->len))
+        if (total->len == probe->len && keys_equal(key_of(total), probe->key, probe->len))
             return slot;
     }
 }
 
-/* Appends a total with room for a value, and lets the slot point to it. Returns NULL if there is no room. */
-static mr_total *append(mr_totals *totals, uint64_t *slot, const record *of, size_t room)
+/* Allocates a total for a record's key at the end of the arena, and points the slot to it. Marks the key's previous
+ * total as dead. Returns NULL if the arena or the slots are full. */
+static mr_total *append(mr_totals *totals, uint64_t *slot, const record *source, size_t value_capacity)
 {
-    size_t size = size_of(of->len, room);
-    if (room > MR_TOTAL_ROOM_MAX || totals->room - totals->filled < size)
+    size_t size = total_size(source->len, value_capacity);
+    if (value_capacity > MR_TOTAL_ROOM_MAX || totals->room - totals->filled < size)
         return 0;
     if (!*slot && (totals->used + 1) * 100 > ((uint64_t)LOAD_PERCENT << totals->bits))
         return 0;
     mr_total *total = (mr_total *)(void *)(totals->arena + totals->filled);
-    *total = (mr_total){(uint32_t)of->hash, (uint32_t)(size - sizeof(mr_total) - of->len), of->len};
-    memcpy(key_of(total), of->key, of->len);
+    *total = (mr_total){(uint32_t)source->hash, (uint32_t)(size - sizeof(mr_total) - source->len), source->len};
+    memcpy(key_of(total), source->key, source->len);
     if (*slot) {
         mr_total *old = total_at(totals, *slot);
         total->room |= old->room & MR_TOTAL_CHANGED;
-        totals->dead += size_of(old->len, old->room & MR_TOTAL_ROOM_MAX);
+        totals->dead += total_size(old->len, old->room & MR_TOTAL_ROOM_MAX);
         old->room = (old->room & MR_TOTAL_ROOM_MAX) | MR_TOTAL_DEAD;
     } else {
         totals->used++;
     }
-    *slot = tag_of(of->hash) | (totals->filled / 8 + 1);
+    *slot = tag_of(source->hash) | (totals->filled / 8 + 1);
     totals->filled += size;
     return total;
 }
 
-/* Sets the total of a key to states. Returns NULL if there is no room. */
-static mr_total *set_states(mr_totals *totals, uint64_t *slot, const record *of, const uint8_t *states, size_t len)
+/* Stores aggregate states as the total of a record's key. Returns the total, or NULL if the table is full. */
+static mr_total *set_states(mr_totals *totals, uint64_t *slot, const record *source, const uint8_t *states, size_t len)
 {
     size_t need = mr_varint_size(len) + len;
     mr_total *total = *slot ? total_at(totals, *slot) : 0;
     if (!total || (total->room & MR_TOTAL_ROOM_MAX) < need)
-        total = append(totals, slot, of, need + SPARE + len / 8);
+        total = append(totals, slot, source, need + STATE_HEADROOM + len / 8);
     if (total)
         memcpy(mr_varint_put(value_of(total), len), states, len);
     return total;
 }
 
-static inline void note_change(mr_totals *totals, mr_total *total)
+static inline void mark_changed(mr_totals *totals, mr_total *total)
 {
     totals->changed += !(total->room & MR_TOTAL_CHANGED);
     total->room |= MR_TOTAL_CHANGED;
@@ -152,6 +159,7 @@ static inline void note_change(mr_totals *totals, mr_total *total)
 
 /* ---- adding ------------------------------------------------------------------------ */
 
+/* Adds a record's sum to the total of its key, and writes the new total as a record or as a line of text. */
 static mr_status add_sum(mr_totals *totals, const record *change, mr_totals_output *output)
 {
     if (output->room - output->done < change->len + LINE_OVERHEAD + MR_RECORD_OVERHEAD) {
@@ -159,7 +167,7 @@ static mr_status add_sum(mr_totals *totals, const record *change, mr_totals_outp
         return MR_NEED_FLUSH;
     }
     int64_t sum = 0;
-    uint64_t *slot = find(totals, change);
+    uint64_t *slot = find_slot(totals, change);
     mr_total *total = *slot ? total_at(totals, *slot) : 0;
     if (total)
         memcpy(&sum, value_of(total), 8);
@@ -168,30 +176,30 @@ static mr_status add_sum(mr_totals *totals, const record *change, mr_totals_outp
     if (!total && !(total = append(totals, slot, change, 8)))
         return MR_NEED_ROOM;
     memcpy(value_of(total), &sum, 8);
-    note_change(totals, total);
+    mark_changed(totals, total);
     if (sum < output->least || output->emit == MR_EMIT_NOTHING)
         return MR_OK;
-    uint8_t *at = output->out + output->done;
+    uint8_t *cursor = output->out + output->done;
     if (output->emit == MR_EMIT_RECORDS)
-        at = mr_varint_put(at, change->len);
-    memcpy(at, change->key, change->len);
-    at += change->len;
+        cursor = mr_varint_put(cursor, change->len);
+    memcpy(cursor, change->key, change->len);
+    cursor += change->len;
     if (output->emit == MR_EMIT_RECORDS) {
-        at = mr_varint_put(at, mr_zigzag(sum));
+        cursor = mr_varint_put(cursor, mr_zigzag(sum));
     } else {
-        *at++ = '\t';
-        at += mr_int64_format(sum, at);
-        *at++ = '\n';
+        *cursor++ = '\t';
+        cursor += mr_int64_format(sum, cursor);
+        *cursor++ = '\n';
     }
     output->records++;
-    output->done = (size_t)(at - output->out);
+    output->done = (size_t)(cursor - output->out);
     return MR_OK;
 }
 
-/* The states are folded where they are written: behind the key and room for their size. */
+/* Merges a record's aggregate states into the total of its key, and writes the new total as a record. */
 static mr_status add_states(mr_totals *totals, const record *change, mr_totals_output *output)
 {
-    uint64_t *slot = find(totals, change), old_len = 0;
+    uint64_t *slot = find_slot(totals, change), old_len = 0;
     const uint8_t *old = 0;
     if (*slot) {
         mr_total *total = total_at(totals, *slot);
@@ -203,10 +211,11 @@ static mr_status add_states(mr_totals *totals, const record *change, mr_totals_o
         output->want = need;
         return MR_NEED_FLUSH;
     }
-    uint8_t *at = mr_varint_put(output->out + output->done, change->len);
-    memcpy(at, change->key, change->len);
-    at += change->len;
-    uint8_t *states = at + 10;
+    uint8_t *cursor = mr_varint_put(output->out + output->done, change->len);
+    memcpy(cursor, change->key, change->len);
+    cursor += change->len;
+    /* Concatenate and fold the old and new states in the output buffer, leaving 10 bytes for their varint size. */
+    uint8_t *states = cursor + 10;
     if (old)
         memcpy(states, old, (size_t)old_len);
     memcpy(states + old_len, change->value, change->value_len);
@@ -216,28 +225,29 @@ static mr_status add_states(mr_totals *totals, const record *change, mr_totals_o
     mr_total *total = set_states(totals, slot, change, states, len);
     if (!total)
         return MR_NEED_ROOM;
-    note_change(totals, total);
+    mark_changed(totals, total);
     if (output->emit == MR_EMIT_NOTHING)
         return MR_OK;
-    at = mr_varint_put(at, len);
-    memmove(at, states, len);
+    cursor = mr_varint_put(cursor, len);
+    memmove(cursor, states, len);
     output->records++;
-    output->done = (size_t)(at + len - output->out);
+    output->done = (size_t)(cursor + len - output->out);
     return MR_OK;
 }
 
-/* Decodes up to BATCH records, and prefetches what they need. Returns how many there are; 0: the block is corrupt. */
-static size_t prepare(const mr_totals *totals, const uint8_t *at, const uint8_t *end, record *records)
+/* Decodes and hashes up to BATCH records, and prefetches their slots and totals. Returns the number of records, or 0 if
+ * the block is corrupt. */
+static size_t decode_and_prefetch(const mr_totals *totals, const uint8_t *cursor, const uint8_t *end, record *records)
 {
     size_t n = 0;
-    for (; n < BATCH && at < end; n++) {
-        if (!(at = decode(totals->kind, at, end, &records[n])))
+    for (; n < BATCH && cursor < end; n++) {
+        if (!(cursor = decode(totals->kind, cursor, end, &records[n])))
             return 0;
         records[n].hash = hash_of(records[n].key, records[n].len);
-        __builtin_prefetch(&totals->slots[home(records[n].hash, totals->bits)]);
+        __builtin_prefetch(&totals->slots[home_slot(records[n].hash, totals->bits)]);
     }
     for (size_t i = 0; i < n; i++) {
-        uint64_t slot = totals->slots[home(records[i].hash, totals->bits)];
+        uint64_t slot = totals->slots[home_slot(records[i].hash, totals->bits)];
         if (slot)
             __builtin_prefetch(total_at(totals, slot), 1);
     }
@@ -248,7 +258,7 @@ mr_status mr_totals_add(mr_totals *totals, const uint8_t *block, size_t size, mr
 {
     record records[BATCH];
     while (output->at < size) {
-        size_t n = prepare(totals, block + output->at, block + size, records);
+        size_t n = decode_and_prefetch(totals, block + output->at, block + size, records);
         if (!n)
             return MR_CORRUPT;
         for (size_t i = 0; i < n; i++) {
@@ -262,15 +272,15 @@ mr_status mr_totals_add(mr_totals *totals, const uint8_t *block, size_t size, mr
     return MR_OK;
 }
 
-mr_status mr_totals_put(mr_totals *totals, const uint8_t *block, size_t size, size_t *at)
+mr_status mr_totals_put(mr_totals *totals, const uint8_t *block, size_t size, size_t *offset)
 {
     record records[BATCH];
-    while (*at < size) {
-        size_t n = prepare(totals, block + *at, block + size, records);
+    while (*offset < size) {
+        size_t n = decode_and_prefetch(totals, block + *offset, block + size, records);
         if (!n)
             return MR_CORRUPT;
         for (size_t i = 0; i < n; i++) {
-            uint64_t *slot = find(totals, &records[i]);
+            uint64_t *slot = find_slot(totals, &records[i]);
             if (!*slot) {
                 mr_total *total = totals->kind == MR_VALUE_SUM
                                       ? append(totals, slot, &records[i], 8)
@@ -280,26 +290,26 @@ mr_status mr_totals_put(mr_totals *totals, const uint8_t *block, size_t size, si
                 if (totals->kind == MR_VALUE_SUM)
                     memcpy(value_of(total), &records[i].sum, 8);
             }
-            *at = (size_t)(records[i].next - block);
+            *offset = (size_t)(records[i].next - block);
         }
     }
     return MR_OK;
 }
 
-mr_status mr_totals_missing(const mr_totals *totals, const uint8_t *block, size_t size, uint8_t *out, size_t *done)
+mr_status mr_totals_missing(const mr_totals *totals, const uint8_t *block, size_t size, uint8_t *out, size_t *out_size)
 {
     record records[BATCH];
-    const uint8_t *at = block;
-    *done = 0;
-    while (at < block + size) {
-        size_t n = prepare(totals, at, block + size, records);
+    const uint8_t *cursor = block;
+    *out_size = 0;
+    while (cursor < block + size) {
+        size_t n = decode_and_prefetch(totals, cursor, block + size, records);
         if (!n)
             return MR_CORRUPT;
-        for (size_t i = 0; i < n; at = records[i++].next) {
-            if (*find(totals, &records[i]))
+        for (size_t i = 0; i < n; cursor = records[i++].next) {
+            if (*find_slot(totals, &records[i]))
                 continue;
-            memcpy(out + *done, at, (size_t)(records[i].next - at));
-            *done += (size_t)(records[i].next - at);
+            memcpy(out + *out_size, cursor, (size_t)(records[i].next - cursor));
+            *out_size += (size_t)(records[i].next - cursor);
         }
     }
     return MR_OK;
@@ -309,107 +319,110 @@ mr_status mr_totals_missing(const mr_totals *totals, const uint8_t *block, size_
 
 size_t mr_totals_changed(mr_totals *totals, size_t *from, mr_entry *entries, size_t n)
 {
-    size_t found = 0;
-    while (found < n && *from < totals->filled) {
+    size_t count = 0;
+    while (count < n && *from < totals->filled) {
         mr_total *total = (mr_total *)(void *)(totals->arena + *from);
-        size_t size = size_of(total->len, total->room & MR_TOTAL_ROOM_MAX);
+        size_t size = total_size(total->len, total->room & MR_TOTAL_ROOM_MAX);
         if (total->room & MR_TOTAL_CHANGED) {
             int64_t value = (int64_t)(uintptr_t)value_of(total);
             if (totals->kind == MR_VALUE_SUM)
                 memcpy(&value, value_of(total), 8);
-            entries[found++] = mr_entry_of(key_of(total), total->len, value);
+            entries[count++] = mr_entry_of(key_of(total), total->len, value);
             total->room &= ~MR_TOTAL_CHANGED;
             totals->changed--;
         }
         *from += size;
     }
-    return found;
+    return count;
 }
 
-static void place_all(mr_totals *totals)
+/* Inserts every live total of the arena into the slots, which must be zeroed. */
+static void rebuild_slots(mr_totals *totals)
 {
     uint64_t mask = ((uint64_t)1 << totals->bits) - 1;
-    for (size_t at = 0; at < totals->filled;) {
-        const mr_total *total = (const mr_total *)(const void *)(totals->arena + at);
+    for (size_t offset = 0; offset < totals->filled;) {
+        const mr_total *total = (const mr_total *)(const void *)(totals->arena + offset);
         if (!(total->room & MR_TOTAL_DEAD)) {
-            uint64_t i = home(total->hash, totals->bits);
+            uint64_t i = home_slot(total->hash, totals->bits);
             while (totals->slots[i])
                 i = (i + 1) & mask;
-            totals->slots[i] = tag_of(total->hash) | (at / 8 + 1);
+            totals->slots[i] = tag_of(total->hash) | (offset / 8 + 1);
         }
-        at += size_of(total->len, total->room & MR_TOTAL_ROOM_MAX);
+        offset += total_size(total->len, total->room & MR_TOTAL_ROOM_MAX);
     }
 }
 
 void mr_totals_compact(mr_totals *totals)
 {
-    size_t kept = 0;
-    for (size_t at = 0; at < totals->filled;) {
-        const mr_total *total = (const mr_total *)(const void *)(totals->arena + at);
-        size_t size = size_of(total->len, total->room & MR_TOTAL_ROOM_MAX);
+    size_t live_bytes = 0;
+    for (size_t offset = 0; offset < totals->filled;) {
+        const mr_total *total = (const mr_total *)(const void *)(totals->arena + offset);
+        size_t size = total_size(total->len, total->room & MR_TOTAL_ROOM_MAX);
         if (!(total->room & MR_TOTAL_DEAD)) {
-            memmove(totals->arena + kept, totals->arena + at, size);
-            kept += size;
+            memmove(totals->arena + live_bytes, totals->arena + offset, size);
+            live_bytes += size;
         }
-        at += size;
+        offset += size;
     }
-    totals->filled = kept;
+    totals->filled = live_bytes;
     totals->dead = 0;
     memset(totals->slots, 0, sizeof(uint64_t) << totals->bits);
-    place_all(totals);
+    rebuild_slots(totals);
 }
 
 void mr_totals_rehash(mr_totals *totals, uint64_t *slots, unsigned bits)
 {
     totals->slots = slots;
     totals->bits = bits;
-    place_all(totals);
+    rebuild_slots(totals);
 }
 
 /* ---- sorted blocks ------------------------------------------------------------------ */
 
 mr_status mr_totals_match(mr_value_kind kind, const uint8_t *block, size_t size, const uint8_t *other,
-                          size_t other_size, uint8_t *out, size_t *done)
+                          size_t other_size, uint8_t *out, size_t *out_size)
 {
-    record here, there;
-    const uint8_t *at = block, *end = block + size, *next = other, *other_end = other + other_size;
-    *done = 0;
-    if (next == other_end || at == end)
+    record current, other_record;
+    const uint8_t *cursor = block, *end = block + size, *other_cursor = other, *other_end = other + other_size;
+    *out_size = 0;
+    if (other_cursor == other_end || cursor == end)
         return MR_OK;
-    if (!decode(kind, next, other_end, &there) || !decode(kind, at, end, &here))
+    if (!decode(kind, other_cursor, other_end, &other_record) || !decode(kind, cursor, end, &current))
         return MR_CORRUPT;
+    /* Merge join: advance the side with the smaller key, or both sides on a match. */
     for (;;) {
-        int order = mr_bytes_compare(here.key, here.len, there.key, there.len);
+        int order = mr_bytes_compare(current.key, current.len, other_record.key, other_record.len);
         if (!order) {
-            memcpy(out + *done, at, (size_t)(here.next - at));
-            *done += (size_t)(here.next - at);
+            memcpy(out + *out_size, cursor, (size_t)(current.next - cursor));
+            *out_size += (size_t)(current.next - cursor);
         }
         if (order >= 0) {
-            next = there.next;
-            if (next == other_end)
+            other_cursor = other_record.next;
+            if (other_cursor == other_end)
                 return MR_OK;
-            if (!decode(kind, next, other_end, &there))
+            if (!decode(kind, other_cursor, other_end, &other_record))
                 return MR_CORRUPT;
         }
         if (order <= 0) {
-            at = here.next;
-            if (at == end)
+            cursor = current.next;
+            if (cursor == end)
                 return MR_OK;
-            if (!decode(kind, at, end, &here))
+            if (!decode(kind, cursor, end, &current))
                 return MR_CORRUPT;
         }
     }
 }
 
-size_t mr_totals_seek(mr_value_kind kind, const uint8_t *block, size_t size, size_t at, const uint8_t *key, size_t len)
+size_t mr_totals_seek(mr_value_kind kind, const uint8_t *block, size_t size, size_t offset, const uint8_t *key,
+                      size_t len)
 {
-    record found;
-    while (at < size) {
-        if (!decode(kind, block + at, block + size, &found))
+    record current;
+    while (offset < size) {
+        if (!decode(kind, block + offset, block + size, &current))
             return ~(size_t)0;
-        if (mr_bytes_compare(found.key, found.len, key, len) >= 0)
+        if (mr_bytes_compare(current.key, current.len, key, len) >= 0)
             break;
-        at = (size_t)(found.next - block);
+        offset = (size_t)(current.next - block);
     }
-    return at;
+    return offset;
 }

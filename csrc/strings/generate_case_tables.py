@@ -1,8 +1,8 @@
-"""Writes mr_case_tables.c and .h, which say what each letter is in lower and in upper case.
+"""Generates mr_case_tables.c and .h, the simple lower-case and upper-case mappings of Unicode.
 
     python csrc/strings/generate_case_tables.py UnicodeData.txt
 
-reads the same file as generate_unicode_tables.py, which says where it is published, and writes beside itself.
+See generate_unicode_tables.py for where to get the input file. The output goes to this script's directory.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from pathlib import Path
 
 from generate_unicode_tables import POINTS, VERSION, array, read_checked, two_stage, wrapped
 
-BLOCK = 64  # code points; as many bytes
+BLOCK = 64  # code points per block, at one byte each
 
 HEADER = """\
 /* What each letter is in lower and in upper case: the simple mappings of Unicode {version}, of one letter to one.
@@ -28,7 +28,7 @@ HEADER = """\
 
 #define MR_CASE_END {end:#x}
 
-/* What to add to a code point: step[kind[index[point / 64] * 64 + point % 64]][is_upper]. */
+/* The delta to add to a code point: step[kind[index[point / 64] * 64 + point % 64]][is_upper]. */
 extern const uint8_t mr_case_index[];
 extern const uint8_t mr_case_kind[];
 extern const int32_t mr_case_step[][2];
@@ -38,7 +38,7 @@ extern const int32_t mr_case_step[][2];
 
 
 def steps_of(unicode_data: Iterable[str]) -> list[tuple[int, int]]:
-    """Returns what the lower and the upper case of each code point add to it."""
+    """Returns, for each code point, the deltas to its lower-case and upper-case forms."""
     steps = [(0, 0)] * POINTS
     for line in unicode_data:
         fields = line.split(";")
@@ -49,7 +49,7 @@ def steps_of(unicode_data: Iterable[str]) -> list[tuple[int, int]]:
 
 
 def write(unicode_data: list[str], folder: Path) -> None:
-    """Writes both files."""
+    """Writes mr_case_tables.c and mr_case_tables.h to a directory."""
     steps = steps_of(unicode_data)
     kinds = sorted(set(steps), key=lambda pair: (abs(pair[0]) + abs(pair[1]), pair))
     kind_of = {pair: kind for kind, pair in enumerate(kinds)}

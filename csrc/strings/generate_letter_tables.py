@@ -1,10 +1,10 @@
-"""Writes mr_letter_tables.c, which has the properties of code points that mr_letters.c needs.
+"""Generates mr_letter_tables.c, the code point properties that mr_letters.c needs.
 
     pip install regex==2024.11.6
     python csrc/strings/generate_letter_tables.py
 
-That release of the package has the properties of Unicode 16.0. The special case mappings are those of Python: they are
-the same in all versions of Unicode from 11.0 to 16.0. mr_letter_tables.h says what the numbers mean.
+That release of ``regex`` has the properties of Unicode 16.0. The special case mappings come from Python; they are the
+same in Unicode 11.0 to 16.0. mr_letter_tables.h describes the format of the tables.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ import regex
 from generate_unicode_tables import POINTS, VERSION, array, two_stage, wrapped
 
 RELEASE = "2024.11.6"
-BLOCK = 128  # code points; as many bytes
-BREAKS = (  # in the order of mr_break, from 1 on; a later one replaces an earlier one
+BLOCK = 128  # code points per block, at one byte each
+BREAKS = (  # in the order of mr_break, starting at 1; a later pattern overrides an earlier one
     r"\p{GCB=Control}|\r|\n", r"\p{GCB=Prepend}", r"\p{GCB=Regional_Indicator}", r"\p{Extended_Pictographic}",
     r"\p{InCB=Consonant}", r"\p{GCB=L}", r"\p{GCB=V}", r"\p{GCB=T}", r"\p{GCB=LV}", r"\p{GCB=LVT}",
     r"\p{GCB=SpacingMark}", r"\p{GCB=Extend}|\p{GCB=ZWJ}", r"\p{InCB=Linker}",
@@ -27,21 +27,21 @@ SPECIAL = 0x80
 
 
 def write(folder: Path) -> None:
-    """Writes the file."""
+    """Writes mr_letter_tables.c to a directory."""
     characters = "".join(map(chr, range(POINTS)))
     properties = [0] * POINTS
     specials = []
     for number, pattern in enumerate(BREAKS, 1):
-        for found in regex.finditer(pattern, characters):
-            properties[found.start()] = number
+        for match in regex.finditer(pattern, characters):
+            properties[match.start()] = number
     for flag, pattern in FLAGS.items():
-        for found in regex.finditer(pattern, characters):
-            properties[found.start()] |= flag
-    for one in characters:
-        cases = one.lower(), one.upper(), one.title()
+        for match in regex.finditer(pattern, characters):
+            properties[match.start()] |= flag
+    for character in characters:
+        cases = character.lower(), character.upper(), character.title()
         if max(map(len, cases)) > 1 or cases[1] != cases[2]:
-            properties[ord(one)] |= SPECIAL
-            points = [ord(part) for text in (one, *[case.ljust(3, "\0") for case in cases]) for part in text]
+            properties[ord(character)] |= SPECIAL
+            points = [ord(part) for text in (character, *[case.ljust(3, "\0") for case in cases]) for part in text]
             specials.append(f"{{{','.join(map(str, points))}}}")
     index, blocks = two_stage(properties, BLOCK)
     lines = [

@@ -1,10 +1,10 @@
-"""Writes mr_normalize_tables.c, which has the facts of Unicode that mr_normalize.c needs.
+"""Generates mr_normalize_tables.c, the Unicode data that mr_normalize.c needs.
 
     pip install unicodedata2==16.0.0
     python csrc/strings/generate_normalize_tables.py
 
-mr_normalize_tables.h says what the numbers mean. The tables are our own, and not those of Python's ``unicodedata``, so
-that a result does not depend on the Python that a worker has.
+mr_normalize_tables.h describes the format of the tables. mrcore has its own tables instead of using Python's
+``unicodedata``, so that results do not depend on a worker's Python version.
 """
 
 from __future__ import annotations
@@ -25,12 +25,12 @@ HANGUL_VOWELS_AND_TRAILINGS = (*range(0x1161, 0x1176), *range(0x11A8, 0x11C3))
 
 
 def normalized(form: str, point: int) -> list[int]:
-    """Returns the code points of a form of one."""
+    """Returns the code points that a single code point normalizes to."""
     return list(map(ord, unicodedata2.normalize(form, chr(point))))
 
 
 def primary_composites() -> dict[tuple[int, int], int]:
-    """Returns the code points that NFC makes of pairs, except Hangul syllables."""
+    """Maps each pair of code points that NFC composes to its composite, except for Hangul syllables."""
     composites = {}
     for point in range(POINTS):
         parts = unicodedata2.decomposition(chr(point)).split()
@@ -41,12 +41,15 @@ def primary_composites() -> dict[tuple[int, int], int]:
 
 
 def property_of(point: int, seconds: set[int]) -> int:
-    """Returns the combining class and the flags. ``seconds`` are the code points that compose with one before them."""
+    """Returns a code point's combining class and flags, packed as in mr_normalize_tables.h.
+
+    ``seconds`` are the code points that can compose with a preceding code point.
+    """
     value: int = unicodedata2.combining(chr(point))
     if point in seconds:
         value |= COMPOSES_BACKWARD
     for number, form in enumerate(FORMS):
-        # Since Unicode 16.0, the quick check also says Maybe of composites that begin with such a second.
+        # Since Unicode 16.0, the quick check is also Maybe for a composite whose first part is in `seconds`.
         may_compose = form.endswith("C") and normalized("NFD", point)[0] in seconds
         if may_compose or normalized(form, point) != [point]:
             value |= FAILS_CHECK << number
@@ -54,7 +57,7 @@ def property_of(point: int, seconds: set[int]) -> int:
 
 
 def decompositions() -> tuple[list[int], list[int]]:
-    """Returns the offset of each code point's entry, and the entries. Equal entries are stored once."""
+    """Returns the offset of each code point's decomposition entry, and the deduplicated entries."""
     entries = [0]
     offset_of: dict[tuple[int, ...], int] = {(0,): 0}
     offsets = [0] * POINTS
@@ -76,7 +79,7 @@ def decompositions() -> tuple[list[int], list[int]]:
 
 
 def write(folder: Path) -> None:
-    """Writes the file."""
+    """Writes mr_normalize_tables.c to a directory."""
     composites = primary_composites()
     seconds = {second for _, second in composites} | set(HANGUL_VOWELS_AND_TRAILINGS)
     property_index, properties = two_stage([property_of(point, seconds) for point in range(POINTS)], BLOCK)

@@ -1,14 +1,13 @@
-"""Writes mr_unicode_tables.c and .h, the facts of Unicode that csrc/text/mr_unicode.c works with.
+"""Generates mr_unicode_tables.c and .h, the token and case folding tables of csrc/text/mr_unicode.c.
 
     python csrc/strings/generate_unicode_tables.py UnicodeData.txt CaseFolding.txt
 
-reads the two files of Unicode 16.0.0, published at https://www.unicode.org/Public/16.0.0/ucd/, and
-writes beside itself. Their SHA-256 is checked, so the same bytes come out wherever it runs. Another
-version of Unicode takes its number and digests in :data:`VERSION` and :data:`DIGESTS`, and the
-digests in tests/kernels/text/test_unicode.py.
+The input files are those of Unicode 16.0.0, published at https://www.unicode.org/Public/16.0.0/ucd/. Their SHA-256 is
+checked, so the output is reproducible. It goes to this script's directory. To use another Unicode version, update
+:data:`VERSION`, :data:`DIGESTS` and the digests in tests/kernels/text/test_unicode.py.
 
-Both facts are two-stage tables: code points are cut into blocks, equal blocks are kept once, and an
-index of one byte a block says which it is.
+Both tables have two stages: the code points are split into blocks, equal blocks are stored once, and an index with one
+byte per block selects the stored block.
 """
 
 from __future__ import annotations
@@ -24,9 +23,9 @@ DIGESTS = {
     "CaseFolding.txt": "6f1f9c588eb4a5c718d9e8f93b782685e5c7fec872cf05e8e6878053599e09bb",
 }
 POINTS = 0x110000
-TOKEN_BLOCK = 256  # code points; 32 bytes of bits
-FOLD_BLOCK = 64  # code points; as many bytes
-WIDTH = 116  # of a line of numbers
+TOKEN_BLOCK = 256  # code points per block: a bitmap of 32 bytes
+FOLD_BLOCK = 64  # code points per block, at one byte each
+WIDTH = 116  # maximum characters in a line of numbers
 
 HEADER = """\
 /* Which code points are letters, marks or numbers, and how they fold: Unicode {version}.
@@ -50,7 +49,7 @@ extern const uint8_t mr_unicode_ascii[256];
 extern const uint8_t mr_unicode_token_index[];
 extern const uint64_t mr_unicode_token_bits[];
 
-/* What to add to a code point, of the steps: step[kind[index[point / 64] * 64 + point % 64]]. */
+/* The delta that case folding adds to a code point: step[kind[index[point / 64] * 64 + point % 64]]. */
 extern const uint8_t mr_unicode_fold_index[];
 extern const uint8_t mr_unicode_fold_kind[];
 extern const int32_t mr_unicode_fold_step[];
@@ -60,7 +59,7 @@ extern const int32_t mr_unicode_fold_step[];
 
 
 def read_checked(path: Path, name: str) -> list[str]:
-    """The lines of a file of the Unicode Character Database, if it is the one of :data:`VERSION`."""
+    """Returns the lines of a Unicode Character Database file, or exits if it is not from :data:`VERSION`."""
     content = path.read_bytes()
     if hashlib.sha256(content).hexdigest() != DIGESTS[name]:
         raise SystemExit(f"{path} is not {name} of Unicode {VERSION}")
@@ -68,13 +67,13 @@ def read_checked(path: Path, name: str) -> list[str]:
 
 
 def tokens_of(unicode_data: Iterable[str]) -> bytearray:
-    """One byte a code point: 1 for the categories L*, M* and N*."""
+    """Returns one byte per code point: 1 for letters, marks and numbers (L*, M* and N*), otherwise 0."""
     token = bytearray(POINTS)
     first = 0
     for line in unicode_data:
         point, name, category = line.split(";")[:3]
         last = int(point, 16)
-        if not name.endswith(", Last>"):  # two lines stand for a range, the others for themselves
+        if not name.endswith(", Last>"):  # a First and a Last line describe a range of code points
             first = last
         if category[0] in "LMN":
             token[first : last + 1] = b"\1" * (last + 1 - first)
@@ -82,7 +81,7 @@ def tokens_of(unicode_data: Iterable[str]) -> bytearray:
 
 
 def folds_of(case_folding: Iterable[str]) -> list[int]:
-    """What simple case folding adds to each code point: statuses C and S."""
+    """Returns the delta that simple case folding (statuses C and S) adds to each code point."""
     step = [0] * POINTS
     for line in case_folding:
         fields = [field.strip() for field in line.partition("#")[0].split(";")]
@@ -92,18 +91,21 @@ def folds_of(case_folding: Iterable[str]) -> list[int]:
 
 
 def two_stage(values: Sequence[int], size: int) -> tuple[list[int], list[int]]:
-    """An index of blocks of ``size`` values, cut off after the last that is not all zero, and the blocks."""
+    """Compresses ``values`` into a two-stage table with blocks of ``size`` values.
+
+    Returns the index, without trailing all-zero blocks, and the concatenated distinct blocks.
+    """
     blocks: dict[tuple[int, ...], int] = {(0,) * size: 0}
     index = [blocks.setdefault(tuple(values[at : at + size]), len(blocks)) for at in range(0, len(values), size)]
     while index[-1] == 0:
         index.pop()
     if len(blocks) > 256:
-        raise SystemExit(f"{len(blocks)} blocks are more than a byte can name")
+        raise SystemExit(f"the table has {len(blocks)} distinct blocks, but a one-byte index allows at most 256")
     return index, [value for block in blocks for value in block]
 
 
 def wrapped(numbers: Iterable[str]) -> Iterator[str]:
-    """Numbers in lines of at most :data:`WIDTH` characters."""
+    """Yields the numbers as indented, comma-separated lines of at most :data:`WIDTH` characters."""
     line = ""
     for number in numbers:
         if len(line) + len(number) + 1 > WIDTH:
@@ -114,21 +116,23 @@ def wrapped(numbers: Iterable[str]) -> Iterator[str]:
 
 
 def array(declaration: str, numbers: Sequence[int], form: str = "{}") -> list[str]:
-    """A constant array in C."""
+    """Returns the source lines that define a constant C array."""
     return ["", f"const {declaration} = {{", *wrapped(form.format(number) for number in numbers), "};"]
 
 
 def write(unicode_data: list[str], case_folding: list[str], folder: Path) -> None:
-    """Writes both files."""
+    """Writes mr_unicode_tables.c and mr_unicode_tables.h to a directory."""
     token = tokens_of(unicode_data)
     step = folds_of(case_folding)
+    # Pack the flags into 64-bit words, with the lowest code point in the lowest bit.
     words = [
-        int(token[at : at + 64][::-1].translate(bytes.maketrans(b"\0\1", b"01")), 2) for at in range(0, POINTS, 64)
+        int(token[start : start + 64][::-1].translate(bytes.maketrans(b"\0\1", b"01")), 2)
+        for start in range(0, POINTS, 64)
     ]
-    steps = sorted(set(step), key=lambda size: (abs(size), size))
-    kind_of = {size: kind for kind, size in enumerate(steps)}
+    steps = sorted(set(step), key=lambda delta: (abs(delta), delta))
+    kind_of = {delta: kind for kind, delta in enumerate(steps)}
     token_index, token_bits = two_stage(words, TOKEN_BLOCK // 64)
-    fold_index, fold_kind = two_stage([kind_of[size] for size in step], FOLD_BLOCK)
+    fold_index, fold_kind = two_stage([kind_of[delta] for delta in step], FOLD_BLOCK)
     ascii_bytes = [c + fold * step[c] if token[c] else 0x0A for fold in (0, 1) for c in range(128)]
     lines = [
         f"/* Unicode {VERSION}, written by generate_unicode_tables.py; mr_unicode_tables.h says what is what. */",

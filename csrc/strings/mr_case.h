@@ -1,14 +1,14 @@
-/* Lower and upper case: each letter becomes one letter, as the simple mappings of Unicode 16.0 have it. */
+/* Converts text to lower or upper case with the simple (one-to-one) mappings of Unicode 16.0. */
 #ifndef MR_CASE_H
 #define MR_CASE_H
 
 #include <stddef.h>
 #include <stdint.h>
 
-/* Room for text of `size` bytes: some letters of two bytes become one of three. */
+/* Output capacity needed for `size` bytes of text: some two-byte letters map to a three-byte letter. */
 #define MR_CASE_ROOM(size) ((size) + (size) / 2)
 
-/* Writes text in lower or upper case, and returns its size. What is no UTF-8 stays as it is. */
+/* Writes text in lower or upper case, and returns its size. Invalid UTF-8 is copied unchanged. */
 size_t mr_case_change(uint8_t *out, const uint8_t *text, size_t size, int is_upper);
 
 #endif

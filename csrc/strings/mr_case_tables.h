@@ -10,7 +10,7 @@
 
 #define MR_CASE_END 0x1e980
 
-/* What to add to a code point: step[kind[index[point / 64] * 64 + point % 64]][is_upper]. */
+/* The delta to add to a code point: step[kind[index[point / 64] * 64 + point % 64]][is_upper]. */
 extern const uint8_t mr_case_index[];
 extern const uint8_t mr_case_kind[];
 extern const int32_t mr_case_step[][2];

@@ -1,6 +1,6 @@
-/* The properties of code points that full case mappings and grapheme clusters depend on, as Unicode 16.0 has them.
+/* The Unicode 16.0 properties that full case mappings and grapheme clusters depend on.
  *
- * generate_letter_tables.py writes the tables, which are as those of mr_unicode_tables.h.
+ * generate_letter_tables.py generates the tables. They have two stages, as in mr_unicode_tables.h.
  */
 #ifndef MR_LETTER_TABLES_H
 #define MR_LETTER_TABLES_H
@@ -31,10 +31,10 @@ enum {
     MR_LETTER_ALPHABETIC = 0x10,
     MR_LETTER_CASED = 0x20,
     MR_LETTER_CASE_IGNORABLE = 0x40,
-    MR_LETTER_SPECIAL = 0x80 /* a case of it has several code points, or its title case is not its upper case */
+    MR_LETTER_SPECIAL = 0x80 /* it maps to several code points, or its title case differs from its upper case */
 };
 
-/* Of a code point below mr_letter_end: properties[index[point / 128] * 128 + point % 128]. Others have none. */
+/* A code point below mr_letter_end has properties[index[point / 128] * 128 + point % 128]. Higher ones have none. */
 extern const uint8_t mr_letter_index[], mr_letter_properties[];
 extern const uint32_t mr_letter_end;
 

@@ -1,4 +1,4 @@
-/* Changes of text that depend on the neighbours of a character: full case mappings, and reversal. Text is UTF-8. */
+/* Context-sensitive transformations of UTF-8 text: full case mappings, and reversal by grapheme cluster. */
 #ifndef MR_LETTERS_H
 #define MR_LETTERS_H
 
@@ -6,12 +6,12 @@
 
 typedef enum { MR_LOWER_CASE, MR_UPPER_CASE, MR_TITLE_CASE } mr_letter_case;
 
-/* Room for text of `size` bytes in another case: some letters of two bytes become three of these. */
+/* Output capacity needed to convert `size` bytes: some two-byte letters map to three two-byte characters. */
 #define MR_LETTERS_ROOM(size) (3 * (size))
 
-/* Writes text in a case, as section 3.13 of Unicode 16.0 has it, and returns its size. In title case, a word begins
- * behind each character that is not alphabetic. */
-size_t mr_letters_change(uint8_t *out, mr_string text, mr_letter_case wanted);
+/* Writes text in the target case (Unicode 16.0, section 3.13), and returns its size. For title case, a word starts
+ * after each character that is not alphabetic. */
+size_t mr_letters_change(uint8_t *out, mr_string text, mr_letter_case target_case);
 
 /* Writes the extended grapheme clusters of a text (Unicode Standard Annex 29) in reverse order. */
 void mr_letters_reverse(uint8_t *out, mr_string text);
