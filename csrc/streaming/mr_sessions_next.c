@@ -98,10 +98,14 @@ static uint64_t apply_possibly_late_row(mr_sessions *sessions)
 static int try_single_session(mr_sessions *sessions, mr_session *session)
 {
     int is_open = sessions->end > sessions->border;
-    if (sessions->count ||
-        (is_open ? sessions->early && sessions->open_changed
-                 : sessions->end <= sessions->before || sessions->end > sessions->border - sessions->grace))
+    if (sessions->count)
         return 0;
+    if (is_open) {
+        if (sessions->early && sessions->open_changed) /* fires early, and is also retained */
+            return 0;
+    } else if (sessions->end <= sessions->before || sessions->end > sessions->border - sessions->grace) {
+        return 0; /* closed in an earlier pass, or still within the allowed lateness */
+    }
     *session = (mr_session){.start = sessions->start,
                             .end = sessions->end,
                             .changed = sessions->open_changed,

@@ -3,10 +3,10 @@
 #include "base/mr_hash.h"
 #include "values/mr_number.h"
 
-#define BATCH 128 /* records whose slots are prefetched before the first is probed */
-#define LOAD_PERCENT 75
-#define LINE_OVERHEAD (MR_INT64_CHARS + 2)
-#define STATE_HEADROOM 8 /* bytes by which states may grow before they have to move */
+#define BATCH 128                          /* records whose slots are prefetched before the first is probed */
+#define LOAD_PERCENT 75                    /* maximum load factor of the slots */
+#define LINE_OVERHEAD (MR_INT64_CHARS + 2) /* the tab, the sum and the LF of an output line */
+#define STATE_HEADROOM 8                   /* bytes by which states may grow before they have to move */
 
 typedef struct {
     const uint8_t *key, *value, *next; /* `next` is the end of the record */

@@ -47,9 +47,9 @@ typedef struct {
     int64_t least; /* smaller sums are not written */
     size_t at;     /* bytes of the input block consumed so far */
     uint8_t *out;
-    size_t room, done;
-    size_t want;    /* after MR_NEED_FLUSH: the required free bytes in `out` */
-    size_t records; /* number of records written */
+    size_t room, done; /* capacity and used bytes of `out` */
+    size_t want;       /* after MR_NEED_FLUSH: the required free bytes in `out` */
+    size_t records;    /* number of records written */
 } mr_totals_output;
 
 /* Combines the records of a sorted block with the totals, and writes the updated totals.

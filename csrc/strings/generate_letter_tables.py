@@ -41,7 +41,8 @@ def write(folder: Path) -> None:
         cases = character.lower(), character.upper(), character.title()
         if max(map(len, cases)) > 1 or cases[1] != cases[2]:
             properties[ord(character)] |= SPECIAL
-            points = [ord(part) for text in (character, *[case.ljust(3, "\0") for case in cases]) for part in text]
+            padded_cases = "".join(case.ljust(3, "\0") for case in cases)
+            points = [ord(part) for part in character + padded_cases]
             specials.append(f"{{{','.join(map(str, points))}}}")
     index, blocks = two_stage(properties, BLOCK)
     lines = [
