@@ -14,12 +14,13 @@ typedef enum { MR_NFC, MR_NFD, MR_NFKC, MR_NFKD } mr_normal_form;
 
 #define MR_NORMALIZE_NO_ROOM SIZE_MAX
 
-/* Returns the size of a beginning of the text that is known to stay as it is. For most normalized texts that is all. */
+/* Returns the size of a prefix that normalization is known not to change. For most normalized texts this is `size`. */
 size_t mr_normalize_check(mr_normal_form form, const uint8_t *text, size_t size);
 
-/* Writes the normalized text and returns its size, or MR_NORMALIZE_NO_ROOM; then the caller tries again with more room.
- * The room behind the result is used as scratch memory, 8 bytes for each code point of a decomposed segment.
- * `unchanged` is 0, or what mr_normalize_check() has returned. The time is linear in the size. */
-size_t mr_normalize(mr_normal_form form, const uint8_t *text, size_t size, size_t unchanged, uint8_t *out, size_t room);
+/* Writes the normalized text and returns its size. Returns MR_NORMALIZE_NO_ROOM if the caller must retry with a larger
+ * `capacity`. The space after the result is used as scratch memory, 8 bytes for each code point of a decomposed
+ * segment. `unchanged` is 0, or the result of mr_normalize_check(). Runs in linear time. */
+size_t mr_normalize(mr_normal_form form, const uint8_t *text, size_t size, size_t unchanged, uint8_t *out,
+                    size_t capacity);
 
 #endif

@@ -1,4 +1,4 @@
-/* What normalization needs to know of code points. generate_normalize_tables.py writes the tables.
+/* The Unicode data for normalization. generate_normalize_tables.py generates the tables.
  *
  * Properties and decompositions are two-stage tables, with blocks of 128 code points.
  */
@@ -12,16 +12,17 @@
 
 /* The low byte of a property is the canonical combining class. */
 enum {
-    MR_NORMALIZE_FAILS_CHECK = 0x100, /* shifted left by a form: its quick check says No or Maybe */
+    MR_NORMALIZE_FAILS_CHECK = 0x100, /* shifted left by an mr_normal_form: that form's quick check is No or Maybe */
     MR_NORMALIZE_COMPOSES_BACKWARD = 0x1000
 };
 
 extern const uint8_t mr_normalize_property_index[];
 extern const uint16_t mr_normalize_properties[];
 
-/* The offset of a code point's entry in mr_normalize_decomposed. An entry is the length of the full canonical
- * decomposition plus 256 times that of the full compatibility decomposition, and then their code points. A length is 0
- * if the decomposition equals the code point itself, or the canonical one. Hangul syllables are computed instead. */
+/* The offset of a code point's entry in mr_normalize_decomposed. An entry starts with the lengths of the two full
+ * decompositions, as canonical | compatibility << 8, followed by their code points. The canonical length is 0 if the
+ * code point does not decompose; the compatibility length is 0 if both decompositions are equal. Hangul syllables are
+ * computed instead. */
 extern const uint8_t mr_normalize_entry_index[];
 extern const uint16_t mr_normalize_entries[];
 extern const uint32_t mr_normalize_decomposed[];

@@ -19,7 +19,7 @@ extern const uint8_t mr_unicode_ascii[256];
 extern const uint8_t mr_unicode_token_index[];
 extern const uint64_t mr_unicode_token_bits[];
 
-/* What to add to a code point, of the steps: step[kind[index[point / 64] * 64 + point % 64]]. */
+/* The delta that case folding adds to a code point: step[kind[index[point / 64] * 64 + point % 64]]. */
 extern const uint8_t mr_unicode_fold_index[];
 extern const uint8_t mr_unicode_fold_kind[];
 extern const int32_t mr_unicode_fold_step[];

@@ -6,12 +6,14 @@
 
 struct mr_vector;
 
+/* Returns whether the text is valid UTF-8. `vector` selects the instruction set. */
 int mr_utf8_is_valid(const struct mr_vector *vector, const uint8_t *text, size_t size);
 
-/* Returns how many strings at the start are UTF-8.
+/* Returns the index of the first string that is not valid UTF-8, or `count`.
  *
- * A loop over each string would mispredict its end. So short strings are copied into a buffer in the L1 cache, with
- * zeros between them, and checked as one text: a zero completes no character, and continues none. */
+ * A loop over each string would mispredict its end. So short strings are copied into a buffer in the L1 cache,
+ * separated by zeros, and validated as one text. The zeros keep a character from spanning two strings.
+ */
 size_t mr_utf8_count_valid(const struct mr_vector *vector, const mr_string *strings, size_t count);
 
 #endif

@@ -14,7 +14,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { ROUNDS_MAX = 2000 }; /* each of a millisecond */
+enum { ROUNDS_MAX = 2000 }; /* rounds of killing and reaping, with a sleep of 1 ms in each */
 
 /* A signal handler can get its context only from a global variable. */
 static volatile pid_t owner, expected_parent;
@@ -29,9 +29,9 @@ typedef struct {
     char name[];
 } dirent64;
 
-/* Kills the children that a thread of this process has started or adopted. The file is read in pieces of one buffer,
- * and a number may lie across two pieces. */
-static void kill_children_of_thread(int tasks, const char *thread)
+/* Kills the children that one thread of this process has started or adopted, as listed in /proc/self/task/TID/children.
+ * The file is read in chunks, so a process id may span two reads. */
+static void kill_children_of_thread(int task_dir_fd, const char *thread)
 {
     char path[48], text[1024];
     size_t length = 0;
@@ -43,12 +43,12 @@ static void kill_children_of_thread(int tasks, const char *thread)
     do
         path[length++] = *rest;
     while (*rest++);
-    int fd = openat(tasks, path, O_RDONLY | O_CLOEXEC);
+    int fd = openat(task_dir_fd, path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return;
     pid_t pid = 0;
-    for (ssize_t got; (got = read(fd, text, sizeof text)) > 0;)
-        for (ssize_t i = 0; i < got; i++)
+    for (ssize_t bytes_read; (bytes_read = read(fd, text, sizeof text)) > 0;)
+        for (ssize_t i = 0; i < bytes_read; i++)
             if (text[i] >= '0' && text[i] <= '9') {
                 pid = pid * 10 + (text[i] - '0');
             } else {
@@ -61,24 +61,25 @@ static void kill_children_of_thread(int tasks, const char *thread)
     close(fd);
 }
 
+/* Sends SIGKILL to the children of every thread of this process. Async-signal-safe. */
 static void kill_children(void)
 {
     _Alignas(dirent64) char entries[2048];
-    int tasks = open("/proc/self/task", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    if (tasks < 0)
+    int task_dir_fd = open("/proc/self/task", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (task_dir_fd < 0)
         return;
-    for (long got; (got = syscall(SYS_getdents64, tasks, entries, sizeof entries)) > 0;)
-        for (long at = 0; at < got; at += ((dirent64 *)(entries + at))->size) {
-            const char *name = ((dirent64 *)(entries + at))->name;
+    for (long bytes_read; (bytes_read = syscall(SYS_getdents64, task_dir_fd, entries, sizeof entries)) > 0;)
+        for (long offset = 0; offset < bytes_read; offset += ((dirent64 *)(entries + offset))->size) {
+            const char *name = ((dirent64 *)(entries + offset))->name;
             if (name[0] >= '0' && name[0] <= '9')
-                kill_children_of_thread(tasks, name);
+                kill_children_of_thread(task_dir_fd, name);
         }
-    close(tasks);
+    close(task_dir_fd);
 }
 
 int mr_children_adopt(void)
 {
-    /* QEMU 7 does not emulate this option, and answers EINVAL. Jobs still run there, but orphans go to init. */
+    /* QEMU 7 does not emulate this option, and returns EINVAL. Jobs still run there, but orphans go to init. */
     return prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) && errno != EINVAL ? errno : 0;
 }
 
@@ -92,21 +93,22 @@ int mr_children_end(void)
             reaped++;
         if (pid < 0 && errno == ECHILD)
             break;
-        kill_children(); /* the children that they leave behind are adopted, and killed in the next round */
+        kill_children(); /* their orphans are adopted, and killed in the next round */
         nanosleep(&pause, NULL);
     }
     return reaped;
 }
 
-static void on_continue(int number)
+/* Handles SIGCONT: if the parent has exited, kills all descendants and then this process. */
+static void on_continue(int signal_number)
 {
-    (void)number;
-    int before = errno;
+    (void)signal_number;
+    int saved_errno = errno;
     if (getpid() == owner && getppid() != expected_parent) {
         mr_children_end();
         kill(owner, SIGKILL);
     }
-    errno = before;
+    errno = saved_errno;
 }
 
 int mr_children_end_with(int parent)

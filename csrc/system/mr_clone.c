@@ -19,27 +19,28 @@ extern char **environ;
 
 int mr_clone_mark(const char *entry)
 {
-    static char *first; /* where the entry was at the first call; setenv(3) moves it, and clones of this process know */
-    size_t name = (size_t)(strchr(entry, '=') - entry) + 1, size = strlen(entry);
-    for (char **at = environ; !first && at && *at; at++)
-        if (!strncmp(*at, entry, name))
-            first = *at;
-    if (!first || strncmp(first, entry, name) || strlen(first) != size)
+    static char *original; /* the entry's initial address, saved because setenv(3) moves it; clones inherit this */
+    size_t prefix_size = (size_t)(strchr(entry, '=') - entry) + 1, size = strlen(entry);
+    for (char **variable = environ; !original && variable && *variable; variable++)
+        if (!strncmp(*variable, entry, prefix_size))
+            original = *variable;
+    if (!original || strncmp(original, entry, prefix_size) || strlen(original) != size)
         return -1;
-    memcpy(first, entry, size);
+    memcpy(original, entry, size);
     return 0;
 }
 
 int mr_clone(void)
 {
     /* The C library keeps the id of the thread at this address, and the kernel writes the new one there. */
-    int *thread = NULL;
-    if (prctl(PR_GET_TID_ADDRESS, &thread, 0, 0, 0))
+    int *tid_address = NULL;
+    if (prctl(PR_GET_TID_ADDRESS, &tid_address, 0, 0, 0))
         return -errno;
-    if (!thread)
+    if (!tid_address)
         return -ENOSYS;
-    /* Machines differ in which of the last two arguments is the address; the other is not read without CLONE_SETTLS. */
-    long made =
-        syscall(SYS_clone, CLONE_PARENT | CLONE_CHILD_SETTID | CLONE_CHILD_CLEARTID | SIGCHLD, 0, 0, thread, thread);
-    return made < 0 ? -errno : (int)made;
+    /* Architectures differ in which of the last two arguments is the address; the other is unused without CLONE_SETTLS.
+     */
+    long pid = syscall(SYS_clone, CLONE_PARENT | CLONE_CHILD_SETTID | CLONE_CHILD_CLEARTID | SIGCHLD, 0, 0, tid_address,
+                       tid_address);
+    return pid < 0 ? -errno : (int)pid;
 }

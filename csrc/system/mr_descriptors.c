@@ -31,7 +31,7 @@ int mr_pidfd_open(int pid)
     return or_errno(syscall(SYS_pidfd_open, pid, 0));
 }
 
-int mr_pidfd_send_signal(int fd, int number)
+int mr_pidfd_send_signal(int fd, int signal_number)
 {
-    return or_errno(syscall(SYS_pidfd_send_signal, fd, number, NULL, 0));
+    return or_errno(syscall(SYS_pidfd_send_signal, fd, signal_number, NULL, 0));
 }

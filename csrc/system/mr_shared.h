@@ -1,4 +1,4 @@
-/* Counters to which several processes add, in memory that all of them have mapped. */
+/* Atomic counters in memory that several processes share. */
 #ifndef MR_SHARED_H
 #define MR_SHARED_H
 
@@ -10,22 +10,23 @@ static inline int64_t mr_shared_add(int64_t *counter, int64_t delta)
     return __atomic_add_fetch(counter, delta, __ATOMIC_RELAXED);
 }
 
-/* Adds `delta` unless the sum would be above `limit`; returns the sum, or -1 if it would. */
+/* Adds `delta` and returns the sum. If the sum would exceed `limit`, changes nothing and returns -1. */
 static inline int64_t mr_shared_add_below(int64_t *counter, int64_t delta, int64_t limit)
 {
-    int64_t now = __atomic_load_n(counter, __ATOMIC_RELAXED);
+    int64_t current = __atomic_load_n(counter, __ATOMIC_RELAXED);
     do {
-        if (now > limit - delta)
+        if (current > limit - delta)
             return -1;
-    } while (!__atomic_compare_exchange_n(counter, &now, now + delta, 1, __ATOMIC_RELAXED, __ATOMIC_RELAXED));
-    return now + delta;
+    } while (!__atomic_compare_exchange_n(counter, &current, current + delta, 1, __ATOMIC_RELAXED, __ATOMIC_RELAXED));
+    return current + delta;
 }
 
-/* Raises the counter to `value` if it is below. */
+/* Atomically sets the counter to the maximum of itself and `value`. */
 static inline void mr_shared_max(int64_t *counter, int64_t value)
 {
-    int64_t now = __atomic_load_n(counter, __ATOMIC_RELAXED);
-    while (now < value && !__atomic_compare_exchange_n(counter, &now, value, 1, __ATOMIC_RELAXED, __ATOMIC_RELAXED))
+    int64_t current = __atomic_load_n(counter, __ATOMIC_RELAXED);
+    while (current < value &&
+           !__atomic_compare_exchange_n(counter, &current, value, 1, __ATOMIC_RELAXED, __ATOMIC_RELAXED))
         ;
 }
 

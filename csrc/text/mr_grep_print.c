@@ -4,9 +4,9 @@
 
 #define DIGITS_MAX 20
 #define SEPARATOR "--\n"
-#define DECORATION_MAX (sizeof SEPARATOR + 1 + DIGITS_MAX + 1) /* all that comes before a line, except the name */
+#define DECORATION_MAX (sizeof SEPARATOR + 1 + DIGITS_MAX + 1) /* maximum prefix of a line, without the file name */
 
-/* Returns whether a whole record is at an offset. */
+/* Reads the record header at `offset`. Returns 0 if the header or its record is incomplete. */
 static inline int read_header(mr_string records, size_t offset, mr_grep_header *header)
 {
     if (records.size - offset < sizeof *header)
@@ -23,16 +23,19 @@ uint64_t mr_grep_next_selected(const mr_grep_cursor *cursor, size_t offset)
     return cursor->next_selected;
 }
 
+/* Writes a number in decimal, and returns its end. `to` must have DIGITS_MAX writable bytes. */
 static inline uint8_t *put_number(uint8_t *to, uint64_t number)
 {
     uint8_t digits[2 * DIGITS_MAX] = {0}, *first = digits + DIGITS_MAX;
     do
         *--first = (uint8_t)('0' + number % 10);
     while (number /= 10);
-    memcpy(to, first, DIGITS_MAX); /* a fixed size takes no call, and there is room for it */
+    memcpy(to, first, DIGITS_MAX); /* a fixed-size copy is inlined */
     return to + (digits + DIGITS_MAX - first);
 }
 
+/* Writes an output line with its group separator, file name and line number, as enabled. `sign` is ':' for a selected
+ * line and '-' for context. Returns the end of the output. */
 static inline uint8_t *put_line(mr_grep_printer *printer, uint8_t *to, uint64_t line, mr_string bytes, uint8_t sign)
 {
     if (printer->has_context && printer->has_printed && (!printer->printed_stop || line != printer->printed_stop))
@@ -50,13 +53,14 @@ static inline uint8_t *put_line(mr_grep_printer *printer, uint8_t *to, uint64_t 
     return (uint8_t *)memcpy(to, bytes.at, bytes.size) + bytes.size;
 }
 
+/* Counts a selected line against the -m limit, and extends the trailing context. */
 static inline void count_selected(mr_grep_printer *printer, uint64_t line)
 {
     printer->selected_left--;
     printer->context_stop = line + 1 + printer->after;
 }
 
-/* Whether the cursor's line is printed. Behind the limit of -m, selected lines are context like any others. */
+/* Returns whether to print the cursor's line. After the -m limit, selected lines are printed only as context. */
 static inline int is_printed(const mr_grep_printer *printer, const mr_grep_cursor *cursor)
 {
     if (!printer->has_context)
@@ -69,11 +73,12 @@ static inline int is_printed(const mr_grep_printer *printer, const mr_grep_curso
            (cursor->is_selected || cursor->line + printer->before >= mr_grep_next_selected(cursor, cursor->record_end));
 }
 
-mr_status mr_grep_print(mr_grep_printer *printer, mr_grep_cursor *cursor, uint8_t *out, size_t room, size_t *written,
-                        size_t *want)
+mr_status mr_grep_print(mr_grep_printer *printer, mr_grep_cursor *cursor, uint8_t *out, size_t capacity,
+                        size_t *written, size_t *needed)
 {
     *written = 0;
     while (cursor->at < cursor->records.size) {
+        /* Start the next record, or stop if the -m limit is reached and no trailing context remains. */
         if (cursor->at == cursor->record_end) {
             mr_grep_header header;
             if (!read_header(cursor->records, cursor->at, &header))
@@ -94,7 +99,7 @@ mr_status mr_grep_print(mr_grep_printer *printer, mr_grep_cursor *cursor, uint8_
             return MR_CORRUPT;
         const mr_string bytes = {start, (size_t)(line_feed - start) + 1};
         if (is_printed(printer, cursor)) {
-            if ((*want = DECORATION_MAX + printer->name.size + bytes.size) > room - *written)
+            if ((*needed = DECORATION_MAX + printer->name.size + bytes.size) > capacity - *written)
                 return MR_NEED_FLUSH;
             const int is_selected = printer->has_matches || (cursor->is_selected && printer->selected_left);
             *written = (size_t)(put_line(printer, out + *written, cursor->line, bytes, is_selected ? ':' : '-') - out);
