@@ -8,7 +8,8 @@ enum { SYLLABLE_FIRST = 0xAC00, LEADING_FIRST = 0x1100, VOWEL_FIRST = 0x1161, TR
 enum { LEADINGS = 19, VOWELS = 21, TRAILINGS = 28, SYLLABLES = LEADINGS * VOWELS * TRAILINGS };
 
 enum { POINT_BITS = 21, POINT_MASK = (1 << POINT_BITS) - 1, CLASS_SHIFT = 24 };
-enum { DECOMPOSED_MAX = 18 /* of U+FDFA */, INSERTION_SORT_MAX = 32 };
+enum { DECOMPOSED_MAX = 18 };     /* code points in the longest decomposition, that of U+FDFA */
+enum { INSERTION_SORT_MAX = 32 }; /* longer runs of combining marks use a counting sort */
 
 /* A code point with its combining class in the top byte. It is stored in the output buffer, so it may be unaligned. */
 typedef uint32_t __attribute__((aligned(1), may_alias)) classed_point;
