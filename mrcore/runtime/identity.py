@@ -1,14 +1,16 @@
-"""The identity of a job: a later run can resume the job only if it asks the same question of the same inputs.
+"""Computes, stores and compares job identities, which decide whether a run may resume an interrupted job.
 
-The work directory holds the identity in a sealed file (``docs/reference/formats/identity.md``). A run that resumes the
-job makes the identity anew, from the present code and inputs, and is refused if there is a :func:`difference`. Code may
-differ: each stage has a digest of its functions and of the stages that it reads, and the run reuses what stages with
-equal digests left (:func:`kept_stages`). Inputs are compared by path, size, time of the last change and inode; their
-bytes are not read.
+An identity describes a job, its options and its inputs. It is stored in the work directory as a sealed (checksummed)
+file; see ``docs/reference/formats/identity.md``. A resuming run computes the identity again from the current code and
+inputs, and is refused if :func:`difference` finds a change. Inputs are compared by path, size, modification time and
+inode; their contents are not read.
 
-After an upgrade of mrcore the same digests decide. They do not cover its version, but a revision, which a release
-raises if its tasks leave other bytes than those of the release before. Nothing is reused then of a job with compressed
-or recoded input.
+The code may change between runs. Each stage has a digest of its functions and of the stages that it reads, and only the
+work of stages with unchanged digests is reused (:func:`kept_stages`).
+
+The digests also decide what is reused after an upgrade of mrcore. In place of the version they include a revision
+number, which a release increments if its tasks write different bytes than in the previous release. A job with
+compressed or transcoded input reuses nothing after an upgrade.
 """
 
 from __future__ import annotations
@@ -44,31 +46,33 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.scans import Scan
     from mrcore.plan.physical.stages import StageGraph
 
+# The size recorded for an input that can be read only once, such as a pipe.
 STREAM = -1
-VALUE_CHARS = 60  # longest value of an option in a message
+VALUE_CHARS = 60  # option values in messages are truncated to this length
 
 TEXT_REVISION = 0
-"""Of what tasks make of plain text and of Python objects. It is 0 since mrcore 0.9.0.
+"""The revision of the task outputs for plain text and Python objects. It has been 0 since mrcore 0.9.0.
 
-Raise it if a release cuts such input into other tasks or partitions, or corrects a result: then no stage is reused.
+Increment it if a release divides such input into different tasks or partitions, or corrects a result. No stage of an
+older run is then reused.
 """
 ROWS_REVISION = 4
-"""The same of stages with rows. It was 0 in mrcore 0.9.0, 1 in 0.10.0, and 3 in 0.11.0."""
+"""The revision of the task outputs of stages with rows. It was 0 in mrcore 0.9.0, 1 in 0.10.0, and 3 in 0.11.0."""
 _FIRST_REUSED = (0, 9)  # the digests of earlier releases have no revisions
-_FIELDS_SHOWN: dict[type, int] = {Lines: 5}  # how many fields a struct that has grown had in 0.9.0
+_FIELDS_SHOWN: dict[type, int] = {Lines: 5}  # the field count in 0.9.0 of each struct that has gained fields since
 
 
 class InputState(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The state in which one input was found."""
+    """The metadata of one input file at planning time."""
 
-    path: bytes  # as results show it: a redirected standard input is ``-``
-    size: int  # bytes; STREAM: it can be read only once
+    path: bytes  # as shown in results: redirected standard input is ``-``
+    size: int  # in bytes, or STREAM if the input can be read only once
     mtime_ns: int  # since the epoch; 0 for a stream
     inode: int  # 0 for a stream
 
 
 class PartitionState(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The offsets ``[start, end)`` that are read of a partition of messages."""
+    """The offset range ``[start, end)`` that a job reads from one partition of a message source."""
 
     url: bytes
     log_id: str
@@ -77,20 +81,21 @@ class PartitionState(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Identity(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What identifies a job."""
+    """The description of a job and its inputs, against which a resuming run is checked."""
 
-    version: str  # of mrcore
+    version: str  # the mrcore version
     python: str  # major.minor
-    job: dict[str, Any]  # from describe(), with the options that change the answer or the splits
-    stages: tuple[str, ...]  # a digest of each stage and all that it reads: 32 hexadecimal digits
-    inputs: tuple[InputState, ...]  # in their order
-    counters: dict[str, int] = {}  # what the job counted, in finished output; not compared
-    snapshots: tuple[Snapshot, ...] = ()  # of the inputs, in unfinished output; not compared
-    slots: int = 0  # for which the tasks were planned, in unfinished output; 0: by mrcore 0.9.0 or older
-    whole_parts: bool = False  # in unfinished output: each part is written by one task
-    partitions: tuple[PartitionState, ...] = ()  # the inputs that are no files, in their order
-    messages: tuple[SourceRanges, ...] = ()  # of the sources of messages, in unfinished output; not compared
-    is_widened: bool = False  # the job failed with the types of a sample, and ran again with those of all rows
+    job: dict[str, Any]  # the result of describe(), plus the options that affect the result or the splits
+    stages: tuple[str, ...]  # for each stage, a digest of it and its upstream stages: 32 hexadecimal digits
+    inputs: tuple[InputState, ...]  # in input order
+    counters: dict[str, int] = {}  # the job's counters; only in finished output, and not compared
+    snapshots: tuple[Snapshot, ...] = ()  # the input snapshots; only in unfinished output, and not compared
+    slots: int = 0  # the slot count used for planning; only in unfinished output; 0 from mrcore 0.9.0 or older
+    whole_parts: bool = False  # each part file is written by a single task; only in unfinished output
+    partitions: tuple[PartitionState, ...] = ()  # the inputs that are message partitions, in input order
+    # The offset ranges of each message source; only in unfinished output, and not compared.
+    messages: tuple[SourceRanges, ...] = ()
+    is_widened: bool = False  # the job failed with types inferred from a sample, and reran with types from all rows
 
 
 class _Stamp(msgspec.Struct):
@@ -100,49 +105,61 @@ class _Stamp(msgspec.Struct):
 
 
 def identity_of(graph: StageGraph, options: Options, inputs: Sequence[Input], slots: int = 0) -> Identity:
-    """Returns the identity of a job with its present code and inputs.
+    """Computes the identity of a job from its current code and inputs.
 
     Args:
-        inputs: as :func:`mrcore.formats.discovery.inputs.find_inputs` found them.
-        slots: for which its tasks are planned.
+        inputs: the result of :func:`mrcore.formats.discovery.inputs.find_inputs`.
+        slots: the number of slots that the tasks are planned for.
     """
-    about: dict[str, object] = describe(graph)
-    about.pop("stages", None)  # their digests say more
-    written = [graph.stages[end].lines for end in graph.ends]
-    parts = [None if lines is None else lines.parts for lines in written]
-    about |= {"reducers": parts if len(parts) > 1 else parts[0], "split": options.split}
+    description: dict[str, object] = describe(graph)
+    description.pop("stages", None)  # the stage digests cover them in more detail
+    line_outputs = [graph.stages[end].lines for end in graph.ends]
+    part_counts = [None if lines is None else lines.parts for lines in line_outputs]
+    description |= {"reducers": part_counts if len(part_counts) > 1 else part_counts[0], "split": options.split}
     if any(files.form is not None for files in graph.inputs) or any(
         stage.kind.may_run_python for stage in graph.stages
     ):
-        about["skip_bad"] = options.retries.skip_bad
+        description["skip_bad"] = options.retries.skip_bad
     if options.attachments is not None and options.attachments.files:
-        about["files"] = options.attachments.checksums()
+        description["files"] = options.attachments.checksums()
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
     ranges = [(source.path, source.messages) for source in inputs if source.messages is not None]
-    partitions = tuple([PartitionState(url, one.log_id, one.start, one.end) for url, one in ranges])
+    partitions = tuple([PartitionState(url, offsets.log_id, offsets.start, offsets.end) for url, offsets in ranges])
     states = input_states(inputs)
     digests = stage_digests(graph)
     is_widened = any(options_of(files.paths).is_widened for files in graph.inputs)
     return Identity(
-        __version__, python, _plain(about), digests, states, slots=slots, partitions=partitions, is_widened=is_widened
+        __version__,
+        python,
+        _plain(description),
+        digests,
+        states,
+        slots=slots,
+        partitions=partitions,
+        is_widened=is_widened,
     )
 
 
 def check_not_narrower(old: Identity, graph: StageGraph, path: bytes) -> None:
-    """Refuses to resume a widened job with the types of a sample, which would discard its work and fail again.
+    """Refuses to resume with types inferred from a sample if the earlier run inferred them from all rows.
+
+    Such a run would discard the finished work and then fail on the same rows as the first run.
 
     Raises:
-        OutputExistsError: on which the caller widens the job, as it did in the first run.
+        OutputExistsError: marked so that the caller retries with types inferred from all rows, as in the first run.
     """
     if old.is_widened and any(options_of(files.paths).is_sampled for files in graph.inputs):
-        what = f"cannot resume: {shown(path)}: its job has the types of all rows, not those of a sample"
-        error = OutputExistsError(f"{what}: start over; {INFER_ALL}")
+        problem = (
+            f"cannot resume: {shown(path)}: the interrupted job inferred its column types from all rows, but this "
+            "run infers them from a sample"
+        )
+        error = OutputExistsError(f"{problem}: start over; {INFER_ALL}")
         error._may_widen = True
         raise error
 
 
 def stage_digests(graph: StageGraph) -> tuple[str, ...]:
-    """Returns the digest of each stage: XXH3-128 of what it does and of the digests of the stages that it reads."""
+    """Returns each stage's digest: the XXH3-128 of its operations and of the digests of the stages that it reads."""
     digests: list[str] = []
     for index, stage in enumerate(graph.stages):
         identity = stage.kind.identity(graph, index)
@@ -164,7 +181,11 @@ def stage_digests(graph: StageGraph) -> tuple[str, ...]:
 
 
 def _texts_of_scan(read: Scan, digests: Sequence[str]) -> list[str]:
-    """Returns what a scan reads, without the paths of input files. ``digests`` are those of the earlier stages."""
+    """Returns the strings that represent a scan in a stage digest, without the paths of input files.
+
+    Args:
+        digests: the digests of the earlier stages.
+    """
     if isinstance(read, Text):
         return [repr((read.keys, read.encoding, read.raw, read.form, read.column)), *_texts_of_messages(read)]
     if isinstance(read, Rows):
@@ -181,39 +202,43 @@ def _texts_of_scan(read: Scan, digests: Sequence[str]) -> list[str]:
 
 
 def _texts_of_messages(read: Text | Rows) -> list[str]:
-    """Returns how messages become rows; nothing for files."""
+    """Returns the strings that represent a scan's message decoding in a stage digest; empty for a file scan."""
     if (messages := messages_of(read.paths)) is None:
         return []
     from mrcore.engine.python.fingerprint import fingerprint_of
 
     name, decode, rules, _ = messages.format
-    is_users = decode is not None and name == "jsonl"  # a decoder of ours has only a cache and a password
-    stated = rules.schemas if rules.resolution == "stated" else name == "avro" and rules.resolution == "writer"
-    options = filter(None, [rules.key_columns, rules.key_format, rules.tombstones, stated])
-    return [repr((name, rules.metadata, *options)), fingerprint_of(decode) if is_users else ""]
+    # The state of a built-in decoder is only a cache and a password.
+    has_user_decoder = decode is not None and name == "jsonl"
+    schema_option = rules.schemas if rules.resolution == "stated" else name == "avro" and rules.resolution == "writer"
+    options = filter(None, [rules.key_columns, rules.key_format, rules.tombstones, schema_option])
+    return [repr((name, rules.metadata, *options)), fingerprint_of(decode) if has_user_decoder else ""]
 
 
 def _text_of(value: object) -> str:
-    """Returns the repr of a value, without fields of structs that are newer than 0.9.0 and have their defaults."""
+    """Returns a repr of ``value`` that is stable across releases.
+
+    Struct fields added after mrcore 0.9.0 are omitted while they have their default values.
+    """
     if not isinstance(value, msgspec.Struct):
         return repr(value)
     names = value.__struct_fields__
     defaults = dict(zip(reversed(names), reversed(value.__struct_defaults__), strict=False))
-    newer = names[_FIELDS_SHOWN.get(type(value), len(names)) :]
-    fields = [name for name in names if name not in newer or getattr(value, name) != defaults[name]]
+    added_fields = names[_FIELDS_SHOWN.get(type(value), len(names)) :]
+    fields = [name for name in names if name not in added_fields or getattr(value, name) != defaults[name]]
     return f"{type(value).__name__}({', '.join([f'{name}={_text_of(getattr(value, name))}' for name in fields])})"
 
 
 def input_states(inputs: Sequence[Input]) -> tuple[InputState, ...]:
-    """Returns the state in which each input was found, without looking at the files again.
+    """Returns the metadata that discovery recorded for each input, without accessing the files again.
 
-    The device is left out, because a disk may have another number after a reboot.
+    The device number is omitted, because it may change after a reboot.
     """
     return tuple(map(_state_of, inputs))
 
 
 def _state_of(source: Input) -> InputState:
-    if source.messages is not None:  # its state is among the partitions
+    if source.messages is not None:  # its state is recorded in Identity.partitions
         return InputState(source.path, 0, 0, 0)
     if source.state is None or source.size is None:
         return InputState(shown_name(source.path), STREAM, 0, 0)
@@ -221,39 +246,45 @@ def _state_of(source: Input) -> InputState:
 
 
 def difference(old: Identity, new: Identity) -> str | None:
-    """Returns the first difference except in code, as one line without a full stop; None: it is the same job.
+    """Describes the first difference between two identities, ignoring changes of code.
 
-    The order is: the job and its options, its inputs. A stream among the inputs is a difference, too, because what was
-    read of it cannot be read again. Another release may describe the same job in other terms and find other files in a
-    folder, so after an upgrade only the options and inputs that both know are compared.
+    The job and its options are compared first, then the inputs. An input that is a pipe always counts as a difference,
+    because it cannot be read again. Another release may describe the same job differently or discover different files
+    in a directory, so after an upgrade only the options and inputs present in both identities are compared.
+
+    Returns:
+        One line without a full stop, or None if both identities describe the same job.
     """
     if upgraded_from(old, new):
-        of_plan = {"verb", "name"}
-        if not new.job.get("by"):  # a scalar aggregate is described by those of its aggregates that the optimizer keeps
-            of_plan.add("agg")
-        options = [name for name in new.job if name in old.job and name not in of_plan]
-        both = {state.path for state in old.inputs} & {state.path for state in new.inputs}
+        plan_keys = {"verb", "name"}
+        # The description of a scalar aggregation lists only the aggregates that the optimizer keeps.
+        if not new.job.get("by"):
+            plan_keys.add("agg")
+        options = [name for name in new.job if name in old.job and name not in plan_keys]
+        common_paths = {state.path for state in old.inputs} & {state.path for state in new.inputs}
         old, new = [
             msgspec.structs.replace(
-                one,
-                job={name: one.job[name] for name in options},
-                inputs=tuple([state for state in one.inputs if state.path in both or state.size == STREAM]),
+                identity,
+                job={name: identity.job[name] for name in options},
+                inputs=tuple(
+                    [state for state in identity.inputs if state.path in common_paths or state.size == STREAM]
+                ),
             )
-            for one in (old, new)
+            for identity in (old, new)
         ]
-    changed = _changed_job(old.job, new.job) or _changed_inputs(old.inputs, new.inputs)
-    return changed or _changed_partitions(old.partitions, new.partitions)
+    change = _changed_job(old.job, new.job) or _changed_inputs(old.inputs, new.inputs)
+    return change or _changed_partitions(old.partitions, new.partitions)
 
 
 def upgraded_from(old: Identity, new: Identity) -> str:
-    """Returns what wrote the old identity, such as ``mrcore 0.9.0``; empty if mrcore and Python are still the same."""
+    """Returns the version that wrote ``old``, such as ``mrcore 0.9.0``; empty if mrcore and Python are unchanged."""
     if old.version != new.version:
         return f"mrcore {shown(old.version)}"
     return f"Python {shown(old.python)}" if old.python != new.python else ""
 
 
 def kept_stages(old: Identity, new: Identity) -> set[int]:
-    """Returns the stages that do the same as before, and read the same."""
+    """Returns the indexes of the stages whose work can be reused, because their code and inputs are unchanged."""
     if upgraded_from(old, new):
         release = tuple([int(number) for number in re.findall(r"\d{1,9}", old.version)])
         if release < _FIRST_REUSED or (old.python, old.job, old.inputs) != (new.python, new.job, new.inputs):
@@ -264,7 +295,10 @@ def kept_stages(old: Identity, new: Identity) -> set[int]:
 
 
 def _is_plain(path: bytes) -> bool:
-    """Whether tasks take the bytes of a file as they are. They decide that themselves, so no digest covers it."""
+    """Whether tasks read the file without decompressing or transcoding it.
+
+    Tasks detect this themselves, so no stage digest covers it.
+    """
     from mrcore.formats.codecs.compressed import HEAD_BYTES, packing_of
     from mrcore.formats.discovery.content import content_of
     from mrcore.storage.filesystem.small_files import read_beginning
@@ -276,53 +310,65 @@ def _is_plain(path: bytes) -> bool:
         return False
 
 
-def upgrade_note(old: Identity, new: Identity, kept: Collection[int]) -> str:
-    """Returns what the user is told about a job that is resumed after an upgrade."""
-    begun = f"the job was started with {upgraded_from(old, new)}"
-    why = "because the upgrade may change the result"
-    if len(kept) == len(new.stages):
-        return f"{begun}: its finished tasks are reused"
-    if kept:
-        some = f"{len(kept)} of {len(new.stages)} stages"
-        return f"{begun}: finished tasks are reused in {some}, and the rest runs again, {why}"
-    return f"{begun}: all of it runs again, {why}"
+def upgrade_note(old: Identity, new: Identity, reused_stages: Collection[int]) -> str:
+    """Returns the note that reports how much work is reused when a job is resumed after an upgrade."""
+    prefix = f"the job was started with {upgraded_from(old, new)}"
+    reason = "because the upgrade may change the result"
+    if len(reused_stages) == len(new.stages):
+        return f"{prefix}: its finished tasks are reused"
+    if reused_stages:
+        stage_count = f"{len(reused_stages)} of {len(new.stages)} stages"
+        return f"{prefix}: finished tasks are reused in {stage_count}, and the rest runs again, {reason}"
+    return f"{prefix}: all of it runs again, {reason}"
 
 
 def changed_code(old: Identity, new: Identity) -> str | None:
-    """Returns one line that names the first stage whose code has changed; None: no code has changed."""
+    """Returns one line that names the first stage whose code has changed, or None if no code has changed."""
     if old.stages == new.stages:
         return None
     count = len(new.stages)
-    same = kept_stages(old, new)
+    unchanged_stages = kept_stages(old, new)
     if count == 1 or len(old.stages) != count:
         return "the code of the job changed"
-    return f"the code of the job changed, in stage {min(set(range(count)) - same) + 1} of {count}"
+    return f"the code of the job changed, in stage {min(set(range(count)) - unchanged_stages) + 1} of {count}"
 
 
 def _changed_job(old: dict[str, Any], new: dict[str, Any]) -> str | None:
+    """Describes the first difference between two job descriptions, or returns None if they are equal."""
     for name in ("verb", "name", *new, *old):
-        before = old.get(name)
-        now = new.get(name)
-        if before == now:
+        old_value = old.get(name)
+        new_value = new.get(name)
+        if old_value == new_value:
             continue
-        if name == "steps" and isinstance(before, list) and isinstance(now, list) and len(before) == len(now):
-            return next(filter(None, map(_changed_job, before, now)))  # of a corpus job
+        if (
+            name == "steps"
+            and isinstance(old_value, list)
+            and isinstance(new_value, list)
+            and len(old_value) == len(new_value)
+        ):
+            # Compare the steps of a corpus job pairwise.
+            return next(filter(None, map(_changed_job, old_value, new_value)))
         if name == "files":
-            changed = {*(before or {}).items()} ^ {*(now or {}).items()}
-            return f"the data file {min(changed)[0]} was added, removed or changed"
-        if name == "reducers" and isinstance(before, list) and isinstance(now, list) and len(before) != len(now):
-            return f"the job has {len(now)} results, had {len(before)}"
-        what = {"verb": "the job", "name": "the job", "n": "-n"}.get(name, f"--{name.replace('_', '-')}")
+            changed_files = {*(old_value or {}).items()} ^ {*(new_value or {}).items()}
+            return f"the data file {min(changed_files)[0]} was added, removed or changed"
+        if (
+            name == "reducers"
+            and isinstance(old_value, list)
+            and isinstance(new_value, list)
+            and len(old_value) != len(new_value)
+        ):
+            return f"the job has {len(new_value)} results, had {len(old_value)}"
+        subject = {"verb": "the job", "name": "the job", "n": "-n"}.get(name, f"--{name.replace('_', '-')}")
         if name in ("digest", "digests"):
             return f"the model, list or tokenizer of {new.get('verb')} changed"
-        before = _value(name, before)
-        now = _value(name, now)
-        return f"{what} changed" if before == now else f"{what} is {now}, was {before}"
+        old_value = _value(name, old_value)
+        new_value = _value(name, new_value)
+        return f"{subject} changed" if old_value == new_value else f"{subject} is {new_value}, was {old_value}"
     return None
 
 
 def _value(name: str, value: Any) -> str:
-    """Returns an option's value as the user may have written it, shortened."""
+    """Formats an option's value for a message: as the user would write it, and truncated if it is long."""
     if value is None or value is False:
         return "not given"
     if value is True:
@@ -336,6 +382,7 @@ def _value(name: str, value: Any) -> str:
 
 
 def _changed_inputs(old: tuple[InputState, ...], new: tuple[InputState, ...]) -> str | None:
+    """Describes the first input that is a pipe or was changed, added, removed or moved; None if there is none."""
     for state in (*new, *old):
         if state.size == STREAM:
             return f"input cannot be read again: {shown(state.path)}: it is a pipe"
@@ -343,32 +390,41 @@ def _changed_inputs(old: tuple[InputState, ...], new: tuple[InputState, ...]) ->
         return None
     old_paths = {state.path for state in old}
     new_paths = {state.path for state in new}
-    for was, found in zip(old, new, strict=False):
-        if was.path == found.path:
-            if was != found:
-                return f"input changed: {shown(found.path)}: {_change(was, found)}"
-        elif found.path not in old_paths:
-            return f"input was added: {shown(found.path)}"
-        elif was.path not in new_paths:
-            return f"input was removed: {shown(was.path)}"
+    for old_state, new_state in zip(old, new, strict=False):
+        if old_state.path == new_state.path:
+            if old_state != new_state:
+                return f"input changed: {shown(new_state.path)}: {_change(old_state, new_state)}"
+        elif new_state.path not in old_paths:
+            return f"input was added: {shown(new_state.path)}"
+        elif old_state.path not in new_paths:
+            return f"input was removed: {shown(old_state.path)}"
         else:
-            return f"input order changed: {shown(found.path)} is where {shown(was.path)} was"
+            return f"input order changed: {shown(new_state.path)} is where {shown(old_state.path)} was"
     if len(new) > len(old):
         return f"input was added: {shown(new[len(old)].path)}"
     return f"input was removed: {shown(old[len(new)].path)}"
 
 
 def _changed_partitions(old: tuple[PartitionState, ...], new: tuple[PartitionState, ...]) -> str | None:
-    for was, now in zip(old, new, strict=False):
-        what = f"input changed: {shown(now.url)}"
-        if was.log_id != now.log_id:
-            return f"{what}: the ID of its log is {now.log_id}, was {was.log_id}"
-        if was != now:
-            return f"{what}: its offsets are {now.start} up to {now.end}, were {was.start} up to {was.end}"
-    return None if len(old) == len(new) else f"the job reads {len(new):,} partitions, and read {len(old):,}"
+    """Describes the first message partition whose log ID or offsets changed, or returns None if all are equal."""
+    for old_state, new_state in zip(old, new, strict=False):
+        prefix = f"input changed: {shown(new_state.url)}"
+        if old_state.log_id != new_state.log_id:
+            return f"{prefix}: the ID of its log is {new_state.log_id}, was {old_state.log_id}"
+        if old_state != new_state:
+            return (
+                f"{prefix}: its offsets are {new_state.start} up to {new_state.end}, were {old_state.start} up to "
+                f"{old_state.end}"
+            )
+    return (
+        None
+        if len(old) == len(new)
+        else (f"the job reads {len(new):,} partitions, but the earlier run read {len(old):,}")
+    )
 
 
 def _change(old: InputState, new: InputState) -> str:
+    """Describes how an input file changed, given two states that differ."""
     if old.size != new.size:
         return f"its size is {new.size}, was {old.size}"
     if is_url(new.path):
@@ -377,7 +433,7 @@ def _change(old: InputState, new: InputState) -> str:
 
 
 def _plain(value: object) -> Any:
-    """Returns the value as it will be after it was written and read."""
+    """Returns ``value`` in the form that it has after being serialized and read back."""
     if isinstance(value, Mapping):
         return {plain_text(name): _plain(part) for name, part in value.items()}
     if isinstance(value, list | tuple):
@@ -386,7 +442,7 @@ def _plain(value: object) -> Any:
 
 
 def write_identity(path: bytes, identity: Identity) -> None:
-    """Writes an identity in place of an earlier one; it is durable when this returns.
+    """Durably writes an identity file, replacing any earlier one.
 
     Raises:
         OutputExistsError, DiskFullError: see :func:`mrcore.storage.filesystem.sealed.write_sealed`.
@@ -400,15 +456,15 @@ def seal_identity(identity: Identity) -> bytes:
 
 
 def read_identity(path: bytes, *, own: bool = True) -> Identity | None:
-    """Returns the identity in a file; None if there is no file.
+    """Reads an identity file, or returns None if it does not exist.
 
-    If another version of mrcore wrote the file, perhaps only the version is known.
+    If another version of mrcore wrote the file, the result may contain only that version.
 
     Args:
-        own: refuse a file of another user.
+        own: refuse a file that belongs to another user.
 
     Raises:
-        CorruptionError: the file is not as it was written; the error names the file and the byte.
+        CorruptionError: the file is corrupt; the error names the file and the byte offset.
         InputError: the file cannot be read.
     """
     data = read_sealed(path, own=own)
@@ -416,7 +472,7 @@ def read_identity(path: bytes, *, own: bool = True) -> Identity | None:
 
 
 def decode_identity(data: bytes, path: bytes) -> Identity:
-    """Returns the identity in the content of a sealed file; see :func:`read_identity`."""
+    """Decodes an identity from the payload of a sealed file; see :func:`read_identity`."""
     try:
         return msgspec.msgpack.decode(data, type=Identity)
     except (msgspec.DecodeError, UnicodeDecodeError):
@@ -427,6 +483,7 @@ def decode_identity(data: bytes, path: bytes) -> Identity:
 
 
 def _version_in(data: bytes) -> str | None:
+    """Returns the mrcore version in an encoded identity, or None if it cannot be decoded."""
     try:
         return msgspec.msgpack.decode(data, type=_Stamp).version
     except (msgspec.DecodeError, UnicodeDecodeError):

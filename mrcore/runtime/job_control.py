@@ -1,4 +1,4 @@
-"""What the driver of a job shares with its caller: the stream of events, the progress, and the request to stop."""
+"""The channel between a job's driver and its caller: events, progress and stop requests."""
 
 from __future__ import annotations
 
@@ -26,24 +26,27 @@ if TYPE_CHECKING:
 
 
 class JobControl(Watcher):
-    """Passes on the events of one job, and a request to stop it. Any thread may call any method.
+    """Dispatches one job's events to their readers, and delivers stop requests to the job. Thread-safe.
 
     Args:
-        readers: called with every event, at once and in one order, in the thread that reports the event. So they must
-            be quick and must not block: a reader that prints or waits for a network should put events into a queue and
-            read that elsewhere. An exception from a reader reaches the code that reported the event.
+        readers: callbacks for every event. They are called synchronously in the thread that reports the event, and all
+            see the events in the same order. They must be quick and must not block: a reader that prints or uses the
+            network should queue the events for another thread. An exception from a reader propagates to the code that
+            reported the event.
 
     Attributes:
-        meter: counts how far the job is.
-        parent: the span above the job's, as it was in the thread that made this object; None: there is none.
-        lock: held while readers get an event.
-        job_id: the job's name in the history; empty while it has none.
-        log_file: returns the path of a worker's log in the history; None while the job has no record there.
-        command: the words of the command that runs the job, for the history; empty: those are ``sys.argv``.
-        record: in the history, if the job has one before it is planned: the service has accepted it.
-        steps: by the number of a step, its graph and the index of its stage there.
-        slow_advice: the note for the user if a task of the present step finds its functions slow; empty: there is none.
-        without_threads: returns a context in which the threads of readers have ended, so that the job can fork.
+        meter: computes the job's progress.
+        parent: the parent of the job's trace span, taken from the thread that created this object, or None.
+        lock: held while an event is dispatched.
+        job_id: the job's ID in the history; empty until it has one.
+        log_file: returns the path of a worker's log in the history; None until the job has a history record.
+        command: the command line to record in the history; if empty, ``sys.argv`` is recorded.
+        record: the history record that the service created when it accepted the job, before planning; None for other
+            jobs.
+        steps: maps each step number to its graph and the index of its stage in that graph.
+        slow_advice: the note to show if a task of the current step reports slow user functions; may be empty.
+        without_threads: returns a context manager inside which the readers' threads are stopped, so that the job can
+            fork.
     """
 
     def __init__(self, *readers: Callable[[JobEvent], None]) -> None:
@@ -67,7 +70,11 @@ class JobControl(Watcher):
             self._readers.append(reader)
 
     def say(self, event: JobEvent) -> None:
-        """Passes an event to all readers. Executors know no plan, so stages get their operators here."""
+        """Dispatches an event to all readers.
+
+        Operator names are added to ``StageBegan`` events here, because executors do not know the plan. A report of slow
+        functions is replaced with ``slow_advice``, at most once per job.
+        """
         if isinstance(event, StageBegan) and (step := parse_step(event.step)) and step[0] in self.steps:
             graph, index = self.steps[step[0]]
             operators = graph.stages[index].kind.name_tasks(graph, index, event.name)
@@ -87,7 +94,7 @@ class JobControl(Watcher):
 
     @contextlib.contextmanager
     def heeded(self) -> Iterator[None]:
-        """Lets a request to stop also end this thread's waits for stores."""
+        """Returns a context in which a stop request also interrupts this thread's waits for object stores."""
         stop_checks[threading.get_ident()] = self.check
         try:
             yield
@@ -95,7 +102,7 @@ class JobControl(Watcher):
             stop_checks.pop(threading.get_ident(), None)
 
     def check(self) -> None:
-        """See :class:`mrcore.executors.job_events.Watcher`."""
+        """Raises the error passed to :meth:`stop`, if any, or KeyboardInterrupt if Ctrl-C ended the main thread."""
         if self._stop is None and has_interrupt_ended_program():
             self.stop(KeyboardInterrupt())
         if self._stop is not None:
@@ -103,5 +110,5 @@ class JobControl(Watcher):
 
 
 def has_interrupt_ended_program() -> bool:
-    """Whether the main thread has ended with Ctrl-C. The process then only waits for jobs that nobody waits for."""
+    """Whether Ctrl-C has ended the main thread, so that only abandoned jobs keep the process alive."""
     return not threading.main_thread().is_alive() and isinstance(getattr(sys, "last_value", None), KeyboardInterrupt)

@@ -1,8 +1,8 @@
-"""Sets up what surrounds the steps of every job, and cleans it up: work directory, disk budget, history and executor.
+"""Sets up and cleans up a job's resources: work directory, disk budget, history record and executor.
 
-A job that writes to a directory and has worker processes leaves its work directory behind when it is interrupted, also
-by the outage of a store or a full disk, so that a later run can resume it. Success, other failures and cancellation
-remove it.
+A job that writes to a directory and has worker processes keeps its work directory when it is interrupted, so that a
+later run can resume it. An object store outage and a full disk count as interruptions. The directory is removed after
+success, cancellation or any other failure.
 """
 
 from __future__ import annotations
@@ -63,31 +63,31 @@ if TYPE_CHECKING:
     from mrcore.storage.job_history.history import JobRecord
 
 _IDENTITY = "identity"
-# stack of threads that run tasks: compressors keep tables there
+# The minimum and the preferred stack size of threads that run tasks. Compressors keep their tables on the stack.
 _STACK_LEAST = 1 << 20
 _STACK_BYTES = 8 << 20
 
 
 class JobScope:
-    """The surroundings of one run of a job; a context manager.
+    """A context manager that owns the resources of one run of a job.
 
     Args:
-        about: facts about the job for its history.
-        options: how to run it.
-        sinks: where the results go.
-        inputs, snapshots: files that may only grow until the job is done, and how they were at planning.
-        identity: makes the identity of the job; called only if the job can be resumed, because its output is a
-            directory.
-        control: passes on the job's events.
-        graph: the job's stages, for its history.
+        about: the description of the job for the history.
+        options: the execution options.
+        sinks: the destinations of the results.
+        inputs, snapshots: the input files, which may only grow while the job runs, and their state at planning time.
+        identity: computes the job's identity; called only if the job is resumable, because its output is a directory.
+        control: dispatches the job's events.
+        graph: the job's stages, for the history.
 
     Attributes:
         work: the work directory.
-        disk: the budget of intermediate files.
-        tmp: the directory for files that cannot stand in the work directory.
-        has_whole_parts: each part is written by one task, because pieces would count against a limit on intermediate
-            files and parts do not. A resumed job keeps the choice of its first run.
-        written_bytes, uploaded_bytes: what finished tasks have written to disks, and to stores.
+        disk: the disk budget for intermediate files.
+        tmp: the directory for files that cannot be placed in the work directory.
+        has_whole_parts: each part file is written by a single task. This is chosen when intermediate files are limited,
+            because pieces of a part count against that limit and whole parts do not. A resumed job keeps the choice of
+            its first run.
+        written_bytes, uploaded_bytes: the bytes that finished tasks have written to disks and to object stores.
     """
 
     def __init__(
@@ -119,36 +119,39 @@ class JobScope:
         self._engine_stack = contextlib.ExitStack()  # the workers on Dask or Ray, and their executor
         self._record: JobRecord | None = None
         self._history: HistoryWriter | None = None
-        self._kept: KeptSteps | None = None  # steps of an earlier run that this one resumes
+        self._kept: KeptSteps | None = None  # the steps of the earlier run that this run reuses
         self._has_run = False  # whether this run has had worker processes
         self._durable = False
-        self._proofs: list[object] = []  # what coordinators have signed of the job's steps
-        self._replaced = ""  # name on the cluster of the job whose work this one has replaced
+        self._proofs: list[object] = []  # the coordinators' signed receipts for the job's steps
+        self._replaced = ""  # the name of the cluster job whose work directory this run has replaced
         self.work: WorkDir
         self.disk: DiskBudget
 
     @property
     def is_resumed(self) -> bool:
-        """Whether this run resumes what an earlier one left."""
+        """Whether this run resumes the work of an earlier run."""
         return self._sinks.resumed
 
     @property
     def has_earlier_plan(self) -> bool:
-        """Whether a run that this one resumes has decided about the tasks."""
+        """Whether this run resumes an earlier run that had already planned its tasks."""
         return self._kept is not None
 
     @property
     def is_resumable(self) -> bool:
-        """Whether a later run can resume what this one leaves."""
+        """Whether a later run can resume this run's work."""
         return self._sinks.is_resumable
 
     @property
     def journal(self) -> StoreJournal | None:
-        """The job's journal in a store; None if it writes to none, or this run cannot be resumed."""
+        """The job's journal in an object store; None if no output is in a store or this run is not resumable."""
         return self.stores[0].journal if self.stores and self._durable else None
 
     def save_to_stores(self) -> None:
-        """Records the decisions so far. Further outputs have a journal only to show that a run may take them over."""
+        """Saves the planning decisions made so far to the journals in the object stores.
+
+        Outputs other than the first have a journal only to show that a later run may take them over.
+        """
         for sink in reversed(self.stores):
             sink.journal.save_files()
 
@@ -173,7 +176,7 @@ class JobScope:
 
     @functools.cached_property
     def _attachments(self) -> Attachments | None:
-        """What workers get: the user's variables and data files, and the sources of messages."""
+        """The attachments for workers: the user's environment variables and data files, and the message sources."""
         if (ranges := self._snapshots.messages) is None:
             return self._options.attachments
         from mrcore.engine.scan.job_sources import variable_of
@@ -183,7 +186,7 @@ class JobScope:
         return Attachments({**env, **variable_of(ranges.for_tasks())}, files)
 
     def sample_of(self, inputs: Sequence[Input]) -> tuple[bytes, ...]:
-        """Returns the values of some messages, if the inputs are partitions."""
+        """Returns a sample of message values if the inputs are message partitions, and otherwise an empty tuple."""
         if self._snapshots.messages is None or not inputs or inputs[0].messages is None:
             return ()
         return tuple(self._snapshots.messages.fixed[inputs[0].messages.source].sample)
@@ -192,14 +195,17 @@ class JobScope:
         try:
             with uninterrupted():
                 self._open()
-        except BaseException:  # also a signal that uninterrupted() held back
+        except BaseException:  # including a signal that uninterrupted() deferred
             self._stack.__exit__(*sys.exc_info())
             raise
         return self
 
     def _open(self) -> None:
-        if (room := make_stack(_STACK_LEAST, _STACK_BYTES)) < _STACK_LEAST:
-            raise MrcoreError(f"not enough stack: {room:,} bytes: raise the limit (ulimit -s {_STACK_BYTES >> 10})")
+        """Opens the sinks, the work directory and the disk budget, and loads the earlier run's work if resuming."""
+        if (stack_bytes := make_stack(_STACK_LEAST, _STACK_BYTES)) < _STACK_LEAST:
+            raise MrcoreError(
+                f"not enough stack: {stack_bytes:,} bytes: raise the limit (ulimit -s {_STACK_BYTES >> 10})"
+            )
         sinks = self._sinks
         main = self._sinks.main
         limit, remedy = self._choose_tmp()
@@ -213,15 +219,17 @@ class JobScope:
                 self.work = stack.enter_context(temporary(self.tmp))
             else:
                 stack.push(self._abandon_sinks)  # runs after the work directory is removed
-                left = self._left_on_cluster()
+                earlier_job_name = self._left_on_cluster()
                 self.work = sinks.open(self.tmp, stack)
-                self._replaced = "" if sinks.resumed else left
+                self._replaced = "" if sinks.resumed else earlier_job_name
                 self._durable = sinks.resumed  # an error before this run begins must not remove the earlier work
             stack.push(self._keep_work)
             if sinks.is_resumable:  # before tasks run: functions in this process may change their globals
                 self._identity = self._make_identity()
-            held = self._resume(main.spelling.overwrite) if main is not None and main.resumed else 0
-            self.disk = DiskBudget.create(self.work.file("disk"), limit, held, replace=True, remedy=remedy)
+            intermediate_bytes = self._resume(main.spelling.overwrite) if main is not None and main.resumed else 0
+            self.disk = DiskBudget.create(
+                self.work.file("disk"), limit, intermediate_bytes, replace=True, remedy=remedy
+            )
             stack.enter_context(contextlib.closing(self.disk))
             self._stack = stack.pop_all()
 
@@ -229,22 +237,24 @@ class JobScope:
         return self._stack.__exit__(*error)  # type: ignore[arg-type]
 
     def _choose_tmp(self) -> tuple[int | None, str]:
-        """Chooses where intermediate files go; returns their limit in bytes, and the advice for when it is too low."""
+        """Sets ``self.tmp``; returns the byte limit for intermediate files and the advice to show if it is exceeded."""
         main = self._sinks.main
-        asked = self._options.tmp
+        requested_tmp = self._options.tmp
         limit = self._options.tmp_limit
         option = COMMAND.tmp if main is None else main.spelling.tmp
-        if self._sinks.is_resumable:  # the files stand beside the result, except a socket, or those of a store
-            self.tmp = default_tmp() if asked is None else asked
+        # Intermediate files go next to the result; tmp is used only for a socket, or if the output is in an object
+        # store.
+        if self._sinks.is_resumable:
+            self.tmp = default_tmp() if requested_tmp is None else requested_tmp
             return limit, RAISE
         small = sum(source.bytes for source in self._inputs) <= SMALL_INPUT
-        self.tmp, in_memory = choose_tmp(asked, small=small, option=option)
+        self.tmp, in_memory = choose_tmp(requested_tmp, small=small, option=option)
         if not in_memory or (limit is not None and limit <= MEMORY_BYTES_MAX):
             return limit, RAISE
         return MEMORY_BYTES_MAX, f"{shown(default_tmp())} is not writable: choose another location with {option}"
 
     def _left_on_cluster(self) -> str:
-        """Returns the name of a job that an earlier run has left to a cluster; empty if there is none."""
+        """Returns the name of the job that an earlier run left on the cluster; empty if there is none."""
         if not isinstance(self._options.cluster, ClusterPlace) or (main := resumable(self._sinks.main)) is None:
             return ""
         from mrcore.distributed.driver.job_runs import name_in
@@ -252,7 +262,14 @@ class JobScope:
         return name_in(main.work_path(self.tmp))
 
     def _resume(self, overwrite: str) -> int:
-        """Resumes what an earlier run left, if that was the same job; returns the bytes of its intermediate files."""
+        """Checks that the work directory belongs to the same job, and discards the steps that cannot be reused.
+
+        Args:
+            overwrite: the spelling of the overwrite option, for the error message.
+
+        Returns:
+            The size in bytes of the remaining intermediate files.
+        """
         from mrcore.runtime.finished import cannot_resume
         from mrcore.runtime.identity import (
             check_not_narrower,
@@ -264,31 +281,33 @@ class JobScope:
         )
 
         assert self._identity is not None
-        known = read_identity(self.work.file(_IDENTITY))
-        if known is None:  # the earlier run ended before its first task
+        earlier = read_identity(self.work.file(_IDENTITY))
+        if earlier is None:  # the earlier run ended before its first task
             self._durable = False
             self.work.clear()
             return 0
-        changed = difference(known, self._identity)
-        if changed is not None:
-            raise cannot_resume(self._output, changed, overwrite)
-        check_not_narrower(known, self._graph, self._output)
-        stages = kept_stages(known, self._identity)
-        if known.slots != self._identity.slots:  # another run replaced the work while this one was planned
-            stages = set()
-        if upgraded_from(known, self._identity):
-            note(f"{shown(self._output)}: {upgrade_note(known, self._identity, stages)}")
-        self.has_whole_parts = known.whole_parts
-        self._kept = KeptSteps(stages, len(known.stages), len(self._identity.stages))
+        change = difference(earlier, self._identity)
+        if change is not None:
+            raise cannot_resume(self._output, change, overwrite)
+        check_not_narrower(earlier, self._graph, self._output)
+        reused_stages = kept_stages(earlier, self._identity)
+        if earlier.slots != self._identity.slots:  # another run replaced the work while this one was planned
+            reused_stages = set()
+        if upgraded_from(earlier, self._identity):
+            note(f"{shown(self._output)}: {upgrade_note(earlier, self._identity, reused_stages)}")
+        self.has_whole_parts = earlier.whole_parts
+        self._kept = KeptSteps(reused_stages, len(earlier.stages), len(self._identity.stages))
         self.work.keep_steps(self._kept)
-        if self.journal is not None and not len(stages) == len(known.stages) == len(self._identity.stages):
+        if self.journal is not None and not len(reused_stages) == len(earlier.stages) == len(self._identity.stages):
             self.journal.keep_steps(self._kept)
         if self.journal is not None and self.stores[0].is_restored:
-            kept = {(task.plan, task.result.task) for task in self.journal.earlier.tasks if task.receipt}
+            uploaded_tasks = {(task.plan, task.result.task) for task in self.journal.earlier.tasks if task.receipt}
             source = (
                 "the store" if self._options.cluster is None else "the store and the outputs that workers still hold"
             )
-            note(f"{shown(self._output)}: resuming from {source}; tasks whose uploads are kept: {len(kept):,}")
+            note(
+                f"{shown(self._output)}: resuming from {source}; tasks whose uploads are kept: {len(uploaded_tasks):,}"
+            )
         return self.work.size()
 
     def executor(
@@ -304,12 +323,12 @@ class JobScope:
         """Returns a local executor with at most ``workers`` processes, and no more than there are tasks.
 
         Args:
-            workers: 0: tasks run in this process, unless the job is resumed.
-            tasks: how many can run at a time.
-            streams: whether some tasks read a stream, which only a process that is started for them can do.
-            places: where users' modules come from; None: the job calls no user function.
+            workers: the maximum number of processes. With 0, tasks run in this process unless the job is resumed.
+            tasks: the number of tasks that can run concurrently.
+            streams: whether any task reads a pipe, which only a process started for this job can do.
+            places: the locations of the user's modules; None if the job calls no user function.
             graph: the job's stages, whose modules the workers load before their first tasks.
-            needs_pyarrow: to read its input.
+            needs_pyarrow: whether reading the input requires pyarrow.
         """
         options = self._options
         if workers == 0 and not self._sinks.resumed:
@@ -333,16 +352,19 @@ class JobScope:
 
         check_not_worker()
         processes = max(1, min(workers, tasks))
-        if not streams and self._attachments is None:  # else they would have the wrong variables
+        # Otherwise workers started early would have the wrong environment variables.
+        if not streams and self._attachments is None:
             with PausedGC():
                 self._start_workers(processes, places, graph, needs_pyarrow)
         with PausedGC():
             from mrcore.executors.local.executor import LocalExecutor
 
-        place = self._place(workers, streams=streams)
+        job_files = self._place(workers, streams=streams)
         task = options.task
         return self._stack.enter_context(
-            LocalExecutor(processes, place, options.retries, self._history, memory_bytes=task.memory or 0, cpu=task.cpu)
+            LocalExecutor(
+                processes, job_files, options.retries, self._history, memory_bytes=task.memory or 0, cpu=task.cpu
+            )
         )
 
     def _start_workers(
@@ -377,19 +399,19 @@ class JobScope:
         from mrcore.distributed.driver.cluster_place import cluster_at
         from mrcore.distributed.driver.executor import ClusterExecutor
 
-        reached = cluster_at(cluster)
-        stored = next(filter(is_url, self._sinks.folders), None)
-        if stored is not None and (reached.verify_tasks or reached.proves):
-            what = f"a job with verified results cannot write parts to a store: {shown(stored)}"
-            raise UsageError(f"{what}: write them to a local directory")
-        if reached.proves and self._snapshots.messages is not None:
-            what = "coordinators that check each other cannot run a job on a source of messages"
-            raise UsageError(f"{what}: write its rows to files first, with another executor")
-        place = self._place(0, streams=False)
+        target_cluster = cluster_at(cluster)
+        store_url = next(filter(is_url, self._sinks.folders), None)
+        if store_url is not None and (target_cluster.verify_tasks or target_cluster.proves):
+            problem = f"a job with verified results cannot write parts to a store: {shown(store_url)}"
+            raise UsageError(f"{problem}: write them to a local directory")
+        if target_cluster.proves and self._snapshots.messages is not None:
+            problem = "coordinators that check each other cannot run a job on a source of messages"
+            raise UsageError(f"{problem}: write its rows to files first, with another executor")
+        job_files = self._place(0, streams=False)
         task = self._options.task
         executor = ClusterExecutor(
-            reached,
-            place,
+            target_cluster,
+            job_files,
             self._options.retries,
             self._history,
             memory_bytes=task.memory or 0,
@@ -398,44 +420,50 @@ class JobScope:
             opener=self.control,
         )
         try:
-            begun = self._stack.enter_context(executor)
-        except MrcoreError:  # a coordinator that cannot be reached must not cost the work of an earlier run
+            open_executor = self._stack.enter_context(executor)
+        except MrcoreError:  # keep the earlier run's work if the coordinator is unreachable
             self._has_run = not self.is_resumed
             raise
-        if self.journal is not None:  # a driver that wakes after a takeover would compete for the job's connection
+        # Stop on losing the lease, or a suspended driver would compete with its successor for the job's connection.
+        if self.journal is not None:
             self.journal.lease.on_lost = self.control.stop
         self._proofs = executor.proofs
         if self._replaced:
             from mrcore.distributed.driver.opening import end_job
 
-            end_job(reached, self._replaced)
+            end_job(target_cluster, self._replaced)
             self._replaced = ""
-        return begun
+        return open_executor
 
     def _foreign_executor(self, engine: EnginePlace) -> ClusterExecutor:
-        """Returns an executor whose workers are those of another engine."""
+        """Returns an executor that runs tasks on Dask or Ray workers."""
         from mrcore.distributed.dask_ray.cluster import ForeignCluster
         from mrcore.distributed.dask_ray.engines import pool_of
         from mrcore.distributed.dask_ray.executor import ForeignExecutor
         from mrcore.distributed.dask_ray.resumable_executor import ResumableExecutor, handover_of
 
-        is_of_store = is_url(self._output)
-        handover = None if self._identity is None else handover_of(self.work.path, is_of_store=is_of_store)
+        writes_to_store = is_url(self._output)
+        handover = None if self._identity is None else handover_of(self.work.path, is_of_store=writes_to_store)
         stack = self._stack.enter_context(self._engine_stack)
-        begun = stack.enter_context(ForeignCluster(pool_of(engine), self.tmp, handover, self._is_kept))
-        common = begun, self._place(0, streams=False), self._options.retries, self._history, self._options.task
+        cluster = stack.enter_context(ForeignCluster(pool_of(engine), self.tmp, handover, self._is_kept))
+        executor_args = cluster, self._place(0, streams=False), self._options.retries, self._history, self._options.task
         if self._identity is None:
-            return stack.enter_context(ForeignExecutor(*common))
+            return stack.enter_context(ForeignExecutor(*executor_args))
         if self.journal is not None:
             self.journal.lease.on_lost = self.control.stop
-        return stack.enter_context(ResumableExecutor(*common, self._identity.stages, folder_lasts=not is_of_store))
+        return stack.enter_context(
+            ResumableExecutor(*executor_args, self._identity.stages, folder_lasts=not writes_to_store)
+        )
 
     def leave_engine(self) -> None:
-        """Ends the workers on Dask or Ray with their outputs, once neither this run nor a later one needs a task."""
+        """Stops the Dask or Ray workers and drops their outputs. Call it once no run needs a task any more."""
         self._engine_stack.close()
 
     def _place(self, workers: int, *, streams: bool) -> JobFiles:
-        """Returns where the files are of a run that begins now. They last if the job can be resumed."""
+        """Writes the job's identity, begins its history record, and returns the file locations for an executor.
+
+        The files are durable if the job can be resumed.
+        """
         from mrcore.executors.local.executor import JobFiles
 
         is_durable = self._identity is not None and not streams  # a stream cannot be read again
@@ -450,12 +478,13 @@ class JobScope:
         )
 
     def record_slots(self, slots: int) -> None:
-        """Records for later runs that the job was planned again, for so many slots. Call it before the first step."""
+        """Records for later runs that the job was replanned for ``slots`` slots. Call it before the first step."""
         if self._identity is not None and self._identity.slots != slots:
             self._identity = msgspec.structs.replace(self._identity, slots=slots)
             self._write_identity()
 
     def _write_identity(self) -> None:
+        """Writes the job's identity, with its input snapshots and message ranges, to the work directory."""
         from mrcore.runtime.identity import write_identity
 
         assert self._identity is not None
@@ -466,22 +495,26 @@ class JobScope:
         write_identity(self.work.file(_IDENTITY), identity)
 
     def begin_record(self, workers: int) -> None:
-        """Begins the job's record in the history, unless an earlier executor has."""
+        """Begins the job's history record, unless this run has already begun it."""
         from mrcore.storage.job_history.history import JobRecord
 
         if self._has_run:
             return
         self._has_run = True
-        told = self._told(workers)
-        served = self.control.record
-        self._record = JobRecord.begin(told) if served is None else served.tell(told)
+        fields = self._told(workers)
+        service_record = self.control.record
+        self._record = JobRecord.begin(fields) if service_record is None else service_record.tell(fields)
         if self._record is not None:
             self.control.job_id = self._record.id
             self.control.log_file = self._record.log_file
         self._follow()
 
     def _follow(self) -> Trace | None:
-        """Has the job's events written from now on, if it has a record or a collector is named; returns its trace."""
+        """Starts writing the job's events if it has a history record or a trace collector is configured.
+
+        Returns:
+            The job's trace context, or None if no events are written.
+        """
         if self._history is None and (self._record is not None or names_collector()):
             from mrcore.runtime.progress.history_writer import HistoryWriter
 
@@ -496,20 +529,20 @@ class JobScope:
                 self._history.end(error)
 
     def _look_after_record(self) -> None:
-        """Does for the inline executor what the others do by themselves."""
+        """Writes progress and checks for cancellation, which the inline executor does not do by itself."""
         if self._history is not None:
             self._history.tick()
             if self._history.cancel_wanted():
                 self.control.stop(JobCancelledError("cancelled: by mrcore jobs cancel"))
 
     def check_inputs(self, after: MrcoreError | None = None) -> None:
-        """Checks that inputs have at most grown since the job was planned.
+        """Checks that the inputs have not changed since planning, other than by growing.
 
         Args:
-            after: the error with which the job has failed, if it has.
+            after: the error with which the job failed, if any.
 
         Raises:
-            InputError: one has changed; the error names it.
+            InputError: an input has changed; the error names it.
         """
         self._snapshots.check(self._inputs)
         if self._snapshots.messages is not None and not isinstance(after, StoreUnavailableError):
@@ -518,17 +551,19 @@ class JobScope:
     def commit(
         self, jobs: Sequence[Mapping[str, object]], counters: Sequence[Mapping[str, int]], skipped: Skipped
     ) -> list[tuple[bytes, ...]]:
-        """Publishes what the sinks were given; returns the output paths of each.
+        """Commits all sinks, and returns the output paths of each.
 
         Args:
-            jobs: descriptions of the job for the manifests, one for each sink.
-            counters: of each result, for a run that resumes the job when it is complete.
-            skipped: what the job left out.
+            jobs: the job description for each sink's manifest.
+            counters: the counters of each result, stored for a run that resumes the job after it is complete.
+            skipped: the malformed rows that the job skipped.
 
         Raises:
-            MrcoreError: a place cannot be written; nothing is published.
+            MrcoreError: a destination cannot be written; nothing is published.
         """
-        outputs = self._sinks.commit(jobs, [self._sealed_identity(each) for each in counters], skipped)
+        outputs = self._sinks.commit(
+            jobs, [self._sealed_identity(result_counters) for result_counters in counters], skipped
+        )
         if self._proofs:
             from mrcore.distributed.pbft.receipts import write_receipts
 
@@ -536,6 +571,7 @@ class JobScope:
         return outputs
 
     def _sealed_identity(self, counters: Mapping[str, int]) -> bytes | None:
+        """Returns the content of the identity file for a finished output, or None if the job is not resumable."""
         if self._identity is None:
             return None
         from mrcore.runtime.identity import seal_identity
@@ -543,10 +579,10 @@ class JobScope:
         return seal_identity(msgspec.structs.replace(self._identity, counters=dict(counters), slots=0))
 
     def done(self, counters: Mapping[str, int], translation: Mapping[str, int] | None = None) -> None:
-        """Writes into the history that the job has succeeded, and leaves standard input consumed if it has read it.
+        """Records the job's success in the history, and marks standard input as consumed if the job has read it.
 
         Args:
-            translation: as :class:`mrcore.runtime.counters.Counters` has it.
+            translation: the statistics on translated mappers, from :class:`mrcore.runtime.counters.Counters`.
         """
         consume_standard_input(self._inputs)
         if self._record is not None and self._history is not None:
@@ -555,29 +591,34 @@ class JobScope:
             self._history.tick()  # the progress of a short job is written only here
             self._record.say("counters", at=process_clock().stamp(), counters=dict(counters))
             self._end_events(None)
-            more = {"translation": dict(translation)} if translation else {}
-            self._record.end("succeeded", "", counters=dict(counters), **more)
+            extra_fields = {"translation": dict(translation)} if translation else {}
+            self._record.end("succeeded", "", counters=dict(counters), **extra_fields)
 
     def _told(self, workers: int) -> dict[str, object]:
+        """Returns the fields with which the job's history record begins: command, executor, output and plan."""
         from mrcore.runtime.progress.recorded_plan import recorded_plan
 
         main = self._sinks.main
-        place = self._options.cluster
-        where: dict[str, object] = {"workers": workers}  # those of a cluster are not the job's
-        if place is not None:
-            where = {"coordinator": place.coordinator if isinstance(place, ClusterPlace) else place.address}
+        cluster = self._options.cluster
+        # Not recorded for a cluster, whose workers do not belong to the job.
+        executor_fields: dict[str, object] = {"workers": workers}
+        if cluster is not None:
+            executor_fields = {
+                "coordinator": cluster.coordinator if isinstance(cluster, ClusterPlace) else cluster.address
+            }
         return {
             **self._about,
             "argv": [without_secrets(word) for word in self.control.command or sys.argv],
             "cwd": _directory(),
             "pid": os.getpid(),
-            **where,
+            **executor_fields,
             "output": None if main is None or main.path is None else os.fsdecode(main.path),
             "mrcore": __version__,
             "plan": recorded_plan(self._graph),
         }
 
     def _end_record(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
+        """Records the job's outcome in the history; an exit callback."""
         self.control.steps.clear()  # a handle outlives its job, and a graph keeps cached files alive
         self._end_events(error)
         if self._record is not None:
@@ -590,6 +631,10 @@ class JobScope:
             self._sinks.abandon()
 
     def _keep_work(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
+        """Keeps a failed job's work for a later run, or undoes its output; an exit callback.
+
+        If the work is kept after a full disk, an interrupt or a store outage, adds to the error how to resume the job.
+        """
         if kind is None:
             return
         if not self._is_kept(kind):
@@ -597,12 +642,13 @@ class JobScope:
         elif isinstance(error, DiskFullError) and not self._sinks.is_half_committed:
             from mrcore.runtime.kept_work import describe_kept
 
-            self._sinks.undo()  # an output that was put aside must not stay in a folder that the user may remove
+            # Restore any replaced output: it was moved into a directory that the user may now remove.
+            self._sinks.undo()
             self._sinks.keep(begun=self._has_run)
-            kept = describe_kept(
+            advice = describe_kept(
                 self._sinks, self._options.cluster, self.work.path, self.tmp, self.written_bytes, self.uploaded_bytes
             )
-            error.args = (f"{error}; {kept}",)
+            error.args = (f"{error}; {advice}",)
         else:
             self._sinks.keep(begun=self._has_run)
             if error is not None and not isinstance(error, Exception):
@@ -612,14 +658,15 @@ class JobScope:
                 error.args = (f"{error}; then continue the job with {self._sinks.main.spelling.resume}",)
 
     def _is_kept(self, kind: type[BaseException]) -> bool:
-        """Whether to leave the work for a run that resumes it: not if this run has begun and then failed.
+        """Whether to keep the work for a later run after an exception of type ``kind``.
 
-        The outage of a store says nothing against the job, so it counts as an interruption. So does a full disk, if
-        there is something to keep.
+        The work is kept after an interruption, but not if this run started and then failed. An object store outage is
+        not the job's fault, so it counts as an interruption. So does a full disk, if there is any work to keep.
         """
         if self._sinks.is_half_committed:
             return True
-        if self.control.record is not None and self.control.record.cancel_wanted():  # it may end the job by a signal
+        # The service may cancel a job by a signal, which looks like an interruption.
+        if self.control.record is not None and self.control.record.cancel_wanted():
             return False
         if issubclass(kind, DiskFullError):
             return self._durable and (self.is_resumed or self.written_bytes > 0)
@@ -628,7 +675,7 @@ class JobScope:
 
 
 def earlier_identity(sinks: SinkGroup, options: Options) -> Identity | None:
-    """Returns the identity of an interrupted run, if the job is to resume one."""
+    """Returns the identity of the interrupted run that this job is to resume, or None if there is none."""
     if (main := resumable(sinks.main)) is None or not main.may_resume:
         return None
     from mrcore.runtime.identity import decode_identity, read_identity
@@ -638,9 +685,9 @@ def earlier_identity(sinks: SinkGroup, options: Options) -> Identity | None:
         if sinks.stores and (sealed := sinks.stores[0].stored_identity()) is not None:
             return decode_identity(sealed[HEAD_SIZE:], main.path)
         return read_identity(os.path.join(main.work_path(options.tmp or default_tmp()), _IDENTITY.encode()))
-    except StoreUnavailableError:  # a plan for this machine's cores would discard the finished tasks
+    except StoreUnavailableError:  # returning None would replan for this machine's cores and discard the finished tasks
         raise
-    except MrcoreError:  # reported when the job holds the folder
+    except MrcoreError:  # reported later, once the job has locked the work directory
         return None
 
 

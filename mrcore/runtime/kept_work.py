@@ -1,4 +1,4 @@
-"""Tells the user what a job has kept after a full disk, and how to continue or remove it."""
+"""Describes the work that a job has kept after a full disk, and how to resume or remove it."""
 
 from __future__ import annotations
 
@@ -25,35 +25,39 @@ def describe_kept(
     written_bytes: int,
     uploaded_bytes: int,
 ) -> str:
-    """Returns the end of the error. It ends with a shell command, so that this is easy to copy."""
+    """Returns the suffix of a disk-full error: the size of the kept work, and how to resume or remove it.
+
+    The shell command for the removal comes last, so that it is easy to copy.
+    """
     assert sinks.main is not None
-    folders = [sink.work_path(tmp) for sink in filter(None, map(resumable, sinks.sinks))]
-    folders = [os.path.abspath(folder) for folder in folders if os.path.lexists(folder)]
-    sizes = [f"{show_size(sum(map(_bytes_in, folders)))} on this machine"]
-    command = shlex.join(["rm", "-r", *map(os.fsdecode, folders)])
+    directories = [sink.work_path(tmp) for sink in filter(None, map(resumable, sinks.sinks))]
+    directories = [os.path.abspath(directory) for directory in directories if os.path.lexists(directory)]
+    sizes = [f"{show_size(sum(map(_bytes_in, directories)))} on this machine"]
+    command = shlex.join(["rm", "-r", *map(os.fsdecode, directories)])
     if isinstance(cluster, ClusterPlace):
         from mrcore.distributed.driver.job_runs import name_in
 
-        words = ["mrcore", "cluster", "cancel", name_in(work), "--coordinator", cluster.coordinator]
+        cancel_args = ["mrcore", "cluster", "cancel", name_in(work), "--coordinator", cluster.coordinator]
         if cluster.token_file is not None:
-            words += ["--token-file", os.path.abspath(os.fsdecode(cluster.token_file))]
+            cancel_args += ["--token-file", os.path.abspath(os.fsdecode(cluster.token_file))]
         if cluster.pin:
-            words += ["--pin", cluster.pin]
-        command = f"{shlex.join(words)}; {command}"
+            cancel_args += ["--pin", cluster.pin]
+        command = f"{shlex.join(cancel_args)}; {command}"
     if cluster is not None:
-        how_long = "" if isinstance(cluster, ClusterPlace) else " for ten minutes"
-        sizes.append(f"up to {show_size(written_bytes)} on the workers{how_long}")
+        retention = "" if isinstance(cluster, ClusterPlace) else " for ten minutes"
+        sizes.append(f"up to {show_size(written_bytes)} on the workers{retention}")
     removal = "remove them with"
     if sinks.stores:
         sizes.append(f"{show_size(uploaded_bytes)} in the store")
         removal = f"delete {', '.join([f'{shown(sink.path)}/_work/' for sink in sinks.stores])} and run"
-    held = f"the finished tasks are kept ({', '.join(sizes)})"
-    return f"{held}: continue with {sinks.main.spelling.resume}, or {removal}: {command}"
+    summary = f"the finished tasks are kept ({', '.join(sizes)})"
+    return f"{summary}: continue with {sinks.main.spelling.resume}, or {removal}: {command}"
 
 
-def _bytes_in(folder: bytes) -> int:
+def _bytes_in(directory: bytes) -> int:
+    """Returns the total size in bytes of all files under a directory."""
     size = 0
-    for parent, _, names in os.walk(folder):
+    for parent, _, names in os.walk(directory):
         for name in names:
             with contextlib.suppress(OSError):  # a worker may be removing its file
                 size += os.lstat(os.path.join(parent, name)).st_size

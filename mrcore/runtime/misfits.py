@@ -1,6 +1,6 @@
-"""Recognizes the failures of a job that inference from all rows may mend; see :mod:`mrcore.plan.widening`.
+"""Recognizes job failures that inferring the schema from all rows may fix; see :mod:`mrcore.plan.widening`.
 
-A task's error reaches the driver as a class and a message, from any executor, so the message has to tell.
+On every executor, a task's error reaches the driver only as a class and a message, so the message text is matched.
 """
 
 from __future__ import annotations
@@ -25,43 +25,52 @@ _OTHER_TYPE = (
 _NEW_KEY = "ValueError: a row has a key that is not a column"
 _OTHER_ELEMENT = "an element that does not fit type"
 _OWN_FUNCTIONS = [f"mrcore.engine.functions.{name}" for name in ("known_columns", "other_keys", "row_functions")]
-"""The modules whose functions are planned like users' functions, but call none."""
+"""The modules whose functions are planned like user functions but run no user code."""
 
 
 def mark_misfit(error: MrcoreError, graph: StageGraph, failed_stage: int, *, can_rerun: bool) -> None:
-    """Says in the error of a job whether it may run again with wider types, and names the option if those may help.
+    """Records on a job's error whether the job may be rerun with types inferred from all rows.
+
+    If such types may help, also appends the option that requests them to the message.
 
     Args:
-        can_rerun: all input can be read again, and no row has been delivered.
+        can_rerun: whether all input can be read again and no row has been delivered.
     """
-    text = str(error)
-    is_misfit = any(_is_misfit(text, read) for read in graph.inputs if isinstance(read, Rows))
-    error._may_widen = is_misfit and can_rerun and not _may_have_called_user(text, graph, failed_stage)
-    if is_misfit:
-        error.args = (f"{text}; {INFER_ALL}",)
+    message = str(error)
+    is_mismatch = any(_is_misfit(message, read) for read in graph.inputs if isinstance(read, Rows))
+    error._may_widen = is_mismatch and can_rerun and not _may_have_called_user(message, graph, failed_stage)
+    if is_mismatch:
+        error.args = (f"{message}; {INFER_ALL}",)
 
 
-def _is_misfit(text: str, read: Rows) -> bool:
+def _is_misfit(message: str, read: Rows) -> bool:
+    """Whether an error message reports a value that does not fit the schema inferred from a sample of the scan."""
     if not options_of(read.paths).is_sampled or read.cut:
         return False
-    if isinstance(read.form, JsonLines) and (text.startswith(_NEW_KEY) or _OTHER_ELEMENT in text):
+    if isinstance(read.form, JsonLines) and (message.startswith(_NEW_KEY) or _OTHER_ELEMENT in message):
         return True
-    if not re.match(_OTHER_TYPE, text):
+    if not re.match(_OTHER_TYPE, message):
         return False
-    # The reader names a row and its own column. An expression on numbers with markers may know that by another name.
-    if re.match(r"[^:]*: column ", text):
+    # The reader's errors name a row and the scanned column. An error without a row comes from an expression on a
+    # numeric column with missing-value markers, and may use a different name for the column.
+    if re.match(r"[^:]*: column ", message):
         return any(column.numbers or column.unseen or column.markers for column in read.columns)
-    return any(column.guessed and f", column {column.name}: " in text for column in read.columns)
+    return any(column.guessed and f", column {column.name}: " in message for column in read.columns)
 
 
-def _may_have_called_user(text: str, graph: StageGraph, failed_stage: int) -> bool:
-    """Whether a user's function may have got a row before a stage failed."""
+def _may_have_called_user(message: str, graph: StageGraph, failed_stage: int) -> bool:
+    """Whether a user function may have received a row before the stage failed with the given error message."""
     operators = [operator for stage in graph.stages[:failed_stage] for operator in stage.operators]
     stage = graph.stages[failed_stage]
-    # Only the reader's errors name a byte of a column. They come from map tasks, which all end before a reducer begins.
-    is_before_reduce = stage.exchange is not None and not stage.exchange.is_optional and re.search(r"\d, column ", text)
-    not_begun = stage.after if is_before_reduce else ()
-    operators += [operator for operator in stage.operators if all(operator is not later for later in not_begun)]
+    # Only the reader's errors contain a byte offset followed by a column. They come from map tasks, which all finish
+    # before any reduce task starts.
+    is_before_reduce = (
+        stage.exchange is not None and not stage.exchange.is_optional and re.search(r"\d, column ", message)
+    )
+    unstarted_operators = stage.after if is_before_reduce else ()
+    operators += [
+        operator for operator in stage.operators if all(operator is not later for later in unstarted_operators)
+    ]
     return any(map(_calls_user, operators))
 
 

@@ -1,7 +1,7 @@
-"""Shows in a notebook's cell what functions print in worker processes.
+"""Shows in a notebook cell the text that user functions print in worker processes.
 
-Workers on this machine write to logs in the job's history, which are followed here, so a line also appears if its task
-hangs or crashes. Remote workers send the end of each attempt's output as an event.
+Local workers write to log files in the job's history. This module tails those files, so a line appears even if its task
+hangs or crashes. Remote workers send the tail of each attempt's output as an event.
 """
 
 from __future__ import annotations
@@ -18,27 +18,31 @@ if TYPE_CHECKING:
     from mrcore.executors.job_events import JobEvent
     from mrcore.runtime.job_control import JobControl
 
-SHOWN_BYTES_MAX = 32 << 10  # for each job: a line for each record would freeze the browser
+SHOWN_BYTES_MAX = 32 << 10  # per job, because a line for every record would freeze the browser
 
 
 class NotebookPrints:
-    """The printed text of one job. Events may come from any thread, and one thread at a time calls :meth:`show`."""
+    """Collects and shows the text that one job's functions print.
+
+    Events may come from any thread, but only one thread at a time may call :meth:`show`.
+    """
 
     def __init__(self, control: JobControl) -> None:
         self._control = control
-        self._offsets: dict[bytes, int] = {}  # by the path of a log, how much of it is shown
+        self._offsets: dict[bytes, int] = {}  # log path -> bytes shown so far
         self._received: collections.deque[str] = collections.deque()
-        self._bytes_left = SHOWN_BYTES_MAX  # negative once something is left out
+        self._bytes_left = SHOWN_BYTES_MAX  # negative once the output is truncated
         control.add(self._read)
 
     def _read(self, event: JobEvent) -> None:
+        """Handles a job event: starts tailing a worker's log, or queues text that a remote worker printed."""
         if isinstance(event, AttemptBegan) and event.worker and self._control.log_file is not None:
             self._offsets.setdefault(self._control.log_file(event.worker), 0)
         elif isinstance(event, Noted) and event.kind == "printed" and self._bytes_left >= 0:
             self._received.append(event.text)
 
     def show(self, *, has_ended: bool = False) -> None:
-        """Prints what is new. While the job runs, a line waits for its end, so that those of workers do not mix."""
+        """Prints the new output. Until the job ends, incomplete lines are held back so that they do not interleave."""
         while self._received:
             self._print(self._received.popleft().encode())
         for path, offset in self._offsets.copy().items():
@@ -54,6 +58,7 @@ class NotebookPrints:
             self._print(text)
 
     def _print(self, text: bytes) -> None:
+        """Prints text up to the job's byte limit, and shows a note when the limit is first exceeded."""
         if not text or self._bytes_left < 0:
             return
         lines = text[: self._bytes_left].decode(errors="replace").removesuffix("\n")

@@ -1,4 +1,7 @@
-"""What a job that writes only to stores is about to commit. A run that finds it in the journal needs no task."""
+"""Journals the pending commit of a job that writes only to object stores.
+
+A resuming run that finds this record can finish the commit without running any task.
+"""
 
 from __future__ import annotations
 
@@ -21,10 +24,13 @@ _Part = tuple[int, str, int, int, str, str, tuple[str | None, ...]]  # task, URL
 
 
 class PendingCommit(msgspec.Struct, frozen=True, array_like=True):
-    """It is stored by the json module, as manifests are, because names and rows may have lone surrogates."""
+    """The data needed to commit a job's outputs and build its results.
 
-    parts: dict[str, list[_Part]]  # by the upload folder of each sink
-    jobs: list[dict[str, Any]]  # for each result, as the next two
+    Like a manifest, it is serialized with the json module, because names and rows may contain lone surrogates.
+    """
+
+    parts: dict[str, list[_Part]]  # keyed by each sink's upload prefix
+    jobs: list[dict[str, Any]]  # jobs, counters and types have one entry per result
     counters: list[dict[str, int]]
     types: list[list[tuple[str | None, ...]]]
     skipped: tuple[int, tuple[dict[str, Any], ...]]
@@ -33,7 +39,7 @@ class PendingCommit(msgspec.Struct, frozen=True, array_like=True):
 def record_commit(
     steps: StageSteps, jobs: list[dict[str, Any]], counters: list[dict[str, int]], skipped: Skipped
 ) -> None:
-    """Writes to the journal all that the commit and the job's results need."""
+    """Journals the data that a later run needs to finish the commit, then releases any Dask or Ray workers."""
     if (journal := steps.execution.journal) is None:
         return
     parts = {
@@ -56,7 +62,7 @@ def find_commit(steps: StageSteps) -> PendingCommit | None:
         pending = msgspec.convert(json.loads(sinks[0].journal.earlier.commit), PendingCommit)
     except (ValueError, msgspec.ValidationError):
         return None
-    # Otherwise one of the outputs is another, or has lost its work.
+    # If the prefixes differ, an output has changed or has lost its uploaded work.
     return pending if [*pending.parts] == [sink.upload for sink in sinks] else None
 
 
@@ -70,15 +76,16 @@ def finish_commit(steps: StageSteps, pending: PendingCommit) -> JobResults:
             for task, url, size, records, check, folder, types in pending.parts[sink.upload]
         ]
     skipped = Skipped(*pending.skipped)
+    # With a report sink, the single result has two sinks, and each needs the description and the counters.
     repeats = 1 if steps.report_sink is None else 2
     outputs = scope.commit(pending.jobs * repeats, pending.counters * repeats, skipped)
-    totals = {name: sum(counted[name] for counted in pending.counters) for name in ("records_out", "bytes_out")}
+    totals = {name: sum(counters[name] for counters in pending.counters) for name in ("records_out", "bytes_out")}
     scope.done(pending.counters[0] | totals)
     steps.clock.lap("commit")
     return JobResults(
         JobResult(
             tuple(map(os.fsdecode, paths)),
-            counted,
+            counters,
             steps.clock.seconds(),
             {"memory_peak": 0, "tmp_peak": 0},
             steps.sizing,
@@ -86,5 +93,5 @@ def finish_commit(steps: StageSteps, pending: PendingCommit) -> JobResults:
             scope.id,
             skipped=skipped.rows,
         )
-        for end, paths, counted, types in zip(steps.graph.ends, outputs, pending.counters, pending.types, strict=False)
+        for end, paths, counters, types in zip(steps.graph.ends, outputs, pending.counters, pending.types, strict=False)
     )

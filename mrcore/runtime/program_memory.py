@@ -1,8 +1,8 @@
 """One memory budget for all jobs that a program runs at the same time.
 
-A job that asks for a number of bytes gets that number. Any other job gets half of the available memory if it runs
-alone, and otherwise half of what the running jobs leave of three quarters of it. So several jobs can run side by side;
-a job that does not fit waits.
+A job that requests a number of bytes gets that number. Any other job gets half of the available memory if it runs
+alone. Concurrent jobs share a pool of three quarters of the available memory, and each new job gets half of the pool's
+free part. A job that does not fit waits.
 """
 
 from __future__ import annotations
@@ -17,56 +17,59 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-LEAST = 64 * config.MIB  # a job that names no number waits beside others until it is offered so much
+LEAST = 64 * config.MIB  # a job without an explicit budget waits for other jobs until it is offered this much
+# How often a waiting job checks whether it was stopped.
 LOOK_S = 0.25
 
 
 class ProgramMemory:
-    """Lends memory to jobs. Any thread may ask."""
+    """Divides the process's memory among concurrent jobs. Thread-safe."""
 
     def __init__(self) -> None:
         self._condition = threading.Condition()
         self._lent: list[int] = []
         self._total = 0
-        # Marks threads that run a job: a job that they start must not wait for memory, because the outer job waits for
-        # its end.
+        # Marks the threads that are running a job. A nested job started by such a thread must not wait for memory: that
+        # would deadlock, because the outer job waits for the nested one.
         self._thread = threading.local()
 
     @contextlib.contextmanager
-    def lend(self, asked: int | None, check: Callable[[], None] = lambda: None) -> Iterator[int]:
-        """Lends memory to a job while the body runs; yields the number of bytes that the job may hold.
+    def lend(self, requested_bytes: int | None, check: Callable[[], None] = lambda: None) -> Iterator[int]:
+        """Reserves memory for a job for the duration of the context, and yields its budget in bytes.
 
         Args:
-            asked: the bytes that the job wants; None: it takes what it is offered.
-            check: called several times a second while the job waits; may raise, which ends the wait.
+            requested_bytes: the job's explicit budget, or None to get a share of the free memory.
+            check: called several times a second while the job waits; it may raise to end the wait.
         """
         is_nested = getattr(self._thread, "at_work", False)
         with self._condition:
-            least = LEAST if asked is None else 0
-            while not self._fits(given := self._offer(asked), least, is_nested=is_nested):
+            min_bytes = LEAST if requested_bytes is None else 0
+            while not self._fits(budget := self._offer(requested_bytes), min_bytes, is_nested=is_nested):
                 self._condition.wait(LOOK_S)
                 check()
-            self._lent.append(given)
+            self._lent.append(budget)
         self._thread.at_work = True
         try:
-            yield given
+            yield budget
         finally:
             self._thread.at_work = is_nested
             with self._condition:
-                self._lent.remove(given)
+                self._lent.remove(budget)
                 self._condition.notify_all()
 
-    def _offer(self, asked: int | None) -> int:
+    def _offer(self, requested_bytes: int | None) -> int:
+        """Returns the budget that a new job would get now. If no job is running, first recomputes the pool size."""
         if not self._lent:
             available = resources.available_memory()
             self._total = available * 3 // 4
-            return available // 2 if asked is None else asked
-        return max(0, self._total - sum(self._lent)) // 2 if asked is None else asked
+            return available // 2 if requested_bytes is None else requested_bytes
+        return max(0, self._total - sum(self._lent)) // 2 if requested_bytes is None else requested_bytes
 
-    def _fits(self, given: int, least: int, *, is_nested: bool) -> bool:
+    def _fits(self, budget: int, min_bytes: int, *, is_nested: bool) -> bool:
+        """Whether a job can start now with ``budget`` bytes. A job that is alone or nested always can."""
         if not self._lent or is_nested:
             return True
-        return least <= given <= self._total - sum(self._lent)
+        return min_bytes <= budget <= self._total - sum(self._lent)
 
 
 PROGRAM_MEMORY = ProgramMemory()
