@@ -346,7 +346,8 @@ class JobScope:
                     attachments=options.attachments,
                 )
             )
-        if (remote := next((one.path for one in self._inputs if find_remote(one.path) is not None), None)) is not None:
+        remote_paths = (source.path for source in self._inputs if find_remote(source.path) is not None)
+        if (remote := next(remote_paths, None)) is not None:
             raise InputError(f"input on another machine: {shown(remote)}: run the job there with --executor cluster")
         from mrcore.executors.worker_process import check_not_worker
 
