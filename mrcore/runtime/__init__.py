@@ -1,1 +1,13 @@
-"""The driver side of a batch job: its stages, sinks, progress and trace. The worker side is :mod:`mrcore.engine`."""
+"""The driver side of a batch job. The worker side, which runs the tasks, is :mod:`mrcore.engine`.
+
+Start with ``driver``, which runs a job's stages and commits its results, and ``job_scope``, which owns its resources.
+
+- Control and reporting: ``handle``, ``job_control``, ``display``, ``notebook_prints``.
+- Results: ``results``, ``counters``, ``skipped``, ``cache``.
+- Resuming: ``identity``, ``step_numbers``, ``finished``, ``pending_commit``, ``kept_work``.
+- Inputs: ``spooled_inputs``, ``consumed_input``, :mod:`mrcore.runtime.misfits`.
+- Memory: ``program_memory`` divides it among concurrent jobs.
+
+Subpackages: ``stages`` turns stages into tasks, ``sinks`` publishes results, ``progress`` and ``trace`` report on a
+job, and ``streams`` starts and controls streaming jobs.
+"""

@@ -1,4 +1,4 @@
-"""What a job did, and how its output is read back."""
+"""The result objects of a job, and the readers that load its output files back into Python."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from mrcore.formats.row_form import Columnar, JsonLines, RowForm, file_format
 from mrcore.plan.physical.outputs import Records, TokenShards
 from mrcore.storage.inputs.remote_files import dataset_of, local_copy
 
-BYTES_AT_ONCE = 1 << 18  # of lines that become elements together
+BYTES_AT_ONCE = 1 << 18  # the bytes of output that are read and parsed at a time
 _USE_READ = "read() yields the output, as in dict(result.read()), and outputs has its paths"
 
 TYPE_CHECKING = False
@@ -42,11 +42,11 @@ class JobResult(NamedTuple):
         counters: your own counters, and built-in ones such as ``bytes_in``, ``records_in``, ``records_out``,
             ``bytes_out``, ``records_skipped``, ``spills``, ``map_tasks`` and ``reduce_tasks``.
         seconds: the time of each phase, and the ``total``.
-        used: ``memory_peak``, the most bytes that a task held; ``tmp_peak``, the most bytes of intermediate files.
-            On a cluster also ``network_between_workers`` and ``network_to_driver``: the bytes of task outputs that were
-            fetched, also for attempts that failed or lost. Unlike the counters, these depend on where tasks ran.
-            If mappers were translated, also ``records_translated``, and ``records_fallback`` for the records that
-            they left to CPython.
+        used: resource usage. ``memory_peak`` is the peak memory of any task and ``tmp_peak`` the peak size of the
+            intermediate files, in bytes. On a cluster, ``network_between_workers`` and ``network_to_driver`` are the
+            bytes of task outputs that were fetched, including by attempts that failed or were not committed. Unlike the
+            counters, these depend on where tasks ran. If mappers were translated, there are also
+            ``records_translated``, and ``records_fallback`` for the records that fell back to CPython.
         plan: how the job was run: workers, memory, splits.
         id: the job's name in the history (``mrcore jobs``); empty if it has none.
         was_complete: whether an earlier run had completed the output, so that nothing was run.
@@ -76,12 +76,12 @@ class JobResult(NamedTuple):
     skipped: tuple[dict[str, Any], ...] = ()
 
     def __repr__(self) -> str:
-        """One line for a notebook; the attributes say the rest."""
-        more = f" and {len(self.outputs) - 1} more" if self.outputs[1:] else ""
-        where = repr(self.outputs[0]) + more if self.outputs else "in memory"
+        """Returns a one-line summary, suitable for a notebook."""
+        other_outputs = f" and {len(self.outputs) - 1} more" if self.outputs[1:] else ""
+        location = repr(self.outputs[0]) + other_outputs if self.outputs else "in memory"
         records = self.counters.get("records_out", 0)
-        words = f"{records:,} {'record' if records == 1 else 'records'}"
-        return f"<JobResult: {words}, {self.seconds.get('total', 0.0):.3f} s, {where}>"
+        record_count = f"{records:,} {'record' if records == 1 else 'records'}"
+        return f"<JobResult: {record_count}, {self.seconds.get('total', 0.0):.3f} s, {location}>"
 
     if not TYPE_CHECKING:  # type: ignore[misc]
 
@@ -94,7 +94,8 @@ class JobResult(NamedTuple):
             return tuple.__getitem__(self, index)
 
         def __iter__(self):
-            # It stays a tuple for programs that unpack it. Libraries iterate to copy or show it, which is no mistake.
+            # It remains iterable for programs that unpack it. Warn only in the user's script, because libraries
+            # legitimately iterate over a tuple to copy or display it.
             if sys._getframe(1).f_globals.get("__name__") == "__main__":
                 note(f"iterating over a JobResult gives its attributes: {_USE_READ}")
             return tuple.__iter__(self)
@@ -134,7 +135,7 @@ class JobResult(NamedTuple):
                 yield from read(os.fsdecode(copy))
 
 
-PipelineResult = JobResult  # the result of Python functions was a class of its own in mrcore 0.1.0
+PipelineResult = JobResult  # in mrcore 0.1.0, jobs with Python functions had a separate result class
 
 
 class JobResults(tuple[JobResult, ...]):
@@ -178,8 +179,10 @@ def readers_of(stage: Stage, types: Iterable[tuple[str | None, ...]]) -> tuple[R
     if isinstance(stage.emit, TokenShards):
         return tuple(functools.partial(_read_token_ids, stage.emit) for _ in types)
     if stage.lines is not None and stage.lines.folders:
-        plain = msgspec.structs.replace(stage, emit=msgspec.structs.replace(stage.lines, folders=()))
-        return tuple(functools.partial(_read_folder, one, stage.lines.folders) for one in readers_of(plain, types))
+        unpartitioned = msgspec.structs.replace(stage, emit=msgspec.structs.replace(stage.lines, folders=()))
+        return tuple(
+            functools.partial(_read_folder, reader, stage.lines.folders) for reader in readers_of(unpartitioned, types)
+        )
     if stage.lines is not None and stage.lines.text is not None:
         return _readers_of_encoded(stage, stage.lines, stage.lines.text, list(types))
     if stage.lines is not None and stage.lines.format == "jsonl":
@@ -191,7 +194,7 @@ def readers_of(stage: Stage, types: Iterable[tuple[str | None, ...]]) -> tuple[R
         return tuple(functools.partial(_read_rows, stage.lines.columns, delimiter) for _ in types)
     if stage.parser is not None:
         return tuple(functools.partial(_read_native, stage) for _ in types)
-    return tuple(functools.partial(_read_typed, each) for each in types)
+    return tuple(functools.partial(_read_typed, file_types) for file_types in types)
 
 
 def _read_records(form: RowForm, path: str) -> Iterator[Any]:
@@ -219,7 +222,7 @@ def _read_records(form: RowForm, path: str) -> Iterator[Any]:
 
 
 def _read_token_ids(shards: TokenShards, path: str) -> Iterator[int]:
-    """Yields the ids in a shard, and nothing of the files beside it."""
+    """Yields the token IDs in a shard file; yields nothing for the job's other output files."""
     if not path.endswith(shards.ending):
         return
     with open(path, "rb") as file:
@@ -230,7 +233,7 @@ def _read_token_ids(shards: TokenShards, path: str) -> Iterator[int]:
 def _readers_of_encoded(
     stage: Stage, lines: Lines, text: TextOptions, types: list[tuple[str | None, ...]]
 ) -> tuple[Reader, ...]:
-    """Returns readers for files that are compressed, or whose formulas are escaped, also those in the header."""
+    """Returns readers for files that are compressed or have escaped spreadsheet formulas, even in the header."""
     from mrcore.formats.csv.formulas import escape_name
 
     replace = msgspec.structs.replace
@@ -244,23 +247,26 @@ def _readers_of_encoded(
 
 
 def _read_compressed(read: Reader, compression: str, path: str) -> Iterator[Any]:
+    """Decompresses a file to a temporary copy, and yields the elements that ``read`` finds in the copy."""
     from mrcore.formats.text.text_encoder import plain_copy
     from mrcore.formats.typed_text import read_typed
 
     with plain_copy(os.fsencode(path), compression) as copy:
-        if isinstance(read, functools.partial) and read.func is _read_typed:  # pickles are trusted by the original
+        # Whether pickles are trusted depends on the original file, not on the copy.
+        if isinstance(read, functools.partial) and read.func is _read_typed:
             yield from read_typed(os.fsencode(path), read.args[0], copy)
         else:
             yield from read(os.fsdecode(copy))
 
 
-def _read_folder(read: Reader, folders: tuple[Column, ...], path: str) -> Iterator[Any]:
+def _read_folder(read: Reader, partition_columns: tuple[Column, ...], path: str) -> Iterator[Any]:
+    """Yields a file's rows, with the partition columns parsed from the ``name=value`` directories in its path."""
     from mrcore.formats.discovery.folders import columns_in, value_of
 
-    found = columns_in(os.fsencode(path).split(b"/")[-1 - len(folders) : -1])
-    more = {column.name: value_of(found[column.name], column.type) for column in folders}
+    path_values = columns_in(os.fsencode(path).split(b"/")[-1 - len(partition_columns) : -1])
+    partition_values = {column.name: value_of(path_values[column.name], column.type) for column in partition_columns}
     for row in read(path):
-        yield {**row, **more}
+        yield {**row, **partition_values}
 
 
 def _read_typed(types: tuple[str | None, ...], path: str) -> Iterator[Any]:
@@ -270,6 +276,7 @@ def _read_typed(types: tuple[str | None, ...], path: str) -> Iterator[Any]:
 
 
 def _types_of(read: object) -> tuple[str | None, ...]:
+    """Returns the column types bound to a reader or to the reader that it wraps; empty if there are none."""
     if not isinstance(read, functools.partial):
         return ()
     return tuple(read.args[0]) if read.func is _read_typed else _types_of(read.args[0])
@@ -288,6 +295,7 @@ def _read_table(table: TableForm, path: str) -> Iterator[Any]:
 
 
 def _read_native(stage: Stage, path: str) -> Iterator[Any]:
+    """Yields the parsed lines of a file that contains JSON Lines or the output of a native stage."""
     from mrcore.engine.functions.native_lines import parser_of, read_lines
 
     is_json = stage.lines is not None and stage.lines.format == "jsonl"
@@ -304,7 +312,7 @@ def _read_native(stage: Stage, path: str) -> Iterator[Any]:
 
 
 class Clock:
-    """Measures the seconds of each phase."""
+    """Measures the time that a job spends in each phase."""
 
     def __init__(self) -> None:
         self._start = time.monotonic()
@@ -312,7 +320,7 @@ class Clock:
         self._laps: dict[str, float] = {}
 
     def lap(self, name: str) -> None:
-        """Adds the time since the last lap to this phase."""
+        """Adds the time since the previous call to the phase ``name``."""
         now = time.monotonic()
         self._laps[name] = self._laps.get(name, 0.0) + now - self._last
         self._last = now

@@ -1,6 +1,6 @@
-"""The list of the rows and records that a job left out, as users see it: a dict of each, or a line of JSON.
+"""The report of the malformed rows and records that a job skipped, as dicts or as JSON Lines.
 
-``docs/reference/formats/output.md`` describes it.
+``docs/reference/formats/output.md`` describes the format.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ if TYPE_CHECKING:
 
 
 class Skipped(NamedTuple):
-    """What a job left out.
+    """The malformed rows and records that a job skipped.
 
     Attributes:
-        total: how many rows and records, of which ``rows`` has the first ones.
+        total: the number skipped. ``rows`` may hold only the first of them.
     """
 
     total: int = 0
@@ -39,7 +39,7 @@ class Skipped(NamedTuple):
 
 
 class AllSkipped(Exception):
-    """The cause of the ``InputError`` of a job that has only malformed rows. ``--skipped`` still lists these."""
+    """The cause of the ``InputError`` raised when every row is malformed. It carries the rows for ``--skipped``."""
 
     def __init__(self, skipped: Skipped) -> None:
         super().__init__(skipped)
@@ -50,24 +50,24 @@ class AllSkipped(Exception):
 
 
 def skipped_of(reports: Iterable[SkipReport], count: int) -> Skipped:
-    """Returns what was left out, in the order of the input. A row that several stages have read is there once.
+    """Merges the tasks' reports of skipped rows, in input order. A row skipped by several stages counts once.
 
     Args:
-        reports: of all tasks, stage by stage.
-        count: how many rows and records the tasks left out.
+        reports: the reports of all tasks, in stage order.
+        count: the total number of rows and records that the tasks skipped, including duplicates.
     """
-    found: dict[tuple[bytes, int], SkippedRow] = {}
+    unique_rows: dict[tuple[bytes, int], SkippedRow] = {}
     for row in numbered(reports):
-        count -= (row.path, row.at) in found
-        found.setdefault((row.path, row.at), row)
-    return Skipped(count, tuple([row.as_dict() for row in first_rows(found.values())]))
+        count -= (row.path, row.at) in unique_rows
+        unique_rows.setdefault((row.path, row.at), row)
+    return Skipped(count, tuple([row.as_dict() for row in first_rows(unique_rows.values())]))
 
 
-def read_skipped(folder: bytes) -> tuple[dict[str, Any], ...]:
-    """Returns the rows that the job left out whose output is in a folder."""
+def read_skipped(directory: bytes) -> tuple[dict[str, Any], ...]:
+    """Returns the skipped rows that are recorded in a job's output directory."""
     import json
 
-    with local_copy(os.path.join(folder, OUTPUT_SKIPPED)) as path:
+    with local_copy(os.path.join(directory, OUTPUT_SKIPPED)) as path:
         if not os.path.isfile(path):
             return ()
         return tuple(map(json.loads, sample(path, 0, os.path.getsize(path)).splitlines()))

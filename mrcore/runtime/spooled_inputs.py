@@ -1,4 +1,4 @@
-"""Gives files in the place of pipes to the stages that read their input twice: sorts of lines, and corpus steps."""
+"""Copies pipes to temporary files for the stages that read their input twice: line sorts and corpus steps."""
 
 from __future__ import annotations
 
@@ -35,14 +35,17 @@ if TYPE_CHECKING:
 def without_pipes(
     graph: StageGraph, options: Options, control: JobControl, sinks: Sequence[Sink | None]
 ) -> Iterator[tuple[StageGraph, Options]]:
-    """Yields the graph that reads copies of such pipes, and the options with the disk budget that is left.
+    """Replaces the pipes that a job would read twice with temporary copies.
+
+    Yields:
+        The graph that reads the copies, and the options with the remaining disk budget.
 
     Raises:
         UsageError: corpus steps read a pipe in a job that is to be resumed.
     """
     with contextlib.ExitStack() as copies:
-        corpora = [source.read for stage in graph.stages for source in stage.sources if source.files_of is None]
-        if any(_is_pipe(path) for read in corpora if isinstance(read, Documents) for path in read.paths):
+        scans = [source.read for stage in graph.stages for source in stage.sources if source.files_of is None]
+        if any(_is_pipe(path) for read in scans if isinstance(read, Documents) for path in read.paths):
             if any(getattr(sink, "may_resume", False) for sink in sinks):
                 raise UsageError("corpus steps on a pipe cannot be resumed: save it as a file, or run without resuming")
             graph = copies.enter_context(_with_corpus_copies(graph, options, control))
@@ -53,14 +56,18 @@ def without_pipes(
 
 @contextlib.contextmanager
 def _with_corpus_copies(graph: StageGraph, options: Options, control: JobControl) -> Iterator[StageGraph]:
-    """The copies have names, so that the workers of a cluster can get them like any other input."""
-    said: dict[bytes, str] = {}  # what errors call each copy
+    """Copies the pipes that corpus steps read to temporary files, and yields a graph that reads the copies.
+
+    The copies are named files, so that cluster workers can fetch them like any other input. In error messages, their
+    paths are replaced with the names of the pipes.
+    """
+    display_names: dict[bytes, str] = {}  # path of a copy -> its name in error messages
 
     def copied(pipe: str | bytes) -> bytes:
         name = name_of(pipe)
-        os.mkdir(parent := b"%b%b%d/" % (folder.path, HELD, len(said)))
+        os.mkdir(parent := b"%b%b%d/" % (temp_dir.path, HELD, len(display_names)))
         path = parent + PIPE_COPY
-        said[path] = "standard input" if name == STDIN else shown(name)
+        display_names[path] = "standard input" if name == STDIN else shown(name)
         block = memoryview(bytearray(MIB))
         with contextlib.closing(streams.take(name)) as stream, PartWriter(path, sync=False) as file, reading(name):
             while count := stream.readinto(block):
@@ -74,12 +81,12 @@ def _with_corpus_copies(graph: StageGraph, options: Options, control: JobControl
         paths = [copied(path) if _is_pipe(path) else path for path in source.read.paths]
         return replace(source, read=replace(source.read, paths=like(source.read.paths, paths)))
 
-    with temporary(os.path.abspath(choose_tmp(options.tmp, small=False, option="--tmp (tmp=)")[0])) as folder:
+    with temporary(os.path.abspath(choose_tmp(options.tmp, small=False, option="--tmp (tmp=)")[0])) as temp_dir:
         try:
             stages = [replace(stage, sources=tuple(map(with_copies, stage.sources))) for stage in graph.stages]
             yield replace(graph, stages=tuple(stages))
         except MrcoreError as error:
-            for path, name in said.items() if len(error.args) == 1 else ():
+            for path, name in display_names.items() if len(error.args) == 1 else ():
                 error.args = (str(error).replace(shown(path), name),)
             raise
 
@@ -95,9 +102,10 @@ def _is_pipe(path: str | bytes) -> bool:
 
 @contextlib.contextmanager
 def _with_sort_copies(graph: StageGraph, options: Options) -> Iterator[tuple[StageGraph, Options]]:
-    """The copies may stay in memory; see :mod:`mrcore.formats.discovery.spool`.
+    """Copies the pipes that line sorts read; yields the new graph, and the options with the remaining disk budget.
 
-    A pipe is left alone, so that the job is refused, if another stage reads it too or the workers are on a cluster.
+    The copies may stay in memory; see :mod:`mrcore.formats.discovery.spool`. A pipe is not copied if another stage also
+    reads it or the job runs on a cluster. Such a job is rejected later.
     """
     sorted_names = set[bytes]()
     other_names = set[bytes]()
@@ -106,25 +114,30 @@ def _with_sort_copies(graph: StageGraph, options: Options) -> Iterator[tuple[Sta
             if isinstance(source.read, Files) and source.files_of is None:
                 (sorted_names if _samples_text(stage) else other_names).update(map(name_of, source.read.paths))
     candidates = [name for name in sorted_names - other_names if name == STDIN or _is_file_or_pipe(name)]
-    found = find_inputs(sorted(candidates), raw=True) if options.cluster is None else []
-    pipes = [source.path for source in found if source.is_stream]
+    inputs = find_inputs(sorted(candidates), raw=True) if options.cluster is None else []
+    pipes = [source.path for source in inputs if source.is_stream]
     with Spool(options.tmp, PYTHON.tmp, MIB, options.tmp_limit) as spool:
         stages = list(graph.stages)
         for index, stage in enumerate(stages):
-            text = stage.sources[0].read
-            if _samples_text(stage) and isinstance(text, Text) and stage.sources[0].reads_input:
-                copied = replace(text, paths=spool.replace(text.paths, pipes))
-                stages[index] = replace(stage, sources=(Source(copied),))
+            scan = stage.sources[0].read
+            if _samples_text(stage) and isinstance(scan, Text) and stage.sources[0].reads_input:
+                spooled_scan = replace(scan, paths=spool.replace(scan.paths, pipes))
+                stages[index] = replace(stage, sources=(Source(spooled_scan),))
         limit = None if options.tmp_limit is None else options.tmp_limit - spool.disk_bytes
         yield replace(graph, stages=tuple(stages)), options._replace(tmp_limit=limit)
 
 
 def as_pipes(inputs: Sequence[Input]) -> tuple[Input, ...]:
-    """Returns the inputs with each copy as a stream again, so that a cache does not take its removal for a change."""
-    copies = b"/proc/%d/fd/" % os.getpid()
+    """Returns the inputs with each temporary copy of a pipe marked as a stream again.
+
+    Otherwise a cache would treat the removal of the copy as a change of its input.
+    """
+    descriptor_prefix = b"/proc/%d/fd/" % os.getpid()
     return tuple(
         [
-            Input(source.path, None) if source.path.startswith(copies) or source.path.endswith(PIPE_COPY) else source
+            Input(source.path, None)
+            if source.path.startswith(descriptor_prefix) or source.path.endswith(PIPE_COPY)
+            else source
             for source in inputs
         ]
     )

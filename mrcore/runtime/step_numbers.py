@@ -3,9 +3,9 @@
 In a resumable job with ``n`` stages, step ``k`` of stage ``s`` has the number ``s + k * n``. The number does not depend
 on the steps of other stages, whose code may change between runs. Other jobs number their steps consecutively.
 
-A resumed run has to know whether a stage is complete before it knows the stage's steps, because the inputs of a
-complete stage were removed. The file ``steps-S`` tells it: it is empty while stage ``S`` runs, and then holds the
-number of its steps. Without the file, the stage has one step.
+A resumed run must determine whether a stage is complete without planning its steps, because the inputs of a complete
+stage have been removed. The marker file ``steps-S`` records this: it is empty while stage ``S`` runs, and afterwards
+holds the stage's step count. If the file is absent, the stage has one step.
 """
 
 from __future__ import annotations
@@ -22,17 +22,17 @@ if TYPE_CHECKING:
 
     from mrcore.storage.intermediate.workdir import WorkDir
 
-_NOT_RESUMED = 100  # from this value of k on, no run reuses a step
+_NOT_RESUMED = 100  # steps whose index k within their stage is at least this are never reused
 _DIGITS_MAX = 6
 
 
 class StepNumbers:
-    """See the module.
+    """Assigns numbers to a job's steps, and records which stages are complete.
 
     Args:
-        stages: how many the job has.
+        stages: the number of stages in the job.
         work: the work directory of a resumable job; None for other jobs.
-        is_done: whether an earlier run has completed the step with a given number.
+        is_done: returns whether an earlier run has completed the step with a given number.
     """
 
     def __init__(self, stages: int, work: WorkDir | None, is_done: Callable[[int], bool]) -> None:
@@ -47,9 +47,12 @@ class StepNumbers:
         return self._numbers.get(stage, [])
 
     def take(self, stage: int, *, is_resumed: bool = True) -> int:
-        """Returns the number of the stage's next step. Without ``is_resumed``, every run repeats the whole step."""
-        k = len(self.of(stage)) + (0 if is_resumed else _NOT_RESUMED)
-        number = self._count if self._work is None else stage + k * self._stages
+        """Allocates the number of the stage's next step.
+
+        If ``is_resumed`` is false, later runs never reuse the step.
+        """
+        step_index = len(self.of(stage)) + (0 if is_resumed else _NOT_RESUMED)
+        number = self._count if self._work is None else stage + step_index * self._stages
         self._numbers.setdefault(stage, []).append(number)
         self._count += 1
         return number
@@ -87,6 +90,7 @@ class StepNumbers:
         self._record(stage, None if count == 1 else b"%d" % count)
 
     def _record(self, stage: int, text: bytes | None) -> None:
+        """Writes the stage's marker file, or removes it if ``text`` is None. Does nothing in a non-resumable job."""
         if self._work is None:
             return
         path = self._work.file(f"steps-{stage}")
@@ -100,12 +104,12 @@ class StepNumbers:
 
 
 class KeptSteps:
-    """The numbers of the steps that a run reuses.
+    """The set of step numbers that a resumed run reuses.
 
     Args:
-        stages: the stages that are unchanged.
-        before, now: the number of stages in the earlier run and in this one. If they differ, so do the numbers of all
-            steps but the first of each stage.
+        stages: the indexes of the unchanged stages.
+        before, now: the number of stages in the earlier run and in this run. If they differ, only the first step of
+            each stage keeps its number and is reused.
     """
 
     def __init__(self, stages: Collection[int], before: int, now: int) -> None:
@@ -116,5 +120,5 @@ class KeptSteps:
     def __contains__(self, number: object) -> bool:
         if not isinstance(number, int):
             return False
-        k, stage = divmod(number, self._count)
-        return k < self._steps and stage in self._stages
+        step_index, stage = divmod(number, self._count)
+        return step_index < self._steps and stage in self._stages

@@ -1,7 +1,8 @@
-"""Writes a job's events into its record, which ``mrcore jobs`` and ``mrcore trace`` read during and after the job.
+"""Writes a job's events to its history record, which ``mrcore jobs`` and ``mrcore trace`` read.
 
-A job has no record if the history cannot be written, or if the job needs no worker processes. The same events
-go to the export of its spans, if a collector is named; a job without a record has a writer for that alone.
+The record can be read during and after the job. A job has no record if the history is not writable or the job needs no
+worker processes. If a trace collector is configured, the events are also exported as spans, even for a job without a
+record.
 """
 
 from __future__ import annotations
@@ -41,11 +42,11 @@ if TYPE_CHECKING:
 
 
 PRINTED_MAX = 16 << 20
-"""Characters of what functions print on a cluster that a record takes, so that there is room for all other events."""
+"""The maximum characters of text printed on a cluster that a record stores, to leave space for the other events."""
 
 
 class _NoRecord(JobRecorder):
-    """Stands for the record of a job that has none, and keeps nothing."""
+    """A stand-in for the history record of a job that has none. It discards all events."""
 
     def __init__(self) -> None:
         self.id = new_id()
@@ -62,30 +63,30 @@ class _NoRecord(JobRecorder):
 
 
 class HistoryWriter(JobRecorder):
-    """Writes the events of one job.
+    """Writes one job's events to its history record and its trace exporter.
 
     Args:
-        record: the job's record, which takes them; None: it has none.
-        meter: reads the same events, and gives the numbers of ``mrcore jobs``.
+        record: the job's history record, or None if it has none.
+        meter: reads the same events, and supplies the progress figures for ``mrcore jobs``.
     """
 
     def __init__(self, record: JobRecord | None, meter: ProgressMeter, lock: RLock) -> None:
-        self._lock = lock  # under which other threads call read()
+        self._lock = lock  # other threads hold it while they call read()
         self._record = record or _NoRecord()
         self._meter = meter
         self._export: TraceExport | None = None
         self._usage: Usage | None = None
         self._is_over = False
-        self._printed = 0  # characters of what functions printed on a cluster
+        self._printed = 0  # characters printed by user functions on a cluster
         self._coming: dict[tuple[str, int], StageBegan] = {}  # stages without an attempt so far
 
     def begin(self, about: Mapping[str, object], parent: Parent | None, *, is_local: bool = False) -> None:
-        """Writes the first event, which says what all spans of the job share, and begins their export if wanted.
+        """Writes the first event, with the attributes common to all spans, and starts the trace export if enabled.
 
         Args:
-            about: facts about the job.
-            parent: the span above the job's.
-            is_local: all tasks run on this machine, so that their use of processors and memory can be measured.
+            about: the description of the job.
+            parent: the parent of the job's span.
+            is_local: whether all tasks run on this machine, so that their CPU time and memory can be measured.
         """
         job = self._record.id
         trace = xxh3_128_hexdigest(job.encode()) if parent is None else parent[0]
@@ -110,12 +111,13 @@ class HistoryWriter(JobRecorder):
             self._measure()
 
     def _measure(self, *, is_last: bool = False) -> None:
+        """Writes a sample of CPU time and memory, if one is due."""
         if self._usage is not None and (sample := self._usage.sample(self._record.now_ns(), is_last=is_last)):
             self._say("usage", **sample)
             self._record.progress(cpu_s=self._usage.cpu_s, memory_peak=self._usage.memory_peak)
 
     def end(self, error: BaseException | None) -> None:
-        """Writes how the job has ended; later events are left out. No other thread may be in :meth:`read`."""
+        """Writes the job's outcome, after which events are ignored. No other thread may be in :meth:`read`."""
         self._measure(is_last=True)
         self._usage = None
         if isinstance(error, Exception):
@@ -131,14 +133,18 @@ class HistoryWriter(JobRecorder):
             export.end(is_hurried=outcome == "interrupted")
 
     def read(self, event: JobEvent) -> None:
-        """Writes an event. In the history a stage begins with its first attempt."""
+        """Writes a job event to the history. The start of a stage is written only when its first attempt starts."""
         match event:
             case StageBegan():
                 self._coming[event.step, event.stage] = event
             case AttemptBegan(attempt, worker, speculative, stamp):
                 if stage := self._coming.pop((attempt.job, attempt.stage), None):
-                    named = {"operators": stage.operators, "plan_stage": stage.plan_stage} if stage.operators else {}
-                    self._say("phase", name=stage.name, step=stage.step, stage=stage.stage, tasks=stage.tasks, **named)
+                    plan_fields = (
+                        {"operators": stage.operators, "plan_stage": stage.plan_stage} if stage.operators else {}
+                    )
+                    self._say(
+                        "phase", name=stage.name, step=stage.step, stage=stage.stage, tasks=stage.tasks, **plan_fields
+                    )
                 self._say("start", stamp, attempt=str(attempt), worker=worker, speculative=speculative)
             case AttemptEnded():
                 self._say("end", event.stamp, **_fields_of(event))
@@ -147,8 +153,8 @@ class HistoryWriter(JobRecorder):
                 self._say("worker", worker=worker, pid=pid, **({"host": host} if host else {}))
                 if self._usage is not None:
                     self._usage.add(worker, pid)
-            case WorkerEnded(worker, how):
-                self._say("worker_ended", worker=worker, how=how)
+            case WorkerEnded(worker, exit_reason):
+                self._say("worker_ended", worker=worker, how=exit_reason)
                 if self._usage is not None:
                     self._usage.remove(worker)
             case Noted("safe" | "waits" as kind, text):
@@ -161,6 +167,7 @@ class HistoryWriter(JobRecorder):
                 pass  # tick() writes it, as part of the progress
 
     def _say(self, event: str, stamp: int = 0, /, **fields: object) -> None:
+        """Writes an event to the record and the trace exporter, unless the job has ended. A stamp of 0 means now."""
         if self._is_over:
             return
         if self._export is None:
@@ -171,41 +178,42 @@ class HistoryWriter(JobRecorder):
         self._export.tree.timeline.take(t_ns, event, fields)
 
     def tick(self) -> None:
-        """Writes the progress and the events that have waited; to be called several times a second."""
+        """Writes the progress and flushes buffered events. Call it several times a second."""
         with self._lock:
             self._write_progress()
 
     def _write_progress(self) -> None:
         meter = self._meter
-        now = self._meter.now()
+        progress = self._meter.now()
         self._record.progress(
-            workers=now.workers,
-            failed=now.failed,
+            workers=progress.workers,
+            failed=progress.failed,
             speculative=meter.speculative,
-            bytes_in=now.bytes_in,
+            bytes_in=progress.bytes_in,
             tasks={name: list(counts) for name, counts in meter.tasks.items()},
-            stage=[now.number, now.stages],
-            share=round(now.share, 4),
-            slow=[[at.worker, at.path, at.offset, round(at.seconds, 1)] for at in now.slow],
-            phase=now.stage,
-            said=now.status,
-            operators=now.operators,
+            stage=[progress.number, progress.stages],
+            share=round(progress.share, 4),
+            slow=[[record.worker, record.path, record.offset, round(record.seconds, 1)] for record in progress.slow],
+            phase=progress.stage,
+            said=progress.status,
+            operators=progress.operators,
         )
         self._measure()
         self._record.tick()
 
     def log_file(self, worker: str) -> bytes:
-        """See :class:`JobRecorder`."""
+        """Returns the path of a worker's log file."""
         return self._record.log_file(worker)
 
     def cancel_wanted(self) -> bool:
-        """See :class:`JobRecorder`."""
+        """Whether cancellation of the job has been requested."""
         return self._record.cancel_wanted()
 
 
 def end_record(record: JobRecord, error: BaseException | None, place: object) -> None:
-    """Writes into a record how its job has ended. ``place`` is the cluster on which that ran, if it did."""
-    if error is None or isinstance(error, BrokenPipeError):  # the reader of the output has had enough
+    """Writes a job's outcome to its history record. ``place`` is the cluster that ran the job, if any."""
+    # A broken pipe only means that the consumer stopped reading.
+    if error is None or isinstance(error, BrokenPipeError):
         record.end("succeeded")
     elif isinstance(error, JobCancelledError):
         record.end("cancelled", str(error))
@@ -215,13 +223,14 @@ def end_record(record: JobRecord, error: BaseException | None, place: object) ->
         pin = {"pin": place.pin} if place.pin else {}
         record.end("detached", cluster_job=error.job, coordinator=place.coordinator, **token, **pin)
     elif isinstance(error, Exception):
-        more = getattr(error, "user_traceback", "") or "\n".join(getattr(error, "__notes__", ()))
-        record.end("failed", str(error), **({"traceback": more} if more else {}))
+        details = getattr(error, "user_traceback", "") or "\n".join(getattr(error, "__notes__", ()))
+        record.end("failed", str(error), **({"traceback": details} if details else {}))
     else:
         record.end("interrupted")
 
 
 def _fields_of(event: AttemptEnded) -> dict[str, object]:
+    """Returns the fields of the history event for the end of an attempt, omitting empty optional fields."""
     fields = {"attempt": str(event.attempt), "worker": event.worker, "outcome": event.outcome, **event.numbers}
     if event.error:
         fields["error"] = event.error

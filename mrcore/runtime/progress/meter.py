@@ -1,4 +1,4 @@
-"""Computes the progress of a job from its events, once for the progress line, the history and handles."""
+"""Computes a job's progress from its events, for the progress line, the history and job handles."""
 
 from __future__ import annotations
 
@@ -25,22 +25,22 @@ if TYPE_CHECKING:
 
 
 class Progress(msgspec.Struct, frozen=True):
-    """How far a job is, as of now.
+    """A snapshot of a job's progress.
 
     Attributes:
-        stage: name of the stage at work; empty before the first.
-        number: of that stage, from 1.
-        stages: how many stages the job has, as far as that is known.
-        share: how much of that stage is done, from 0 to 1; it never falls.
-        done, tasks: completed tasks of that stage, and all its tasks.
-        bytes_in: bytes of the input that were processed so far; estimated if Python functions read compressed files.
-        input_bytes: bytes of the inputs whose size is known.
-        seconds: from the beginning of the job until now, or until its end.
-        workers: number of worker processes; 0: the job runs in the calling process.
-        failed: number of attempts that failed or were lost.
-        status: the last status that a function reported.
-        slow: records at which functions have been for long, the longest first.
-        operators: what the tasks of that stage do, such as ``read_csv, filter, group_by``.
+        stage: the name of the running stage; empty before the first stage starts.
+        number: the position of the running stage, starting at 1.
+        stages: the number of stages known so far.
+        share: the completed fraction of the running stage, from 0 to 1; it never decreases.
+        done, tasks: the completed and the total number of tasks in the running stage.
+        bytes_in: the input bytes processed so far; an estimate if Python functions read compressed files.
+        input_bytes: the total bytes of the inputs whose size is known.
+        seconds: the time from the start of the job until now, or until its end.
+        workers: the number of worker processes; 0 if the job runs in the calling process.
+        failed: the number of attempts that failed or were lost.
+        status: the last status that a user function reported.
+        slow: the records that user functions have been processing for a long time, longest first.
+        operators: the operators of the running stage, such as ``read_csv, filter, group_by``.
     """
 
     stage: str = ""
@@ -60,13 +60,15 @@ class Progress(msgspec.Struct, frozen=True):
 
     @property
     def seconds_left(self) -> float | None:
-        """Seconds until the input is read, at the speed so far; None if that is not known."""
+        """The estimated seconds until all input is read, at the average speed so far; None if unknown."""
         if not self.bytes_in or self.number != 1 or self.bytes_in >= self.input_bytes:
             return None
         return (self.input_bytes - self.bytes_in) * self.seconds / self.bytes_in
 
 
 class _Stage:
+    """The progress counters of one stage."""
+
     __slots__ = ("done", "name", "operators", "share", "tasks")
 
     def __init__(self, name: str, operators: str) -> None:
@@ -78,11 +80,11 @@ class _Stage:
 
 
 class ProgressMeter:
-    """Reads a job's events. Any thread may call :meth:`now`.
+    """Computes a job's progress from its events. Any thread may call :meth:`now`.
 
     Attributes:
-        tasks: by the name of a stage, the number of its completed tasks and of all its tasks.
-        speculative: number of second attempts that have begun.
+        tasks: maps each stage name to its completed and total task counts.
+        speculative: the number of speculative attempts started.
     """
 
     def __init__(self) -> None:
@@ -100,7 +102,7 @@ class ProgressMeter:
         self._ended_s: float | None = None
 
     def read(self, event: JobEvent) -> None:
-        """Counts an event."""
+        """Updates the progress with one event."""
         match event:
             case Consumed(size):
                 self._bytes += size
@@ -110,7 +112,8 @@ class ProgressMeter:
                 self.speculative += event.speculative
                 self._current = self._stages.get((attempt.job, attempt.stage), self._current)
             case StageBegan():
-                self._planned += event.name == "scan" and (event.step, event.stage) not in self._stages  # never planned
+                # Scan stages are not included in the planned count.
+                self._planned += event.name == "scan" and (event.step, event.stage) not in self._stages
                 self._begin_stage(event)
             case WorkerBegan(worker):
                 self._workers[worker] = None
@@ -128,11 +131,14 @@ class ProgressMeter:
                 self._ended_s = time.monotonic()
 
     def expect(self, input_bytes: int) -> None:
-        """Takes a better estimate of the input's bytes than the plan has."""
+        """Replaces the planned input size with a better estimate."""
         self._input_bytes = input_bytes
 
     def _begin_stage(self, event: StageBegan) -> None:
-        """A stage may begin again, for example after a wrong guess of its tasks. It then keeps its place."""
+        """Registers a stage, or resets its counters if it restarts.
+
+        A stage may restart, for example after its tasks were planned on a wrong guess. It then keeps its position.
+        """
         stage = self._stages.setdefault((event.step, event.stage), _Stage(event.name, event.operators))
         self._count(stage, event.done - stage.done, event.tasks - stage.tasks)
         stage.tasks = event.tasks
@@ -148,6 +154,7 @@ class ProgressMeter:
             self._count(stage, 1, 0)
 
     def _count(self, stage: _Stage, done: int, tasks: int) -> None:
+        """Adds ``done`` and ``tasks`` to the completed and total task counts for the stage's name."""
         before = self.tasks.get(stage.name, (0, 0))
         self.tasks[stage.name] = (before[0] + done, before[1] + tasks)
 
@@ -155,8 +162,8 @@ class ProgressMeter:
         """Returns the progress at this moment."""
         stage = self._current
         seconds = (self._ended_s or time.monotonic()) - self._began_s
-        slow = sorted(filter(None, list(self._workers.values())), key=lambda at: -at.seconds)
-        known = Progress(
+        slow = sorted(filter(None, list(self._workers.values())), key=lambda record: -record.seconds)
+        job_progress = Progress(
             bytes_in=self._bytes,
             input_bytes=self._input_bytes,
             stages=self._planned,
@@ -167,14 +174,15 @@ class ProgressMeter:
             slow=tuple(slow),
         )
         if stage is None:
-            return known
+            return job_progress
         number = 1 + list(self._stages.values()).index(stage)
         share = stage.done / stage.tasks if stage.tasks else 1.0
+        # Measure the first stage in bytes, but stay below 100% until all of its tasks are done.
         if number == 1 and self._input_bytes and share < 1:
             share = min(self._bytes / self._input_bytes, 0.99)
         stage.share = max(stage.share, share)
         return msgspec.structs.replace(
-            known,
+            job_progress,
             stage=stage.name,
             number=number,
             stages=max(self._planned, len(self._stages)),

@@ -1,4 +1,7 @@
-"""The plan of a job as its record keeps it. All viewers of the service can read it, so quoted text is left out."""
+"""Summarizes a job's plan for its history record.
+
+Quoted strings are masked, because every viewer of the service can read the record.
+"""
 
 from __future__ import annotations
 
@@ -11,39 +14,44 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.plan.physical.stages import StageGraph
 
+# Limits on the record: the number of stages, the sources per stage, and the characters per string.
 STAGES_MAX = 100
 SOURCES_MAX = 8
 TEXT_MAX = 400
+# Quoted strings that are safe to show.
 _HARMLESS = r"\b(?:tokenizer=|separator=|sort\(|column )'[^']*'"
 _QUOTED = r"""(?<!\w)b?(?:'(?:[^'\\]|\\.)*'?|"(?:[^"\\]|\\.)*"?)"""
 
 
 def recorded_plan(graph: StageGraph) -> list[dict[str, object]]:
-    """Returns the field ``plan`` of ``job.json``: the first stages, with long texts cut."""
+    """Returns the ``plan`` field of ``job.json``: up to ``STAGES_MAX`` stages, with long strings shortened."""
     return [_stage(graph, index) for index in range(min(len(graph.stages), STAGES_MAX))]
 
 
 def _stage(graph: StageGraph, index: int) -> dict[str, object]:
+    """Returns the description of one stage for the history record."""
     stage = graph.stages[index]
-    text = stage.kind.explain(graph, index, SOURCES_MAX)
-    more = len(stage.sources) - SOURCES_MAX
+    explanation = stage.kind.explain(graph, index, SOURCES_MAX)
+    omitted_sources = len(stage.sources) - SOURCES_MAX
     return {
-        "tier": _masked(text.tier),
-        "maps": [*map(_masked, text.maps), *([f"{more:,} more"] if more > 0 else [])],
-        "reduce": text.reduce and _masked(text.reduce),
-        "emit": _masked(text.emit),
+        "tier": _masked(explanation.tier),
+        "maps": [*map(_masked, explanation.maps), *([f"{omitted_sources:,} more"] if omitted_sources > 0 else [])],
+        "reduce": explanation.reduce and _masked(explanation.reduce),
+        "emit": _masked(explanation.emit),
         "reads": sorted(set(stage.reads)),
         "operators": stage.kind.name_tasks(graph, index),
-        "paths": [_cut(path) for path in describe_inputs([one.read for one in stage.sources])],
+        "paths": [_cut(path) for path in describe_inputs([source.read for source in stage.sources])],
     }
 
 
 def _masked(text: str) -> str:
+    """Replaces quoted strings that may be sensitive with ``'...'``, and shortens the result."""
     if "'" in text or '"' in text:
-        text = re.sub(f"({_HARMLESS})|{_QUOTED}", lambda found: found[1] or "'...'", text)
+        text = re.sub(f"({_HARMLESS})|{_QUOTED}", lambda match: match[1] or "'...'", text)
     return _cut(text)
 
 
 def _cut(text: str) -> str:
+    """Removes secrets from URLs in ``text``, and elides its middle if it exceeds ``TEXT_MAX`` characters."""
     text = without_secrets(text)
     return text if len(text) <= TEXT_MAX else f"{text[: TEXT_MAX // 2]} ... {text[-TEXT_MAX // 3 :]}"

@@ -1,13 +1,14 @@
-"""One line of a terminal that is rewritten in place and never mixes with other output there.
+"""A terminal status line that is rewritten in place and never mixes with other output.
 
-The line is cut to the terminal's width, which :class:`StatusLine` asks for at each write, so that a resize needs no
-signal. Within :meth:`StatusLine.watched`, ``sys.stderr`` is a stream that wipes the line before it writes other text.
-Before a program writes to the terminal in another way, such as results on standard output, it must call
-:meth:`StatusLine.close`.
+The line is truncated to the terminal's width. :class:`StatusLine` queries the width at each write, so it needs no
+signal on a resize. Within :meth:`StatusLine.watched`, ``sys.stderr`` clears the line before writing other text. A
+program must call :meth:`StatusLine.close` before it writes to the terminal in any other way, such as results on
+standard output.
 
-The line uses only carriage returns and spaces, because escape sequences show up in logs and on dumb terminals. A
-handler of SIGWINCH would have to be shared with the program. Piping standard error through a thread would take the
-terminal from subprocesses, and could lose the output of a crash. ``rich`` would be a dependency for one line.
+The line uses only carriage returns and spaces, because escape sequences show up in logs and on dumb terminals. Other
+designs have drawbacks too: a SIGWINCH handler would have to be shared with the user's program; piping standard error
+through a thread would hide the terminal from subprocesses and could lose the output of a crash; and ``rich`` would be a
+dependency for a single line.
 """
 
 from __future__ import annotations
@@ -23,24 +24,24 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
 COLUMNS = 80
-"""Assumed width of a terminal that does not report one, unless ``$COLUMNS`` does."""
-ROOM_FOR_ECHO = 3  # cells: a terminal echoes Ctrl-C as ^C behind the line, which must not wrap
-NARROW = 20  # columns: up to this width the line leaves only one cell free
+"""The width assumed if neither the terminal nor ``$COLUMNS`` reports one."""
+ROOM_FOR_ECHO = 3  # columns kept free, so that the echo of Ctrl-C (^C) does not wrap the line
+NARROW = 20  # on terminals up to this width, only one column is kept free
 
 
 class StatusLine:
-    """A line on ``out``, which is cut only if that is a terminal. Threads may share it."""
+    """A thread-safe status line on the stream ``out``. It is truncated only if ``out`` is a terminal."""
 
     def __init__(self, out: TextIO) -> None:
         self._out = out
         self._lock = threading.RLock()
-        self._cells = 0  # of the text that is shown
-        self._is_seen = True  # until a write fails
+        self._cells = 0  # the display width of the current text
+        self._is_seen = True  # false after a write has failed
         self._is_closed = False
-        self._is_at_start = True  # of a row: no unfinished line of other output is there
+        self._is_at_start = True  # false while other output has left an unfinished line
 
     def show(self, text: str) -> None:
-        """Shows ``text``, which is printable and has no newline, in place of the earlier text."""
+        """Replaces the status line with ``text``, which must be printable and contain no newline."""
         with self._lock:
             if self._is_closed or not self._is_at_start:
                 return
@@ -48,24 +49,24 @@ class StatusLine:
             text = self._as_displayed(text)
             if columns is not None:
                 text = fitting(text, columns - (ROOM_FOR_ECHO if columns > NARROW else 1))
-            cells = cells_of(text)
-            covered = self._cells if columns is None else min(self._cells, columns)  # the whole row, if it has shrunk
+            new_width = cells_of(text)
+            old_width = self._cells if columns is None else min(self._cells, columns)  # the terminal may have shrunk
             if text or self._cells:
-                self._cells = max(cells, self._cells)  # in case the write is interrupted
-                self._write("\r" + text + " " * (covered - cells))
-                self._cells = cells
+                self._cells = max(new_width, self._cells)  # in case the write is interrupted
+                self._write("\r" + text + " " * (old_width - new_width))
+                self._cells = new_width
 
     def wipe(self) -> None:
         """Clears the row and moves the cursor to its start; does nothing if no text is shown."""
         with self._lock:
             if self._cells:
                 columns = self._columns()
-                covered = self._cells if columns is None else columns - (self._cells < columns)
-                self._write("\r" + " " * covered + "\r")
+                erase_width = self._cells if columns is None else columns - (self._cells < columns)
+                self._write("\r" + " " * erase_width + "\r")
                 self._cells = 0
 
     def close(self) -> None:
-        """Wipes the line, ends an unfinished line of other output, and shows nothing from then on."""
+        """Clears the line, terminates any unfinished line of other output, and disables further updates."""
         with self._lock:
             self.wipe()
             if not self._is_at_start:
@@ -75,7 +76,10 @@ class StatusLine:
 
     @contextlib.contextmanager
     def watched(self) -> Iterator[None]:
-        """While the body runs, each write to ``sys.stderr``, or to an equal ``sys.stdout``, wipes the line first."""
+        """Returns a context in which each write to ``sys.stderr`` first clears the status line.
+
+        ``sys.stdout`` is wrapped too if it is the same stream. The line is closed on exit.
+        """
         err = sys.stderr
         out = sys.stdout
         sys.stderr = cast(TextIO, _Watched(self, err))
@@ -89,7 +93,7 @@ class StatusLine:
             sys.stdout = out
 
     def pass_on(self, out: TextIO, text: str) -> int:
-        """Writes other text to ``out``, after wiping the line; returns what ``out.write`` returns."""
+        """Clears the status line, writes ``text`` to ``out``, and returns the result of ``out.write``."""
         with self._lock:
             self.wipe()
             if text:
@@ -97,7 +101,7 @@ class StatusLine:
             return out.write(text)
 
     def _columns(self) -> int | None:
-        """Returns the width of the terminal; None if ``out`` is none."""
+        """Returns the width of the terminal, or None if the stream is not a terminal."""
         try:
             columns = os.get_terminal_size(self._out.fileno()).columns
         except (OSError, ValueError, AttributeError):
@@ -120,12 +124,12 @@ class StatusLine:
         try:
             self._out.write(text)
             self._out.flush()
-        except (OSError, ValueError):  # nobody reads the line any more; the job continues
+        except (OSError, ValueError):  # the stream is closed or broken; the job continues without the line
             self._is_seen = False
 
 
 class _Watched:
-    """Wipes the line before it writes to the stream below, which does all else. It may outlive the line."""
+    """A stream wrapper that clears the status line before each write. It may outlive the status line."""
 
     def __init__(self, line: StatusLine, below: TextIO) -> None:
         self._line = line
@@ -147,28 +151,31 @@ class _Watched:
         return getattr(self._below, name)
 
 
-def fitting(text: str, room: int) -> str:
-    """Returns the longest beginning of ``text`` that takes at most ``room`` cells."""
+def fitting(text: str, max_width: int) -> str:
+    """Returns the longest prefix of ``text`` that occupies at most ``max_width`` terminal columns."""
     if text.isascii():
-        return text[: max(0, room)]
-    used = 0
-    for index, letter in enumerate(text):
-        used += cells_of(letter)
-        if used > room:
+        return text[: max(0, max_width)]
+    width = 0
+    for index, char in enumerate(text):
+        width += cells_of(char)
+        if width > max_width:
             return text[:index]
     return text
 
 
 def cells_of(text: str) -> int:
-    """Returns how many cells a terminal needs at most: 2 for a wide letter (UAX 11), none for a combining mark."""
+    """Returns an upper bound on the terminal columns that ``text`` occupies.
+
+    A wide character (UAX 11) counts 2, and a combining mark counts 0.
+    """
     if text.isascii():
         return len(text)
     from unicodedata import category, east_asian_width
 
-    cells = 0
-    for letter in text:
-        if letter == "\ufe0f" or "\U0001f1e6" <= letter <= "\U0001f1ff":  # emoji selector; half of a flag
-            cells += 2 if letter != "\ufe0f" else 1
-        elif category(letter) not in ("Mn", "Me") and not "\u1160" <= letter <= "\u11ff":
-            cells += 2 if east_asian_width(letter) in "WF" else 1
-    return cells
+    width = 0
+    for char in text:
+        if char == "\ufe0f" or "\U0001f1e6" <= char <= "\U0001f1ff":  # emoji selector; half of a flag
+            width += 2 if char != "\ufe0f" else 1
+        elif category(char) not in ("Mn", "Me") and not "\u1160" <= char <= "\u11ff":
+            width += 2 if east_asian_width(char) in "WF" else 1
+    return width

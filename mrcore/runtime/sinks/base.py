@@ -1,8 +1,8 @@
-"""The interface of sinks: a sink writes a result to its place, completely or not at all.
+"""The sink interface. A sink writes a result to its destination, either completely or not at all.
 
-A :class:`mrcore.runtime.sinks.directory.DirectorySink` takes part files as they are, and so do a
-:class:`mrcore.runtime.sinks.dataset.DatasetSink` and a :class:`mrcore.runtime.sinks.store.StoreSink`. All other sinks
-are *ordered*: the job then partitions by key range, so that the partitions, one after the other, are sorted as a whole.
+:class:`mrcore.runtime.sinks.directory.DirectorySink`, :class:`mrcore.runtime.sinks.dataset.DatasetSink` and
+:class:`mrcore.runtime.sinks.store.StoreSink` accept part files as they are. All other sinks are *ordered*: the job
+partitions by key range for them, so that the concatenation of the partitions is sorted.
 """
 
 from __future__ import annotations
@@ -23,30 +23,30 @@ if TYPE_CHECKING:
 
 
 class Sink(Protocol):
-    """The place of one result. The driver opens it, gives it each part, and commits.
+    """The destination of one result. The driver opens the sink, passes it each part file, and commits.
 
-    After an error the driver undoes the commit, and abandons the place.
+    After an error the driver calls :meth:`undo` and then :meth:`abandon`.
     """
 
     spelling: Spelling  # how errors name the options
     ordered: bool
     durable: bool  # finished files are synced before they are published
-    ending: str  # of the names of part files, with its point; the driver sets it before it gives the first part
-    is_resumable: bool  # a later run can go on with the work that this one leaves in its directory
-    is_final: bool  # nothing brings back what its commit has replaced, so it is committed after the others
-    resumed: bool  # the job goes on in an earlier run's work directory; known after open()
+    ending: str  # the extension of part files, with its dot; set by the driver before the first part
+    is_resumable: bool  # a later run can resume from this run's work directory
+    is_final: bool  # the output that its commit replaces cannot be restored, so it is committed last
+    resumed: bool  # the job resumes in an earlier run's work directory; valid after open()
 
     @property
     def path(self) -> bytes | None:
-        """Where the result goes; None if that place has no name."""
+        """The path of the destination, or None if it has none."""
         ...
 
     def files(self) -> dict[FileId, bytes]:
-        """The regular files that the sink would write or replace, for :mod:`mrcore.runtime.sinks.separation`."""
+        """Returns the regular files that the sink would write or replace, to check that none is an input."""
         ...
 
     def find_finished(self) -> list[Part] | None:
-        """Returns the parts of a complete output, if the job is to be resumed; None if there is work to do."""
+        """Returns the parts of the output if a job to be resumed is already complete, and otherwise None."""
         ...
 
     def open(self, tmp: bytes) -> WorkDir:
@@ -54,24 +54,24 @@ class Sink(Protocol):
         ...
 
     def leave(self, fetch: Callable[[Iterable[bytes]], None]) -> bool:
-        """Whether parts may stay on the machines that have made them. ``fetch`` brings their files here."""
+        """Returns whether parts may stay on the workers that wrote them. ``fetch`` downloads them to the driver."""
         ...
 
     def take(self, part: TaskResult) -> None:
-        """Takes one finished part file; an ordered sink gets the parts in order.
+        """Accepts one finished part file. An ordered sink receives the parts in order.
 
-        Of the parts that several tasks have merged, the first reports the records of all, and the others report none.
+        If several tasks merged the parts, the first part reports the total record count and the others report 0.
         """
         ...
 
     def write(self, blocks: Iterable[bytes], records: int) -> int:
-        """Takes text that is in no file, with its number of records; returns its size in bytes."""
+        """Writes in-memory text that contains ``records`` records, and returns its size in bytes."""
         ...
 
     def commit(
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
     ) -> tuple[bytes, ...]:
-        """Publishes the result, with the job's identity and what it left out if there is a place for these.
+        """Publishes the result, with the job's identity and skipped rows if the destination can store them.
 
         Returns:
             The paths of the outputs.
@@ -83,28 +83,28 @@ class Sink(Protocol):
         ...
 
     def undo(self) -> None:
-        """Takes back what commit() published, and puts back the output that it replaced."""
+        """Rolls back :meth:`commit`, and restores the output that it replaced."""
         ...
 
     def adopt(self, task: int) -> bytes | None:
-        """Returns the path of a finished output that an interrupted commit had moved to its place, or None."""
+        """Returns the path of a task's output if an interrupted commit has already moved it into place, else None."""
         ...
 
     def abandon(self) -> None:
-        """Takes back what open() made. The caller has removed the work directory."""
+        """Removes anything that :meth:`open` created. The caller has already removed the work directory."""
         ...
 
 
 class ResumableSink(Sink, Protocol):
-    """A sink that ``is_resumable``: a directory, or a prefix of a store."""
+    """A sink whose job can be resumed: a directory, or a prefix in an object store."""
 
-    may_resume: bool  # the user wants to resume what an interrupted job has left
-    upload: str  # the URL of the folder into which tasks upload their parts; empty: they write files
-    has_begun_commit: bool  # it has changed its place in a way that undo() cannot take back
+    may_resume: bool  # the user asked to resume an interrupted job
+    upload: str  # the URL prefix to which tasks upload their parts; empty if they write local files
+    has_begun_commit: bool  # the commit has changed the destination in a way that undo() cannot roll back
 
     @property
     def path(self) -> bytes:
-        """Where the result goes."""
+        """The path or URL of the destination."""
         ...
 
     def work_path(self, tmp: bytes) -> bytes:
@@ -112,7 +112,7 @@ class ResumableSink(Sink, Protocol):
         ...
 
     def remove_leftovers(self, tmp: bytes) -> None:
-        """Removes the work of the job whose complete output :meth:`find_finished` has found, if it was killed."""
+        """Removes the work files of a job that was killed after completing the output; see :meth:`find_finished`."""
         ...
 
     def replace_finished(self) -> None:
@@ -137,11 +137,14 @@ class Unresumed:
         return None
 
     def leave(self, fetch: Callable[[Iterable[bytes]], None]) -> bool:
-        """Returns False: the parts are wanted here."""
+        """Returns False, because this sink needs the parts on the driver."""
         return False
 
     def settle(self) -> None:
-        """Does nothing. :class:`mrcore.runtime.sinks.single.FileSink`, which can take a result back, has its own."""
+        """Does nothing.
+
+        Sinks that can roll back, such as :class:`mrcore.runtime.sinks.single.FileSink`, override it.
+        """
 
     def undo(self) -> None:
-        """Does nothing, as :meth:`settle`."""
+        """Does nothing. Sinks that can roll back a commit override it."""

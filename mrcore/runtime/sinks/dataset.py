@@ -1,6 +1,6 @@
-"""Writes a job's result as a dataset that workers keep: ``cluster:NAME``.
+"""Writes a job's result as a cluster dataset, ``cluster:NAME``, which is stored on the workers.
 
-What tasks have written stays on the workers that ran them, if they belong to the same cluster. All else is sent there.
+If the job runs on the same cluster, each part stays on the worker that wrote it. All other parts are uploaded.
 """
 
 from __future__ import annotations
@@ -30,15 +30,16 @@ if TYPE_CHECKING:
 
 
 class DatasetSink(Unresumed):
-    """See the module.
+    """A sink that stores a result on a cluster's workers as a named dataset.
 
     Args:
-        name: of the dataset.
-        overwrite: take the place of a dataset of this name.
-        note: takes a line for the user.
+        name: the name of the dataset.
+        overwrite: whether to replace an existing dataset with this name.
+        note: shows a line of text to the user.
 
     Attributes:
-        cluster: where the job runs; None: here. Then the environment says where the dataset goes.
+        cluster: the cluster that runs the job. If None, the job runs locally, and ``MRCORE_COORDINATOR`` names the
+            cluster that stores the dataset.
     """
 
     ordered = False
@@ -69,7 +70,7 @@ class DatasetSink(Unresumed):
         return {}
 
     def open(self, tmp: bytes) -> WorkDir:
-        """Claims the name, before the job works for nothing; see :class:`mrcore.runtime.sinks.base.Sink`."""
+        """Reserves the dataset's name, so that a conflict fails before any work; returns the work directory."""
         from mrcore.distributed.datasets.dataset_writer import DatasetWriter
         from mrcore.distributed.driver.cluster_place import cluster_at
         from mrcore.storage.outputs.output_guard import claim_dataset
@@ -85,7 +86,7 @@ class DatasetSink(Unresumed):
         if self._overwrite:
             claim_dataset(self.path, is_new=False)
         with contextlib.ExitStack() as undo:
-            undo.enter_context(self._writer)  # which refuses a name that is taken
+            undo.enter_context(self._writer)  # raises if the name is taken
             if not self._overwrite:
                 claim_dataset(self.path, is_new=True)
             undo.pop_all()
@@ -94,7 +95,7 @@ class DatasetSink(Unresumed):
         return self._work
 
     def leave(self, fetch: Fetch) -> bool:
-        """Lets parts stay where they are; see :class:`mrcore.runtime.sinks.base.Sink`."""
+        """Returns True, because parts may stay on the workers, and saves ``fetch`` in case one must be downloaded."""
         self._fetch = fetch
         return True
 
@@ -103,7 +104,7 @@ class DatasetSink(Unresumed):
         self._parts.append(part)
 
     def write(self, blocks: Iterable[bytes], records: int) -> int:
-        """Writes the text into a part, the only one; returns its size in bytes."""
+        """Writes the text as the dataset's only part, and returns its size in bytes."""
         from mrcore.engine.spec import TaskResult
 
         with PartWriter(os.fsencode(self._work.file("result")), sync=False) as part:
@@ -115,13 +116,13 @@ class DatasetSink(Unresumed):
     def commit(
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
     ) -> tuple[bytes, ...]:
-        """Has workers keep the parts, and waits until the dataset is there."""
+        """Stores the parts on the workers, waits until the dataset exists, and returns the paths of its parts."""
         parts = self._sources()
         self._writer.write(parts)
         return tuple([b"%s/%s" % (self.path, os.fsencode(part.name)) for part in parts])
 
     def prepare(self) -> None:
-        """Has workers keep the parts, so that hardly anything can go wrong with the commit."""
+        """Stores the parts on the workers without publishing them, so that the commit is unlikely to fail."""
         self._writer.write(self._sources(), is_trial=True)
 
     def _sources(self) -> list[PartSource]:
@@ -130,27 +131,28 @@ class DatasetSink(Unresumed):
         return [self._source(name, part) for name, part in with_names(self._parts, self.ending)]
 
     def _source(self, name: str, part: TaskResult) -> PartSource:
+        """Describes a part for the dataset writer, either as a local file or as an output still held by a worker."""
         from mrcore.distributed.datasets.dataset_writer import PartSource
         from mrcore.formats.codecs.compression import compression_in
         from mrcore.wire.dataset_messages import PartFacts
 
-        packing = compression_in(name)
+        compression = compression_in(name)
         if os.path.lexists(part.output) or not part.check:
-            return PartSource(name, part.output, packing)
+            return PartSource(name, part.output, compression)
         output = os.path.basename(part.output).decode()
-        facts = PartFacts(name, part.bytes_out, bytes.fromhex(part.check), packing, output=output)
-        return PartSource(name, part.output, packing, facts, functools.partial(self._fetch, [part.output]))
+        facts = PartFacts(name, part.bytes_out, bytes.fromhex(part.check), compression, output=output)
+        return PartSource(name, part.output, compression, facts, functools.partial(self._fetch, [part.output]))
 
     def settle(self) -> None:
         """Makes the commit final."""
         self._writer.__exit__(None, None, None)
 
     def undo(self) -> None:
-        """Removes the dataset if it was written, and gives the name back."""
+        """Removes the dataset if it was written, and releases its name."""
         self._writer.take_back()
 
     def abandon(self) -> None:
-        """Does nothing: :meth:`undo` has done all."""
+        """Does nothing, because :meth:`undo` has already cleaned up."""
 
 
 def dataset_sink(
@@ -165,18 +167,18 @@ def dataset_sink(
     """Returns the sink for ``cluster:NAME``.
 
     Args:
-        target: what follows the colon.
+        target: the dataset name, without the ``cluster:`` prefix.
 
     Raises:
-        UsageError: the name or one of the options cannot be.
+        UsageError: the name is invalid, or ``single`` or ``resume`` is set.
     """
     from mrcore.distributed.datasets.dataset_writer import check_name
 
     name = os.fsdecode(target)
     check_name(name)
     if single:
-        how = f"remove {spelling.single}" if spelling.single else "use a local file"
-        raise UsageError(f"a dataset cannot be a single file: cluster:{shown(target)}: {how}")
+        remedy = f"remove {spelling.single}" if spelling.single else "use a local file"
+        raise UsageError(f"a dataset cannot be a single file: cluster:{shown(target)}: {remedy}")
     if resume:
         raise UsageError(f"cannot resume a job that writes a dataset: cluster:{shown(target)}: run it from the start")
     return DatasetSink(name, overwrite=overwrite, spelling=spelling, note=note)
