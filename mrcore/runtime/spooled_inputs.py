@@ -63,7 +63,7 @@ def _with_corpus_copies(graph: StageGraph, options: Options, control: JobControl
     """
     display_names: dict[bytes, str] = {}  # path of a copy -> its name in error messages
 
-    def copied(pipe: str | bytes) -> bytes:
+    def copy_pipe(pipe: str | bytes) -> bytes:
         name = name_of(pipe)
         os.mkdir(parent := b"%b%b%d/" % (temp_dir.path, HELD, len(display_names)))
         path = parent + PIPE_COPY
@@ -78,7 +78,7 @@ def _with_corpus_copies(graph: StageGraph, options: Options, control: JobControl
     def with_copies(source: Source) -> Source:
         if not isinstance(source.read, Documents) or source.files_of is not None:
             return source
-        paths = [copied(path) if _is_pipe(path) else path for path in source.read.paths]
+        paths = [copy_pipe(path) if _is_pipe(path) else path for path in source.read.paths]
         return replace(source, read=replace(source.read, paths=like(source.read.paths, paths)))
 
     with temporary(os.path.abspath(choose_tmp(options.tmp, small=False, option="--tmp (tmp=)")[0])) as temp_dir:
@@ -86,8 +86,9 @@ def _with_corpus_copies(graph: StageGraph, options: Options, control: JobControl
             stages = [replace(stage, sources=tuple(map(with_copies, stage.sources))) for stage in graph.stages]
             yield replace(graph, stages=tuple(stages))
         except MrcoreError as error:
-            for path, name in display_names.items() if len(error.args) == 1 else ():
-                error.args = (str(error).replace(shown(path), name),)
+            if len(error.args) == 1:
+                for path, name in display_names.items():
+                    error.args = (str(error).replace(shown(path), name),)
             raise
 
 

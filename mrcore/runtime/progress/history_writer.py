@@ -124,7 +124,12 @@ class HistoryWriter(JobRecorder):
             outcome = "cancelled" if isinstance(error, JobCancelledError) else "failed"
             self._say("ended", outcome=outcome, error=str(error), error_type=type(error).__name__)
         else:
-            outcome = "succeeded" if error is None else "detached" if isinstance(error, JobDetached) else "interrupted"
+            if error is None:
+                outcome = "succeeded"
+            elif isinstance(error, JobDetached):
+                outcome = "detached"
+            else:
+                outcome = "interrupted"
             self._say("ended", outcome=outcome)
         export = self._export
         self._export = None

@@ -108,8 +108,10 @@ class StatusLine:
             return None
         if columns > 0:
             return columns
-        told = os.environ.get("COLUMNS", "")
-        return int(told) if told.isascii() and told.isdigit() and 0 < len(told) < 5 and int(told) else COLUMNS
+        setting = os.environ.get("COLUMNS", "")
+        if setting.isascii() and setting.isdigit() and 0 < len(setting) < 5 and int(setting):
+            return int(setting)
+        return COLUMNS
 
     def _as_displayed(self, text: str) -> str:
         """Returns the text as the stream writes it: with escapes for characters that its encoding lacks."""
