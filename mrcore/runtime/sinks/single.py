@@ -1,8 +1,8 @@
-"""Writes a job's result to one file, descriptor or device, sorted as a whole.
+"""Writes a job's result, in global order, to a single file, file descriptor or device.
 
-A file appears only when it is complete: until then the sink writes it as ``.FILE.mrcore`` in the same directory. Others
-can guess that name, so the sink never writes to a file that already has it. If the file is ours and no living job holds
-it, the sink removes it and makes a new one; otherwise it refuses the job.
+A file appears only when it is complete. Until then it is written as ``.FILE.mrcore`` in the same directory. Other users
+can predict that name, so the sink never writes to an existing file of that name. If such a file belongs to this user
+and no running job has locked it, the sink removes it and creates a new one. Otherwise the job is rejected.
 """
 
 from __future__ import annotations
@@ -42,27 +42,27 @@ _MADE = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
 
 
 class FileSink(Unresumed):
-    """One file, sorted as a whole, that appears when it is complete; a link to a file is followed."""
+    """A sink for a single ordered file, which appears atomically on commit. A symbolic link is followed."""
 
     ordered = True
     durable = True
-    compression = ""  # of a result that is a number; for all others the plan says it
-    _mode = 0o666  # of the hidden file, before the umask
+    compression = ""  # applies only if the result is a number; otherwise the plan specifies the compression
+    _mode = 0o666  # the mode of the temporary file, before the umask
 
     def __init__(self, path: bytes, *, overwrite: bool = False, spelling: Spelling = COMMAND) -> None:
         self.path = os.path.realpath(path) if os.path.islink(path) else path
         self.spelling = spelling
         self._overwrite = overwrite
-        folder, name = os.path.split(self.path)
-        self._temporary = os.path.join(folder, b"." + name + b".mrcore")
-        self._old = self._temporary + b"-old"  # the file that the result replaces, until the commit is final
+        directory, name = os.path.split(self.path)
+        self._temporary = os.path.join(directory, b"." + name + b".mrcore")
+        self._old = self._temporary + b"-old"  # a backup of the replaced file, until the commit is final
         self._fd = -1
-        # whether there is such a file, and a published result to take back
+        # Whether the backup exists, and whether a published result can be rolled back.
         self._has_old = False
         self._can_undo = False
 
     def open(self, tmp: bytes) -> WorkDir:
-        """Makes the file and a work directory; see :class:`mrcore.runtime.sinks.base.Sink`."""
+        """Creates the temporary output file, and returns a new work directory."""
         self.create()
         try:
             return temporary(tmp)
@@ -71,7 +71,7 @@ class FileSink(Unresumed):
             raise
 
     def create(self) -> None:
-        """Makes a hidden file beside the target, and locks it. A writer that is no job needs only this."""
+        """Creates and locks a temporary file next to the target. Callers that run no job use it instead of open()."""
         from mrcore.storage.outputs.output_guard import claim_output
 
         self._check_target()
@@ -79,8 +79,8 @@ class FileSink(Unresumed):
             self._fd = self._make()
         try:
             with writing(self.path):
-                is_ours = try_lock(self._fd)
-            if not is_ours:  # another job found our file before we locked it
+                has_lock = try_lock(self._fd)
+            if not has_lock:  # another job found our file before we locked it
                 os.close(self._fd)
                 self._fd = -1
                 raise self._taken()
@@ -94,22 +94,24 @@ class FileSink(Unresumed):
         return regular_file(self.path)
 
     def _check_target(self) -> None:
+        """Raises OutputExistsError if the target is in use, is not a regular file, or may not be overwritten."""
         from mrcore.storage.outputs.output_guard import check_output
 
-        words = self.spelling
+        spelling = self.spelling
         check_output(self.path)
         if os.path.isdir(self.path):
-            how = f"remove {words.single}, or choose a file" if words.single else "choose a file"
-            raise OutputExistsError(f"output is a directory: {shown(self.path)}: {how}")
+            remedy = f"remove {spelling.single}, or choose a file" if spelling.single else "choose a file"
+            raise OutputExistsError(f"output is a directory: {shown(self.path)}: {remedy}")
         if os.path.lexists(self.path) and not self._overwrite:
             if is_file_locked(self._temporary):
                 raise self._taken()
-            how = f"choose another file, or replace it with {words.overwrite}"
-            raise OutputExistsError(f"output exists: {shown(self.path)}: {how}")
+            remedy = f"choose another file, or replace it with {spelling.overwrite}"
+            raise OutputExistsError(f"output exists: {shown(self.path)}: {remedy}")
         if os.path.lexists(self.path) and not os.path.isfile(self.path):  # a rename would destroy the device
             raise OutputExistsError(f"output is not a regular file: {shown(self.path)}: choose a file")
 
     def _make(self) -> int:
+        """Creates the temporary file, replacing a stale one, and returns its descriptor."""
         try:
             return os.open(self._temporary, _MADE, self._mode)
         except FileExistsError:
@@ -120,22 +122,22 @@ class FileSink(Unresumed):
             raise self._taken() from None
 
     def _remove_left(self) -> None:
-        """Removes the hidden file of a dead job."""
+        """Removes the temporary file left by a killed job; raises if it is locked or belongs to another user."""
         try:
-            left = open_own_file(self._temporary, os.O_WRONLY)
+            stale_fd = open_own_file(self._temporary, os.O_WRONLY)
         except FileNotFoundError:
             return
         except OSError as error:
-            how = "move it away, or choose another file"
-            raise foreign(self._temporary, reason(error), how) from error
+            remedy = "move it away, or choose another file"
+            raise foreign(self._temporary, reason(error), remedy) from error
         try:
-            lock_file(left)
-            if _is_at(left, self._temporary):  # not renamed into place between our open and our lock
+            lock_file(stale_fd)
+            if _is_at(stale_fd, self._temporary):  # its job may have renamed it into place before we got the lock
                 os.unlink(self._temporary)
         except BlockingIOError:
             raise self._taken() from None
         finally:
-            os.close(left)
+            os.close(stale_fd)
 
     def _taken(self) -> OutputExistsError:
         from mrcore.storage.outputs.output_guard import job_is_running
@@ -148,12 +150,12 @@ class FileSink(Unresumed):
             copy_file(part.output, self._fd)
 
     def reserve(self, sizes: Sequence[int]) -> list[FileRange] | None:
-        """Appends ranges of these sizes, which tasks on this machine fill; None if they cannot open the file."""
+        """Reserves byte ranges at the end of the file for local tasks to fill; None if they cannot open the file."""
         with writing(self.path):
             return _reserve(self._fd, os.path.realpath(self._temporary), self.path, sizes, is_durable=True)
 
     def is_at_end_of_file(self) -> bool:
-        """Returns True, because nobody else writes to the file; see :meth:`DescriptorSink.is_at_end_of_file`."""
+        """Returns True, because the file has no other writer; see :meth:`DescriptorSink.is_at_end_of_file`."""
         return True
 
     def write(self, blocks: Iterable[bytes], records: int) -> int:
@@ -184,9 +186,9 @@ class FileSink(Unresumed):
         return (self.path,)
 
     def _keep_old(self) -> None:
-        """Gives the file that will be replaced a second, hidden name, if the file system has links."""
+        """Backs up the file to be replaced as a hidden hard link, if the file system supports links."""
         with contextlib.suppress(OSError):
-            os.unlink(self._old)  # left by a job that was killed just here
+            os.unlink(self._old)  # left by a job that was killed during its commit
         with contextlib.suppress(OSError):
             os.link(self.path, self._old)
             self._has_old = True
@@ -203,7 +205,7 @@ class FileSink(Unresumed):
         self._forget_old()
 
     def undo(self) -> None:
-        """Puts back the file that the result has replaced, or removes the result if there was none."""
+        """Restores the file that the result replaced, or removes the result if it replaced none."""
         if self._can_undo:
             self._can_undo = False
             with contextlib.suppress(OSError):
@@ -214,25 +216,25 @@ class FileSink(Unresumed):
                     os.unlink(self.path)
 
     def abandon(self) -> None:
-        """Removes the hidden files."""
+        """Removes the temporary file and the backup."""
         self._forget_old()
         if self._fd >= 0:
             if _is_at(self._fd, self._temporary):  # else it was renamed just before an interrupt
                 with contextlib.suppress(OSError):
                     os.unlink(self._temporary)
-            is_left = _is_at(self._fd, self._temporary)  # FUSE without rename cannot delete an open file
+            still_exists = _is_at(self._fd, self._temporary)  # FUSE without rename cannot delete an open file
             os.close(self._fd)
             self._fd = -1
-            if is_left:
+            if still_exists:
                 with contextlib.suppress(OSError):
                     os.unlink(self._temporary)
 
 
 class DescriptorSink(Unresumed):
-    """Writes to an open descriptor, such as standard output, sorted as a whole.
+    """A sink that writes an ordered result to an open file descriptor, such as standard output.
 
     Attributes:
-        is_raw: a terminal gets control codes unescaped.
+        is_raw: do not escape control codes when writing to a terminal.
     """
 
     ordered = True
@@ -252,11 +254,11 @@ class DescriptorSink(Unresumed):
         """Called before each write, to remove a progress line from the same terminal."""
 
     def files(self) -> dict[FileId, bytes]:
-        """Returns the file that the descriptor leads to, if that is a regular one."""
+        """Returns the descriptor's file if it is a regular file."""
         return regular_file(self.fd, self._name)
 
     def open(self, tmp: bytes) -> WorkDir:
-        """Makes a work directory, and nothing else; see :class:`mrcore.runtime.sinks.base.Sink`."""
+        """Returns a new work directory. The descriptor is already open."""
         return temporary(tmp)
 
     def create(self) -> None:
@@ -273,7 +275,7 @@ class DescriptorSink(Unresumed):
             print_file(part.output, self.fd, is_raw=self.is_raw)
 
     def reserve(self, sizes: Sequence[int]) -> list[FileRange] | None:
-        """Does what :meth:`FileSink.reserve` does, if the descriptor is at the end of a regular file; else None."""
+        """Reserves byte ranges for local tasks to fill; None unless the descriptor is at the end of a regular file."""
         with self._writing():
             if not self.is_at_end_of_file():
                 return None
@@ -284,7 +286,10 @@ class DescriptorSink(Unresumed):
         return ranges
 
     def is_at_end_of_file(self) -> bool:
-        """Whether it extends a regular file that has no other known writer, as ``>>`` and ``2>&1`` suggest."""
+        """Whether the descriptor is at the end of a regular file that has no other known writer.
+
+        Append mode (``>>``) and a file shared with standard error (``2>&1``) both indicate another writer.
+        """
         import fcntl
 
         try:
@@ -297,7 +302,7 @@ class DescriptorSink(Unresumed):
             return False
 
     def write(self, blocks: Iterable[bytes], records: int) -> int:
-        """Writes the text, with the errors of :meth:`take`; returns its size in bytes."""
+        """Writes the text and returns its size in bytes. Raises BrokenPipeError if the reader has closed the pipe."""
         size = 0
         escapes = not self.is_raw and needs_escapes(self.fd)
         for block in blocks:
@@ -309,6 +314,7 @@ class DescriptorSink(Unresumed):
 
     @contextlib.contextmanager
     def _writing(self) -> Iterator[None]:
+        """Converts an OSError other than a broken pipe into a write error that names the output."""
         try:
             yield
         except BrokenPipeError:
@@ -324,7 +330,7 @@ class DescriptorSink(Unresumed):
         return ()
 
     def abandon(self) -> None:
-        """Truncates the file before the reserved ranges, which may have gaps. Other bytes cannot be taken back."""
+        """Truncates the file at the first reserved range, since ranges may have gaps. Other writes are not undone."""
         start = self._reserved_from
         self._reserved_from = None
         if start is not None:
@@ -341,11 +347,11 @@ class DeviceSink(DescriptorSink):
         self.path = path
 
     def files(self) -> dict[FileId, bytes]:
-        """Returns none, because a device is no regular file."""
+        """Returns no files, because a device is not a regular file."""
         return {}
 
     def open(self, tmp: bytes) -> WorkDir:
-        """Opens the device, and makes a work directory."""
+        """Opens the device, and returns a new work directory."""
         work = temporary(tmp)
         try:
             self.create()
@@ -356,7 +362,7 @@ class DeviceSink(DescriptorSink):
         return work
 
     def create(self) -> None:
-        """Opens the device. A named pipe waits for its reader, as with ``>``."""
+        """Opens the device. For a named pipe this blocks until it has a reader, as ``>`` does."""
         with writing(self._name):
             self.fd = os.open(self._name, os.O_WRONLY | os.O_NOCTTY | os.O_CLOEXEC)
             if not _is_device(os.fstat(self.fd)):
@@ -370,7 +376,7 @@ class DeviceSink(DescriptorSink):
         return ()
 
     def abandon(self) -> None:
-        """Closes the device. What was written cannot be taken back."""
+        """Closes the device. Writes to it cannot be undone."""
         self._close()
 
     def _close(self) -> None:
@@ -383,7 +389,7 @@ class DeviceSink(DescriptorSink):
 def local_sink(
     path: bytes, *, overwrite: bool, stdout: int = 1, inherited: bool = False, spelling: Spelling = COMMAND
 ) -> FileSink | DescriptorSink:
-    """Returns the sink for one output: a file, a device, or a descriptor by its name, as ``/dev/stdout``.
+    """Returns the sink for a single local output: a file, a device, or a descriptor such as ``/dev/stdout``.
 
     Args:
         stdout: the descriptor that is standard output.
@@ -411,17 +417,20 @@ def local_sink(
 
 
 def _reserve(fd: int, path: bytes, name: bytes, sizes: Sequence[int], *, is_durable: bool) -> list[FileRange] | None:
-    """Moves a descriptor past ranges of these sizes, and returns them; None if ``path`` does not open its file."""
+    """Advances ``fd`` past consecutive byte ranges of the given sizes, and returns the ranges.
+
+    Returns None if the same file cannot be reopened through ``path``, as tasks must do to fill the ranges.
+    """
     status = os.fstat(fd)
     try:
-        other = os.open(path, os.O_RDWR | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEXEC)
-    except OSError:  # a umask or an owner that forbids it, or no /proc
+        reopened_fd = os.open(path, os.O_RDWR | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEXEC)
+    except OSError:  # the umask or the file's owner forbids access, or /proc is missing
         return None
     try:
-        if not os.path.samestat(status, os.fstat(other)):
+        if not os.path.samestat(status, os.fstat(reopened_fd)):
             return None
     finally:
-        os.close(other)
+        os.close(reopened_fd)
     offsets = itertools.accumulate(sizes, initial=os.lseek(fd, sum(sizes), os.SEEK_CUR) - sum(sizes))
     return [
         FileRange(path, name, status.st_dev, status.st_ino, offset, size, is_durable)
@@ -430,6 +439,7 @@ def _reserve(fd: int, path: bytes, name: bytes, sizes: Sequence[int], *, is_dura
 
 
 def _descriptor_of(path: bytes) -> int | None:
+    """Returns the descriptor of this process that a path such as ``/dev/fd/3`` names, or None."""
     found = re.fullmatch(_DESCRIPTOR, path)
     if found is None or (found[3] is not None and found[3].isdigit() and int(found[3]) != os.getpid()):
         return None
@@ -445,40 +455,40 @@ def _nothing() -> None:
 
 
 def _is_at(fd: int, path: bytes) -> bool:
-    """Whether the open file is the one of this name."""
+    """Whether ``path`` currently names the file that is open as ``fd``."""
     try:
         return os.path.samestat(os.fstat(fd), os.lstat(path))
     except FileNotFoundError:
         return False
 
 
-def print_file(path: bytes, to: int, *, is_raw: bool = False) -> None:
+def print_file(path: bytes, out_fd: int, *, is_raw: bool = False) -> None:
     """Appends a file to a descriptor. For a terminal its control codes are escaped, unless ``is_raw``."""
-    if is_raw or not needs_escapes(to):
-        copy_file(path, to)
+    if is_raw or not needs_escapes(out_fd):
+        copy_file(path, out_fd)
         return
     for piece in escape_pieces(pieces_of_part(path)):
-        write_all(to, piece)
+        write_all(out_fd, piece)
 
 
-def copy_file(path: bytes, to: int) -> None:
+def copy_file(path: bytes, out_fd: int) -> None:
     """Appends a file to a descriptor: inside the kernel if possible, otherwise through a buffer."""
     with open(path, "rb", buffering=0) as file:
         offset = 0
         try:
-            while sent := os.sendfile(to, file.fileno(), offset, 1 << 30):
+            while sent := os.sendfile(out_fd, file.fileno(), offset, 1 << 30):
                 offset += sent
             return
-        except OSError as error:  # append mode and some devices do not take it
+        except OSError as error:  # sendfile does not support append mode and some devices
             if error.errno not in (errno.EINVAL, errno.ENOSYS, errno.EBADF) or offset:
                 raise
         while data := file.read(_COPY_BYTES):
-            write_all(to, data)
+            write_all(out_fd, data)
 
 
-def write_all(to: int, data: bytes) -> int:
+def write_all(out_fd: int, data: bytes) -> int:
     """Writes all bytes of ``data`` to a descriptor; returns their number."""
     view = memoryview(data)
     while view:
-        view = view[os.write(to, view) :]
+        view = view[os.write(out_fd, view) :]
     return len(data)

@@ -1,4 +1,4 @@
-"""The file that a user names for the list of what a job left out."""
+"""Writes the rows that a job skipped to the file named by ``--skipped``."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ if TYPE_CHECKING:
 
 
 class SkippedFile:
-    """Replaces the file when the job is done; a context manager.
+    """A context manager that replaces the ``--skipped`` file when the job is done.
 
     Args:
-        tmp: the user's folder for work files, if any.
+        tmp: the directory that the user chose for temporary files, if any.
 
     Attributes:
-        sink: the place of the file.
+        sink: the sink that writes the file.
     """
 
     def __init__(self, path: bytes, tmp: bytes | None) -> None:
@@ -34,7 +34,7 @@ class SkippedFile:
         return self
 
     def write(self, rows: tuple[dict[str, Any], ...]) -> None:
-        """Writes the list, which may be empty."""
+        """Writes the skipped rows as JSON Lines and commits the file, even if there are none."""
         self.sink.write(compressed([Skipped(len(rows), rows).lines()], self._compression), len(rows))
         self.sink.commit({})
         self.sink.settle()

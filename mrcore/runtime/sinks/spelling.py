@@ -1,4 +1,4 @@
-"""How errors spell the options that they name: as the command line has them, or as Python has them."""
+"""The names of the output options in error messages, for the command line and for the Python API."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from mrcore.base.tuples import NamedTuple
 
 
 class Spelling(NamedTuple):
-    """The spelling of the options for one kind of user."""
+    """The names of the output options in one interface: the command line or the Python API."""
 
-    output: str  # the option that names the place of the result
-    single: str  # empty: there is no such option, and the result is always one file
+    output: str  # the option that sets the output path
+    single: str  # empty if there is no such option, because the result is always a single file
     overwrite: str
     resume: str
     tmp: str

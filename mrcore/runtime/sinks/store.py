@@ -1,16 +1,16 @@
-"""Writes a job's result under a prefix of a store, where nothing can be renamed (``docs/internals/design/stores.md``).
+"""Writes a job's result under a prefix of an object store, without relying on renames.
 
-::
+See ``docs/internals/design/stores.md``. An unfinished job has these objects::
 
     _work/lease-N             see mrcore.storage.stores.lease
-    _work/ID/job.tmp          exists as long as the staged parts of this work do
+    _work/ID/job.tmp          the work marker, which exists as long as the staged parts do
     _work/ID/journal-R-N.tmp  see mrcore.runtime.sinks.store_journal
-    _work/ID/RANDOM.tmp       a part that an attempt has uploaded
-    _work/ID/manifest.tmp     the coming manifest, written when _SUCCESS is gone and before any new part appears
+    _work/ID/RANDOM.tmp       a staged part, uploaded by an attempt
+    _work/ID/manifest.tmp     the pending manifest, written after _SUCCESS is deleted and before any new part
 
-An object is ours only if it has one of these names, or a manifest lists it; the sink deletes no other. The scheduler's
-journal and the intermediate files are in a local directory that is named after the URL, and has the ID. A run that
-resumes the job elsewhere takes over the ID.
+An object belongs to mrcore only if it has one of these names or a manifest lists it, and the sink deletes no other
+object. The scheduler's journal and the intermediate files are in a local directory, which is named after the URL and
+stores the work ID. A run that resumes the job on another machine takes over that ID.
 """
 
 from __future__ import annotations
@@ -59,21 +59,22 @@ if TYPE_CHECKING:
     from mrcore.storage.outputs.manifest import Part
 
 WORK = "_work/"
-CLEAN_S = 5.0  # how long a job that has failed waits for its objects to be removed
-FREE_S = 1.0  # and one that keeps them, for its lease to be marked free
+CLEAN_S = 5.0  # how long a failed job waits for its staged objects to be removed
+FREE_S = 1.0  # how long a job that keeps its work waits for its lease to be released
 _BESIDE = tuple([name.decode() for name in BESIDE])
 _STAGED = rf"_work/[0-9a-f]{{32}}/(?:(?:[0-9a-f]{{32}}|job|manifest)\.tmp|{BATCH})"
-_HALF_PUT = r"(?:.*/)?\.[^/]+\.[0-9a-f]{16}\.mrcore"  # what a killed writer leaves in a store that renames
+# Temporary files left by a killed writer, in a store that writes by renaming.
+_HALF_PUT = r"(?:.*/)?\.[^/]+\.[0-9a-f]{16}\.mrcore"
 _ID = "result-id"
 
 
 class StoreSink:
-    """A :class:`mrcore.runtime.sinks.base.Sink` with the files and rules of a directory's.
+    """A sink for an object store prefix, with the same files and rules as an output directory.
 
     Attributes:
-        upload: the URL of the folder into which tasks upload their parts; known after :meth:`open`.
-        journal: in that folder.
-        is_restored: the local work directory was filled from it.
+        upload: the URL prefix to which tasks upload their parts; valid after :meth:`open`.
+        journal: the job's journal, stored under ``upload``.
+        is_restored: whether the local work directory was restored from the journal.
         parts: the staged parts that :meth:`commit` publishes.
     """
 
@@ -108,15 +109,19 @@ class StoreSink:
 
     def work_path(self, tmp: bytes) -> bytes:
         """Returns the local work directory, which is the same for all jobs of this user for this prefix."""
-        place = f"{getattr(access.store_of(self._url), 'endpoint', '')} {self._url}"
-        return os.path.join(tmp, f"mrcore-store-{os.geteuid()}-{xxh3_64_hexdigest(place.encode())}".encode())
+        location = f"{getattr(access.store_of(self._url), 'endpoint', '')} {self._url}"
+        return os.path.join(tmp, f"mrcore-store-{os.geteuid()}-{xxh3_64_hexdigest(location.encode())}".encode())
 
-    def _list(self, folder: str = "") -> dict[str, StoredObject]:
-        """Returns the objects by their names below the prefix, without the empty ones that stand for folders."""
-        objects = access.list_folder(self._url + folder, deep=True, writes=True)
-        found = {one.url[len(self._url) :]: one for one in objects}
-        folders = {name.rpartition("/")[0] for name in found}
-        return {name: one for name, one in found.items() if one.size or (name not in folders and name != "_work")}
+    def _list(self, subdirectory: str = "") -> dict[str, StoredObject]:
+        """Lists the objects under the prefix by relative name, omitting empty directory placeholders."""
+        objects = access.list_folder(self._url + subdirectory, deep=True, writes=True)
+        by_name = {stored.url[len(self._url) :]: stored for stored in objects}
+        directories = {name.rpartition("/")[0] for name in by_name}
+        return {
+            name: stored
+            for name, stored in by_name.items()
+            if stored.size or (name not in directories and name != "_work")
+        }
 
     def _parts_in(self, manifest: StoredObject | None) -> list[Part] | None:
         return None if manifest is None else parse_parts(access.read_small(manifest, BYTES_MAX))
@@ -124,24 +129,28 @@ class StoreSink:
     # ---- before the job -------------------------------------------------------------------------
 
     def find_finished(self) -> list[Part] | None:
-        """See :meth:`mrcore.runtime.sinks.directory.DirectorySink.find_finished`."""
+        """Returns the parts of the output if a job to be resumed is already complete, and otherwise None.
+
+        Raises:
+            OutputExistsError: the output was modified after its job finished.
+        """
         if not self.may_resume:
             return None
         access.refresh()
-        present = self._list()
-        if not _is_complete(present):
+        listing = self._list()
+        if not _is_complete(listing):
             return None
-        self._has_leftovers = bool(_ours(present)) or any(re.fullmatch(WORK + LEASE, name) for name in present)
-        if (parts := self._parts_in(present.get(MANIFEST))) is None:
+        self._has_leftovers = bool(_ours(listing)) or any(re.fullmatch(WORK + LEASE, name) for name in listing)
+        if (parts := self._parts_in(listing.get(MANIFEST))) is None:
             raise foreign(self._in(MANIFEST), "it is not an mrcore manifest", self._elsewhere)
         for part in parts:
-            if part.file not in present or present[part.file].size != part.bytes:
-                why = f"it is no longer an object of {part.bytes} bytes: start over with {self.spelling.overwrite}"
-                raise OutputExistsError(f"output was changed: {shown(self._in(part.file))}: {why}")
+            if part.file not in listing or listing[part.file].size != part.bytes:
+                problem = f"it is no longer an object of {part.bytes} bytes: start over with {self.spelling.overwrite}"
+                raise OutputExistsError(f"output was changed: {shown(self._in(part.file))}: {problem}")
         return parts
 
     def remove_leftovers(self, tmp: bytes) -> None:
-        """Removes the work of a job that was killed after its commit, unless another job is at work there now."""
+        """Removes the work of a job that was killed after its commit, unless another job now uses the prefix."""
         if not self._has_leftovers and not os.path.lexists(self.work_path(tmp)):
             return
         with contextlib.suppress(OutputExistsError):
@@ -157,24 +166,24 @@ class StoreSink:
         self._overwrite = True
 
     def stored_identity(self) -> bytes | None:
-        """Returns the identity file of an interrupted job, from its journal. Planning needs it before the lease."""
+        """Returns the identity file in an interrupted job's journal, for planning before the lease is acquired."""
         access.refresh()
         access.check_writable(self._url)
         return self._find_work(self._list(WORK), "")[2].files.get("identity")
 
-    def _find_work(self, present: Mapping[str, StoredObject], local: str) -> tuple[str, int, Batch]:
-        """Returns the ID of the work to resume, if any, with the last run and the content of its journal.
+    def _find_work(self, listing: Mapping[str, StoredObject], local_id: str) -> tuple[str, int, Batch]:
+        """Returns the ID, last run number and journal content of the work to resume; the ID is empty if none exists.
 
-        Work without a journal, as mrcore 0.11.0 left it, counts only if it has the ID of the local directory.
+        Work without a journal, as left by mrcore 0.11.0, counts only if its ID is that of the local work directory.
         """
-        for name in [key.split("/")[1] for key in _ours(present) if key.endswith(MARKER)]:
-            run, content = read_journal(f"{self._url}{WORK}{name}/", present.values(), self.spelling.overwrite)
-            if run or name == local:
-                return name, run, content
+        for work_id in [key.split("/")[1] for key in _ours(listing) if key.endswith(MARKER)]:
+            run, content = read_journal(f"{self._url}{WORK}{work_id}/", listing.values(), self.spelling.overwrite)
+            if run or work_id == local_id:
+                return work_id, run, content
         return "", 0, Batch()
 
     def open(self, tmp: bytes) -> WorkDir:
-        """Takes the lease, and returns the local work directory; see :class:`mrcore.runtime.sinks.base.Sink`."""
+        """Checks the prefix, acquires its lease, and returns the local work directory."""
         self.resumed = False
         self.parts = []
         self.upload = ""
@@ -186,8 +195,8 @@ class StoreSink:
             guard_url(self.path, claims=False)
             self._check_free(self._list())
             if self._is_object():
-                how = f"add {self.spelling.single} {self.spelling.overwrite} to replace it, or {self._elsewhere}"
-                raise OutputExistsError(f"output is an object, not a prefix: {shown(self.path)}: {how}")
+                remedy = f"add {self.spelling.single} {self.spelling.overwrite} to replace it, or {self._elsewhere}"
+                raise OutputExistsError(f"output is an object, not a prefix: {shown(self.path)}: {remedy}")
         work = self._begin(tmp)
         may_keep = self.may_resume and bool(work.name)
         try:
@@ -199,75 +208,92 @@ class StoreSink:
         return work
 
     def _is_object(self) -> bool:
-        """Whether an object has the name of the prefix. That key is outside rights which cover only the prefix."""
+        """Whether a non-empty object has the same name as the prefix.
+
+        Returns False if access is denied, because permissions for the prefix alone do not cover that key.
+        """
         with access.suppress_denial():
-            named = access.head(self._url[:-1], writes=True) if split_url(self._url)[1] else None
-            return named is not None and named.size > 0
+            stored = access.head(self._url[:-1], writes=True) if split_url(self._url)[1] else None
+            return stored is not None and stored.size > 0
         return False
 
     def _begin(self, tmp: bytes) -> _Work:
+        """Locks and returns the local work directory, and creates the lease object without acquiring it."""
         self._work = _Work(*self._lock_work(self.work_path(tmp)), self._leave)
         self._lease = Lease(self._url + WORK, self._work.owner, self._taken)
         return self._work
 
     def _claim(self, work: _Work) -> None:
-        earlier = work.owner
-        if not (self.may_resume and earlier):
+        """Acquires the lease and opens the journal, then either resumes the staged work or discards it."""
+        previous_owner = work.owner
+        if not (self.may_resume and previous_owner):
             work.name = os.urandom(16).hex()
             work.owner = work.name
             work.clear()
-        name = work.name
+        work_id = work.name
         self._lease = Lease(self._url + WORK, work.owner, self._taken)
-        self._lease.claim(earlier)
-        present = self._list()  # another job may have come and gone since the first look
-        of_leases = rf"{WORK}(?:{LEASE}|\.lease-.*\.mrcore)"  # the latter is that of a rival who is losing
-        self._check_free({key: one for key, one in present.items() if not re.fullmatch(of_leases, key)}, again=True)
-        if self._known(present) or SUCCESS in present:  # the commit has to delete these, which needs a right of its own
-            access.delete([f"{self._url}{WORK}{name}/{os.urandom(16).hex()}.tmp"])
+        self._lease.claim(previous_owner)
+        listing = self._list()  # list again: another job may have run between the first check and the lease
+        # The second form is a temporary file of a job that is losing the race for the lease.
+        lease_pattern = rf"{WORK}(?:{LEASE}|\.lease-.*\.mrcore)"
+        self._check_free(
+            {key: stored for key, stored in listing.items() if not re.fullmatch(lease_pattern, key)}, again=True
+        )
+        # The commit must delete the old output, so test the delete permission now.
+        if self._known(listing) or SUCCESS in listing:
+            access.delete([f"{self._url}{WORK}{work_id}/{os.urandom(16).hex()}.tmp"])
         guard_url(self.path, claims=True)
-        for marker in [key for key in _ours(present) if key.endswith(MARKER) and not self.may_resume]:
-            check_copy(self._url + marker.removesuffix(MARKER))  # the parts beside it may be the only whole result
-        self._open_journal(work, present)
+        for marker in [key for key in _ours(listing) if key.endswith(MARKER) and not self.may_resume]:
+            # Check before deleting these staged parts, which may be the only complete result.
+            check_copy(self._url + marker.removesuffix(MARKER))
+        self._open_journal(work, listing)
         if self.resumed:
-            self._remove_staged([key for key in present if not key.startswith(WORK)], keeps_coming=True)
+            self._remove_staged([key for key in listing if not key.startswith(WORK)], keeps_coming=True)
             return
-        if self.may_resume and any(key.endswith(MARKER) for key in _ours(present)):
+        if self.may_resume and any(key.endswith(MARKER) for key in _ours(listing)):
             note(f"{shown(self.path)}: the journal of the interrupted job is not in {shown(work.path)}: it runs again")
         work.clear()
-        self._remove_staged(present, keeps_coming=True)
+        self._remove_staged(listing, keeps_coming=True)
         access.put(self.upload + MARKER, MARKER_TEXT)
         check_copy(self.upload)
 
-    def _open_journal(self, work: _Work, present: Mapping[str, StoredObject]) -> None:
-        """Chooses the ID of the work. Replaces the local directory's content, unless the last run has used it."""
-        name, run, earlier = self._find_work(present if self.may_resume else {}, work.name)
-        local = work.name, work.owner, read_own_file(work.file("identity"))
-        work.name = name or os.urandom(16).hex()  # never an old ID, under which a fenced driver may delete
-        self.is_restored = run > 0 and local != (name, earlier.owner, earlier.files.get("identity"))
+    def _open_journal(self, work: _Work, listing: Mapping[str, StoredObject]) -> None:
+        """Chooses the work ID and opens its journal.
+
+        The local work directory is restored from the journal, unless the last run used this same directory.
+        """
+        work_id, run, earlier = self._find_work(listing if self.may_resume else {}, work.name)
+        local_state = work.name, work.owner, read_own_file(work.file("identity"))
+        # New work never reuses an ID, because a fenced driver may still delete objects under it.
+        work.name = work_id or os.urandom(16).hex()
+        self.is_restored = run > 0 and local_state != (work_id, earlier.owner, earlier.files.get("identity"))
         if self.is_restored:
             work.clear()
             restore_files(earlier, work.path)
         earlier.owner = work.owner
         upload = f"{self._url}{WORK}{work.name}/"
-        # The lease's number is also above that of a stalled driver which has yet to write its first batch.
+        # Adding the lease number also puts this run after a stalled driver that has not written its first batch yet.
         prefix = f"{upload}journal-{run + self._lease.number}-"
         self.journal = StoreJournal(prefix, earlier, work.path, self._lease)
-        self.resumed = bool(name)
+        self.resumed = bool(work_id)
         self.upload = upload
 
     def _lock_work(self, path: bytes) -> tuple[bytes, int]:
-        """Returns the work directory with the descriptor of its lock. Others can guess its name, so it is checked."""
+        """Creates and locks the local work directory, and returns its path and the lock's descriptor.
+
+        Other users can predict its name, so its owner and permissions are checked.
+        """
         with writing(path), contextlib.suppress(FileExistsError):
             os.mkdir(path, 0o700)
         try:
-            folder = open_own_folder(path)
+            directory_fd = open_own_folder(path)
             try:
-                if others_may_write(os.fstat(folder), folder):
+                if others_may_write(os.fstat(directory_fd), directory_fd):
                     raise PermissionError("other users may write there")
-                lock = open_own_file(LOCK, os.O_RDWR | os.O_CREAT, dir_fd=folder)
+                lock = open_own_file(LOCK, os.O_RDWR | os.O_CREAT, dir_fd=directory_fd)
             finally:
-                os.close(folder)
-        except FileNotFoundError:  # its job has ended just now
+                os.close(directory_fd)
+        except FileNotFoundError:  # another job has just finished and removed it
             raise self._taken() from None
         except OSError as error:
             raise foreign(path, reason(error), f"choose another location for it with {self.spelling.tmp}") from error
@@ -281,37 +307,48 @@ class StoreSink:
             os.close(lock)
             raise
 
-    def _check_free(self, present: Mapping[str, StoredObject], *, again: bool = False) -> None:
-        words = self.spelling
-        is_unfinished = any(name.startswith(WORK) for name in present)
-        if any(sign.decode() in present for sign in OUTPUT_SIGNS[1:]):
-            raise OutputExistsError(f"this is the output of a stream: {shown(self.path)}: {self._elsewhere}")
-        may_resume = self.may_resume and (is_unfinished or (again and SUCCESS not in present))
-        if not present or self._overwrite or may_resume:
-            return
-        if is_unfinished and not _is_complete(present):
-            how = f"if it was interrupted, continue it with {words.resume}, or start over with {words.overwrite}"
-            raise OutputExistsError(f"another job is writing there, or has not finished: {shown(self.path)}: {how}")
-        how = f"choose another prefix, or add {words.overwrite}, which replaces only mrcore's own objects"
-        raise OutputExistsError(f"output exists: {shown(self.path)}: {how}")
+    def _check_free(self, listing: Mapping[str, StoredObject], *, again: bool = False) -> None:
+        """Raises OutputExistsError if the prefix holds objects that this job may neither overwrite nor resume.
 
-    def _known(self, present: Mapping[str, StoredObject], coming: Iterable[str] = ()) -> list[str]:
-        """Returns the parts that manifests list, and refuses an object of somebody else that is in the way."""
-        manifests = [name for name in (MANIFEST, *_ours(present)) if name == MANIFEST or name.endswith(COMING)]
-        listed = {name: self._parts_in(present.get(name)) for name in manifests}
-        known = {part.file: None for parts in listed.values() for part in parts or ()}
-        is_output = any(parts is not None for parts in listed.values())
-        coming = set(coming)
-        for name, one in sorted(present.items()):
+        Args:
+            again: this is the second check, made under the lease, and the listing omits the lease objects.
+        """
+        spelling = self.spelling
+        is_unfinished = any(name.startswith(WORK) for name in listing)
+        if any(sign.decode() in listing for sign in OUTPUT_SIGNS[1:]):
+            raise OutputExistsError(f"this is the output of a stream: {shown(self.path)}: {self._elsewhere}")
+        may_resume = self.may_resume and (is_unfinished or (again and SUCCESS not in listing))
+        if not listing or self._overwrite or may_resume:
+            return
+        if is_unfinished and not _is_complete(listing):
+            remedy = (
+                f"if it was interrupted, continue it with {spelling.resume}, or start over with {spelling.overwrite}"
+            )
+            raise OutputExistsError(f"another job is writing there, or has not finished: {shown(self.path)}: {remedy}")
+        remedy = f"choose another prefix, or add {spelling.overwrite}, which replaces only mrcore's own objects"
+        raise OutputExistsError(f"output exists: {shown(self.path)}: {remedy}")
+
+    def _known(self, listing: Mapping[str, StoredObject], new_names: Iterable[str] = ()) -> list[str]:
+        """Returns the names of the existing objects that an mrcore manifest lists.
+
+        Raises:
+            OutputExistsError: a foreign object has the name of a part or a metadata file, or one of ``new_names``.
+        """
+        manifests = [name for name in (MANIFEST, *_ours(listing)) if name == MANIFEST or name.endswith(COMING)]
+        parts_by_manifest = {name: self._parts_in(listing.get(name)) for name in manifests}
+        listed_names = {part.file: None for parts in parts_by_manifest.values() for part in parts or ()}
+        has_manifest = any(parts is not None for parts in parts_by_manifest.values())
+        new_names = set(new_names)
+        for name, stored in sorted(listing.items()):
             if name == MANIFEST:
-                is_ours = listed[name] is not None
+                is_allowed = parts_by_manifest[name] is not None
             elif name in _BESIDE:
-                is_ours = is_output or (name, one.size) == (SUCCESS, 0)
+                is_allowed = has_manifest or (name, stored.size) == (SUCCESS, 0)
             else:
-                is_ours = name in known or not (name in coming or is_part_name(name))
-            if not is_ours:
+                is_allowed = name in listed_names or not (name in new_names or is_part_name(name))
+            if not is_allowed:
                 raise foreign(self._in(name), "no mrcore manifest lists it", f"move it away, or {self._elsewhere}")
-        return [name for name in known if name in present]
+        return [name for name in listed_names if name in listing]
 
     def _taken(self) -> OutputExistsError:
         return job_is_running(self.path, self.spelling.output, self.spelling.overwrite)
@@ -322,11 +359,11 @@ class StoreSink:
     # ---- the result -----------------------------------------------------------------------------
 
     def adopt(self, task: int) -> bytes | None:
-        """Returns None: a commit leaves the receipts where they are."""
+        """Returns None, because a commit never moves the tasks' outputs, which are upload receipts."""
         return None
 
     def leave(self, fetch: object) -> bool:
-        """Returns False: the receipts are wanted here."""
+        """Returns False, because the driver needs the tasks' upload receipts."""
         return False
 
     def take(self, part: TaskResult) -> None:
@@ -337,7 +374,7 @@ class StoreSink:
         self.parts.append(part)
 
     def write(self, blocks: Iterable[bytes], records: int) -> int:
-        """Writes the text into a part, the only one; returns its size in bytes."""
+        """Writes the text as the result's only part, and returns its size in bytes."""
         path = self._work.file("result")
         with contextlib.suppress(FileNotFoundError):  # left by the run that this one resumes
             os.unlink(path)
@@ -350,25 +387,31 @@ class StoreSink:
     def commit(
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
     ) -> tuple[bytes, ...]:
-        """Replaces the old output; see :mod:`mrcore.runtime.sinks.store_commit`. It can be repeated."""
-        named = with_names(self.parts, self.ending)
-        beside = files_beside(named, self.ending, job, identity, skipped)
+        """Publishes the staged parts in place of the old output, and returns their URLs.
+
+        A failed commit can be retried; see :mod:`mrcore.runtime.sinks.store_commit`.
+        """
+        named_parts = with_names(self.parts, self.ending)
+        metadata = files_beside(named_parts, self.ending, job, identity, skipped)
         commit = StoreCommit(self._url, self.upload, self._lease, self._list, self.spelling)
         try:
-            present = self._list()
-            old = [*_BESIDE[1:], *self._known(present, dict(named))]
-            commit.publish(dict(named), {name.decode(): content for name, content in beside.items()}, present, old)
+            listing = self._list()
+            old_names = [*_BESIDE[1:], *self._known(listing, dict(named_parts))]
+            commit.publish(
+                dict(named_parts), {name.decode(): content for name, content in metadata.items()}, listing, old_names
+            )
         except OutputExistsError:
-            if self._is_taken_over():  # which is the reason then, whatever request has failed
+            if self._is_taken_over():  # then the lost lease is the real cause of the error
                 commit.has_begun = False
                 raise self._lease.lost() from None
             raise
         finally:
             self.has_begun_commit = commit.has_begun
         self._is_committed = True
-        return tuple([self._in(name) for name, _ in named if name not in REPORTS])
+        return tuple([self._in(name) for name, _ in named_parts if name not in REPORTS])
 
     def _is_taken_over(self) -> bool:
+        """Whether another job has taken over the lease; False if the store does not answer in time."""
         request = Request(self._lease.is_held)
         try:
             return request.wait(CLEAN_S) and not request.result()
@@ -378,33 +421,39 @@ class StoreSink:
             request.cancel()
 
     def settle(self) -> None:
-        """Does nothing: the staged parts are removed with the work directory, when no attempt runs any more."""
+        """Does nothing: the staged parts are removed with the work directory, after all attempts have ended."""
 
     def undo(self) -> None:
-        """Does nothing: what was replaced is gone. A commit that has begun is kept for a run that finishes it."""
+        """Does nothing: replaced objects cannot be restored. A later run finishes a partial commit."""
 
     def abandon(self) -> None:
-        """Does nothing: the work directory has done all."""
+        """Does nothing, because closing the work directory has already cleaned up."""
 
     # ---- after the job --------------------------------------------------------------------------
 
-    def _leave(self, keeps: bool) -> None:
-        """Gives up the lease, and unless the work is kept, removes it. A store that does not answer delays no error."""
+    def _leave(self, keeps_work: bool) -> None:
+        """Releases the lease, and removes the staged objects unless ``keeps_work`` is set.
+
+        After a failure the wait has a timeout, so that an unresponsive store does not delay the error.
+        """
 
         def leave() -> None:
-            is_clean = not keeps and lease.is_first
-            if not keeps and (upload or is_committed):
-                present = self._list(WORK if is_committed else "")
-                is_whole = not any(name == MANIFEST or name.endswith(COMING) for name in present) or SUCCESS in present
-                if lease.is_held():  # after the listing, so that this has nothing of a later job
-                    is_clean = is_whole or is_committed
-                    self._remove_staged(present, keeps_coming=not is_clean)
-                elif upload and (upload + MARKER)[len(self._url) :] not in present:  # else a successor resumes it
-                    own = [name for name in present if (self._url + name).startswith(upload)]
-                    self._remove_staged(own, keeps_coming=not is_whole)
+            is_clean = not keeps_work and lease.is_first
+            if not keeps_work and (upload or is_committed):
+                listing = self._list(WORK if is_committed else "")
+                is_consistent = (
+                    not any(name == MANIFEST or name.endswith(COMING) for name in listing) or SUCCESS in listing
+                )
+                if lease.is_held():  # checked after listing, so the listing has no objects of a later job
+                    is_clean = is_consistent or is_committed
+                    self._remove_staged(listing, keeps_coming=not is_clean)
+                # If the marker still exists, a successor is resuming this work.
+                elif upload and (upload + MARKER)[len(self._url) :] not in listing:
+                    own_names = [name for name in listing if (self._url + name).startswith(upload)]
+                    self._remove_staged(own_names, keeps_coming=not is_consistent)
             lease.release(removes=is_clean)
 
-        # the thread may outlive this run
+        # Copy the state, because the cleanup thread may outlive this run.
         lease = self._lease
         upload = self.upload
         is_committed = self._is_committed
@@ -412,58 +461,70 @@ class StoreSink:
             self.journal.close(FREE_S)
         request = Request(leave)
         try:
-            if (is_committed and not keeps) or request.wait(FREE_S if keeps else CLEAN_S):
+            if (is_committed and not keeps_work) or request.wait(FREE_S if keeps_work else CLEAN_S):
                 request.result()
         except MrcoreError as error:
             if self._is_committed:
                 note(f"the output is complete, but {shown(self._url + WORK)} could not be removed: {error}")
         finally:
-            request.cancel()  # a late retry could meet the next job
+            request.cancel()  # a late retry could interfere with the next job
             self._lease.stop()
 
-    def _remove_staged(self, present: Collection[str], *, keeps_coming: bool) -> None:
-        """Removes the work among some objects. The markers go first, so that no run resumes without its parts."""
-        names = [name for name in _ours(present) if not (keeps_coming and name.endswith(COMING))]
+    def _remove_staged(self, listing: Collection[str], *, keeps_coming: bool) -> None:
+        """Deletes the staged objects and partial uploads in a listing.
+
+        The work markers are deleted first, so that no run resumes work whose parts are gone. With ``keeps_coming``,
+        pending manifests are kept.
+        """
+        names = [name for name in _ours(listing) if not (keeps_coming and name.endswith(COMING))]
         access.delete([self._url + name for name in names if name.endswith(MARKER)])
-        half = [name for name in present if re.fullmatch(_HALF_PUT, name)]
-        access.delete([self._url + name for name in (*names, *half) if not name.endswith(MARKER)])
+        partial_uploads = [name for name in listing if re.fullmatch(_HALF_PUT, name)]
+        access.delete([self._url + name for name in (*names, *partial_uploads) if not name.endswith(MARKER)])
 
 
-def _ours(present: Iterable[str]) -> list[str]:
-    return [name for name in present if name.startswith(WORK) and re.fullmatch(_STAGED, name)]
+def _ours(listing: Iterable[str]) -> list[str]:
+    """Returns the names in a listing that are mrcore's staged objects under ``_work/ID/``."""
+    return [name for name in listing if name.startswith(WORK) and re.fullmatch(_STAGED, name)]
 
 
-def _is_complete(present: Collection[str]) -> bool:
-    """Returns whether there is a whole output that no job is about to replace. A commit deletes ``_SUCCESS`` first."""
-    markers = [name for name in _ours(present) if name.endswith(MARKER)]
-    return SUCCESS in present and all(name.removesuffix(MARKER) + COMING in present for name in markers)
+def _is_complete(listing: Collection[str]) -> bool:
+    """Whether a listing shows a complete output that no job is about to replace.
+
+    A commit deletes ``_SUCCESS`` before writing its pending manifest, so if both exist, that commit has finished.
+    """
+    markers = [name for name in _ours(listing) if name.endswith(MARKER)]
+    return SUCCESS in listing and all(name.removesuffix(MARKER) + COMING in listing for name in markers)
 
 
 class _Work(WorkDir):
-    """The local work directory, whose end is also that of the work in the store.
+    """The local work directory of a store sink. Closing it also releases the work in the store.
 
     Args:
-        leave: is called once, while the directory is locked, and told whether it is kept.
+        leave: called once on closing, while the directory is still locked, with whether the work is kept.
 
     Attributes:
-        name: the ID of the work; empty: the directory has none yet.
-        owner: identifies this directory in leases and journals. Those on other machines may have the same ID.
+        name: the work ID; empty if none is assigned yet.
+        owner: identifies this directory in leases and journals, since directories on other machines may have the same
+            work ID.
     """
 
     def __init__(self, path: bytes, lock: int, leave: Callable[[bool], None]) -> None:
         super().__init__(path, lock, named=True)
         self._leave: Callable[[bool], None] | None = leave
         content = (read_beginning(self.file(_ID), 64) or b"").decode(errors="replace")
-        ids = content if re.fullmatch("(?:[0-9a-f]{32}){1,2}", content) else ""  # mrcore 0.11.0 had one for both
+        # Mrcore 0.11.0 stored a single ID as both name and owner.
+        ids = content if re.fullmatch("(?:[0-9a-f]{32}){1,2}", content) else ""
         self.name = ids[:32]
         self.owner = ids[-32:]
 
     def clear(self) -> None:
+        """Empties the directory, and writes the work ID and the owner to it."""
         super().clear()
         with PartWriter(self.file(_ID)) as file:
             file.write((self.name + self.owner).encode())
 
     def _end(self, *, keeps: bool) -> None:
+        """Runs the closing callback if it has not run yet, and then keeps or removes the directory."""
         leave = self._leave
         self._leave = None
         try:

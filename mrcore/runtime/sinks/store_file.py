@@ -1,4 +1,4 @@
-"""Writes a job's result as one object: into a local file first, which the commit uploads."""
+"""Writes a job's result as a single object. It is staged in a local file and uploaded on commit."""
 
 from __future__ import annotations
 
@@ -23,11 +23,11 @@ if TYPE_CHECKING:
     from mrcore.runtime.skipped import Skipped
     from mrcore.storage.intermediate.workdir import WorkDir
 
-NEW_BYTES = 8 << 20  # a create-only request has the whole object in memory
+NEW_BYTES = 8 << 20  # the size limit of a create-only request, which holds the whole object in memory
 
 
 class ObjectSink(FileSink):
-    """One object, which appears whole or not at all. Nothing brings back the one that it replaces."""
+    """A sink for a single object, which appears atomically. An object that it replaces cannot be restored."""
 
     durable = False
     is_final = True
@@ -35,32 +35,32 @@ class ObjectSink(FileSink):
     def __init__(self, url: str, *, overwrite: bool, spelling: Spelling) -> None:
         super().__init__(url.encode(), overwrite=overwrite, spelling=spelling)
         if url.endswith("/") or not split_url(url)[1]:
-            raise UsageError(f"a single file needs a name: {shown(url)}: add one behind the slash")
+            raise UsageError(f"a single file needs a name: {shown(url)}: add one after the slash")
         self._url = url
         self._tmp = b""
         self._folder: WorkDir | None = None
         self._may_list = False
-        self._is_checked = False  # the store has said that the key is absent, or that does not matter
+        self._is_checked = False  # the key is known to be absent, or may be overwritten
 
     def files(self) -> dict[FileId, bytes]:
         """Returns no files."""
         return {}
 
     def open(self, tmp: bytes) -> WorkDir:
-        """Makes the local file and a work directory; see :class:`mrcore.runtime.sinks.base.Sink`."""
+        """Creates the local staging file, and returns a new work directory."""
         self._tmp = tmp
         return super().open(tmp)
 
     def create(self) -> None:
-        """Checks the URL and the right to write there, and makes the local file."""
+        """Checks the URL and the write permission, and creates the local staging file."""
         with interruptible():
             access.refresh()
             access.check_writable(self._url)
             guard_url(self.path, claims=False)
-            with access.suppress_denial():  # the rights may cover this key alone
+            with access.suppress_denial():  # the permissions may cover only this key
                 if access.list_folder(f"{self._url}/", deep=True, most=1, writes=True):
-                    how = f"choose another name, or write parts to {shown(self._url)}/"
-                    raise OutputExistsError(f"output is a prefix of other objects: {shown(self._url)}: {how}")
+                    remedy = f"choose another name, or write parts to {shown(self._url)}/"
+                    raise OutputExistsError(f"output is a prefix of other objects: {shown(self._url)}: {remedy}")
                 self._may_list = True
             self._is_checked = self._check_absent()
             access.check_put(self._url)
@@ -76,7 +76,12 @@ class ObjectSink(FileSink):
             raise
 
     def _check_absent(self) -> bool:
-        """Returns False if only a conditional write can tell: without ListBucket, AWS answers 403 for an absent key."""
+        """Raises OutputExistsError if the object exists and may not be overwritten.
+
+        Returns:
+            True if it is safe to write, or False if only a conditional write can determine that. Without ListBucket,
+            AWS answers 403 for an absent key.
+        """
         is_ambiguous = not self._may_list and hasattr(access.store_of(self._url), "put_new_file")
         try:
             exists = not self._overwrite and access.head(self._url, writes=True) is not None
@@ -89,18 +94,18 @@ class ObjectSink(FileSink):
         return True
 
     def _unknown(self) -> OutputExistsError:
-        what = f"cannot tell whether the output exists: {shown(self._url)}: only_writer sends no conditional write"
-        return OutputExistsError(f"{what}: grant s3:ListBucket and s3:GetObject, or add {self.spelling.overwrite}")
+        problem = f"cannot tell whether the output exists: {shown(self._url)}: only_writer sends no conditional write"
+        return OutputExistsError(f"{problem}: grant s3:ListBucket and s3:GetObject, or add {self.spelling.overwrite}")
 
     def _exists(self) -> OutputExistsError:
-        how = f"choose another name, or replace it with {self.spelling.overwrite}"
-        return OutputExistsError(f"output exists: {shown(self._url)}: {how}")
+        remedy = f"choose another name, or replace it with {self.spelling.overwrite}"
+        return OutputExistsError(f"output exists: {shown(self._url)}: {remedy}")
 
     def commit(
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
     ) -> tuple[bytes, ...]:
-        """Uploads the file. Without ``overwrite``, a small one is created only if no other job was faster."""
-        guard_url(self.path, claims=True)  # until now, the store had nothing that could belong to somebody
+        """Uploads the file. Without ``overwrite``, a small object is written with an atomic create-only request."""
+        guard_url(self.path, claims=True)  # claimed only now, because the job has left nothing in the store so far
         with open(self._temporary, "rb") as file:
             if not self._overwrite and os.fstat(file.fileno()).st_size <= NEW_BYTES:
                 is_written = access.put_new(self._url, file.read())
@@ -117,12 +122,16 @@ class ObjectSink(FileSink):
         return (self.path,)
 
     def _note_if_unreadable(self) -> None:
-        """With the right to read, the 403 meant an absent key. Without it, all has depended on the condition."""
+        """Warns if the new object cannot be read, after the existence check was denied with a 403.
+
+        If it can be read, the 403 meant that the key was absent. Otherwise only the conditional write protected an
+        existing object.
+        """
         try:
             access.head(self._url)
         except MrcoreError:
-            what = "cannot be read: if the store ignores conditional writes, it may have replaced an object"
-            note(f"{shown(self._url)} was written, but {what}: grant s3:GetObject")
+            problem = "cannot be read: if the store ignores conditional writes, it may have replaced an object"
+            note(f"{shown(self._url)} was written, but {problem}: grant s3:GetObject")
 
     def abandon(self) -> None:
         """Removes the local file."""

@@ -1,10 +1,10 @@
-"""The journal of a job in its output's store, with which a run on another machine resumes it.
+"""A job's journal in the object store of its output, from which a run on another machine can resume it.
 
-It has the receipts of uploaded parts, and the small files of the work directory that decide what the tasks are. Each
-run writes a series of batches, ``journal-RUN-N.tmp`` (``docs/reference/formats/store-journal.md``). Its first batch
-repeats all that still counts, and only the series with the highest RUN is read. So a late write of a driver that has
-lost the lease changes nothing. A batch is written after the one before it, so a receipt is never there without the
-decisions that led to it.
+The journal holds the receipts of uploaded parts, and the small files of the work directory that determine the tasks.
+Each run writes a series of batches, ``journal-RUN-N.tmp`` (``docs/reference/formats/store-journal.md``). A run's first
+batch repeats all earlier entries that are still valid, and only the series with the highest RUN is read. A late write
+by a driver that has lost the lease therefore has no effect. Batches are written in order, so a receipt is never stored
+without the planning decisions that led to it.
 """
 
 from __future__ import annotations
@@ -31,10 +31,11 @@ if TYPE_CHECKING:
 
 VERSION = 1
 NAME = r"journal-([0-9]{1,18})-([0-9]{1,9})\.tmp"
-BYTES_MAX = 1 << 30  # of a batch: enough for millions of tasks
+BYTES_MAX = 1 << 30  # the size limit of a batch: enough for millions of tasks
 PAUSE_STEP_S = 0.002  # the pause grows by this after each batch, so that a long job leaves few objects to read
 PAUSE_MAX_S = 5.0
-_PROGRESS = r"steps-[0-9]+|ranges-[0-9]+|cluster-[0-9]+(?:-m)?"  # if one is lost, tasks only run again
+# Losing one of these files only causes tasks to be rerun.
+_PROGRESS = r"steps-[0-9]+|ranges-[0-9]+|cluster-[0-9]+(?:-m)?"
 _FILES = re.compile(rf"identity|cluster|tables|data-(?:table|references)(?:-of-[0-9]+)?|{_PROGRESS}")
 _CLUSTER_OUTPUT = rb"j[0-9a-f]{24}-p[0-9][0-9a-z.-]{0,99}"
 
@@ -45,36 +46,41 @@ class DoneTask(msgspec.Struct, frozen=True, array_like=True):
     step: int
     plan: str  # a digest of how the step is divided into tasks
     half: int
-    result: TaskResult  # its output has no directory
+    result: TaskResult  # its output is a file name without a directory
     receipt: bytes
 
 
 class Batch(msgspec.Struct):
-    """Changes to the journal, or the sum of them."""
+    """A set of changes to the journal, or the merged content of several such sets."""
 
     version: int = VERSION
     owner: str = ""  # identifies the local work directory of the run
-    files: dict[str, bytes | None] = {}  # None: removed
+    files: dict[str, bytes | None] = {}  # None marks a removed file
     tasks: list[DoneTask] = []
     commit: bytes = b""  # see mrcore.runtime.pending_commit
 
     def add(self, later: Batch) -> None:
-        """Applies later changes."""
+        """Merges a later batch into this batch."""
         self.owner = later.owner or self.owner
         self.files |= later.files
         self.tasks += later.tasks
         self.commit = later.commit or self.commit
 
 
-def read_journal(folder: str, objects: Iterable[StoredObject], overwrite: str) -> tuple[int, Batch]:
-    """Returns the last run that has a journal among the objects of a folder, and its content; 0 if none has.
+def read_journal(prefix: str, objects: Iterable[StoredObject], overwrite: str) -> tuple[int, Batch]:
+    """Returns the number and the merged content of the latest run's journal; the number is 0 if there is none.
+
+    Args:
+        prefix: the URL prefix of the journal.
+        objects: a listing that includes the objects under that prefix.
+        overwrite: the spelling of the overwrite option, for the error message.
 
     Raises:
-        CorruptionError: a batch is missing or damaged.
+        CorruptionError: a batch is missing or corrupt.
     """
     runs: dict[int, dict[int, StoredObject]] = {0: {}}
     for stored in objects:
-        if match := re.fullmatch(NAME, stored.url.removeprefix(folder)):
+        if match := re.fullmatch(NAME, stored.url.removeprefix(prefix)):
             runs.setdefault(int(match[1]), {})[int(match[2])] = stored
     run = max(runs)
 
@@ -84,7 +90,7 @@ def read_journal(folder: str, objects: Iterable[StoredObject], overwrite: str) -
             problem = "it is damaged, or from a later release"
             if stored.size <= BYTES_MAX and (batch := _decode(access.read_small(stored, BYTES_MAX))) is not None:
                 return batch
-        url = shown(f"{folder}journal-{run}-{number}.tmp")
+        url = shown(f"{prefix}journal-{run}-{number}.tmp")
         raise CorruptionError(f"corrupt journal: {url}: {problem}: start over with {overwrite}")
 
     content = Batch()
@@ -94,6 +100,7 @@ def read_journal(folder: str, objects: Iterable[StoredObject], overwrite: str) -
 
 
 def _decode(sealed: bytes) -> Batch | None:
+    """Decodes a journal batch; returns None if its checksum, encoding, version or file names are invalid."""
     if seal(encoded := sealed[HEAD_SIZE:]) != sealed:
         return None
     try:
@@ -104,7 +111,7 @@ def _decode(sealed: bytes) -> Batch | None:
 
 
 def restore_files(content: Batch, work: bytes) -> None:
-    """Writes the files of a journal into an empty work directory. The identity is last, and shows that all are."""
+    """Restores a journal's files into an empty work directory. The identity is written last, to mark completion."""
     # A cluster repeats a task whose output it has delivered, unless the driver still has the file.
     files = {
         task.result.output: task.receipt
@@ -118,11 +125,11 @@ def restore_files(content: Batch, work: bytes) -> None:
 
 
 class StoreJournal:
-    """Writes the batches of one run in the background. Only the thread that runs the job's steps calls it.
+    """Writes one run's journal batches in the background. Only the thread that runs the job's steps may call it.
 
     Args:
-        prefix: the URL of a batch, up to its number.
-        earlier: what earlier runs have left, with the owner of this one.
+        prefix: the URL of a batch without its number and extension.
+        earlier: the journal content of earlier runs, with ``owner`` set to this run's.
         work: the local work directory.
     """
 
@@ -133,21 +140,21 @@ class StoreJournal:
         self.lease = lease
         self._file_states: dict[str, tuple[int, int, int]] = {}  # as of the last save
         self._has_begun = False
-        self._count = 0  # of written batches
+        self._count = 0  # the number of batches written
         self._writer: Request[None] | None = None
         self._is_awaited = threading.Event()
-        self._lock = threading.Lock()  # guards what follows
+        self._lock = threading.Lock()  # guards the attributes below
         self._pending: Batch | None = None
         self._is_writing = False
         self._error: MrcoreError | None = None
 
     def keep_steps(self, numbers: Container[int]) -> None:
-        """Forgets the tasks of other steps, and a pending commit. Call it before the first write."""
+        """Discards any pending commit and the tasks of steps not in ``numbers``. Call it before the first write."""
         self.earlier.tasks = [task for task in self.earlier.tasks if task.step in numbers]
         self.earlier.commit = b""
 
     def save_files(self) -> None:
-        """Records the files that have changed. Waits for those on which the names or the meaning of tasks depend."""
+        """Journals the work directory's changed files, and flushes if task names or definitions depend on them."""
         changed: dict[str, bytes | None] = {}
         states = {}
         with reading(self._work):
@@ -180,20 +187,21 @@ class StoreJournal:
                 self._is_writing = True
 
     def flush(self) -> None:
-        """Waits until all is in the store."""
+        """Waits until all appended changes are in the store."""
         self._is_awaited.set()
         if self._writer is not None:
             self._writer.result()
         self._is_awaited.clear()
 
     def close(self, timeout_s: float) -> None:
-        """Waits at most so long for the last batches, and then gives them up."""
+        """Waits up to ``timeout_s`` seconds for the remaining batches, and then cancels their upload."""
         self._is_awaited.set()
         if self._writer is not None:
             self._writer.wait(timeout_s)
             self._writer.cancel()
 
     def _write_pending(self) -> None:
+        """Uploads pending batches, with a growing pause between them, until none is left. Runs in the background."""
         while not is_cancelled():
             with self._lock:
                 batch = self._pending
@@ -210,13 +218,14 @@ class StoreJournal:
             self._is_awaited.wait(min(PAUSE_MAX_S, PAUSE_STEP_S * self._count))
 
     def _put(self, sealed: bytes) -> None:
+        """Uploads one batch, retrying during a store outage until the journal is flushed or closed."""
         while True:
             try:
                 self.lease.check()
                 if not is_cancelled():
                     access.put(f"{self._prefix}{self._count}.tmp", sealed, guard=self.lease.check)
                 return
-            except StoreUnavailableError:  # tasks that do not need the store go on through its outage
+            except StoreUnavailableError:  # tasks that do not need the store continue during its outage
                 if self._is_awaited.is_set():
                     raise
                 self._is_awaited.wait(1.0)
