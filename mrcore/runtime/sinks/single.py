@@ -431,7 +431,9 @@ def _reserve(fd: int, path: bytes, name: bytes, sizes: Sequence[int], *, is_dura
             return None
     finally:
         os.close(reopened_fd)
-    offsets = itertools.accumulate(sizes, initial=os.lseek(fd, sum(sizes), os.SEEK_CUR) - sum(sizes))
+    total_bytes = sum(sizes)
+    start = os.lseek(fd, total_bytes, os.SEEK_CUR) - total_bytes
+    offsets = itertools.accumulate(sizes, initial=start)
     return [
         FileRange(path, name, status.st_dev, status.st_ino, offset, size, is_durable)
         for offset, size in zip(offsets, sizes, strict=False)
@@ -440,10 +442,13 @@ def _reserve(fd: int, path: bytes, name: bytes, sizes: Sequence[int], *, is_dura
 
 def _descriptor_of(path: bytes) -> int | None:
     """Returns the descriptor of this process that a path such as ``/dev/fd/3`` names, or None."""
-    found = re.fullmatch(_DESCRIPTOR, path)
-    if found is None or (found[3] is not None and found[3].isdigit() and int(found[3]) != os.getpid()):
+    match = re.fullmatch(_DESCRIPTOR, path)
+    if match is None:
         return None
-    return _STANDARD[found[2]] if found[2] else int(found[1] or found[4])
+    dev_fd, stream_name, process, proc_fd = match.groups()
+    if process is not None and process.isdigit() and int(process) != os.getpid():
+        return None
+    return _STANDARD[stream_name] if stream_name else int(dev_fd or proc_fd)
 
 
 def _is_device(status: os.stat_result) -> bool:

@@ -159,7 +159,10 @@ class StoreSink:
                 self._lease.claim(work.owner)
                 self._is_committed = _is_complete(self._list())
             finally:
-                (work.remove if self._is_committed or not work.name else work.keep)()
+                if self._is_committed or not work.name:
+                    work.remove()
+                else:
+                    work.keep()
 
     def replace_finished(self) -> None:
         """Lets the job replace the complete output that :meth:`find_finished` has found."""
@@ -203,7 +206,10 @@ class StoreSink:
             with interruptible():
                 self._claim(work)
         except BaseException:
-            (work.keep if self.resumed or (may_keep and not self.upload) else work.remove)()
+            if self.resumed or (may_keep and not self.upload):
+                work.keep()
+            else:
+                work.remove()
             raise
         return work
 
@@ -437,7 +443,7 @@ class StoreSink:
         After a failure the wait has a timeout, so that an unresponsive store does not delay the error.
         """
 
-        def leave() -> None:
+        def clean_up() -> None:
             is_clean = not keeps_work and lease.is_first
             if not keeps_work and (upload or is_committed):
                 listing = self._list(WORK if is_committed else "")
@@ -459,7 +465,7 @@ class StoreSink:
         is_committed = self._is_committed
         if upload:
             self.journal.close(FREE_S)
-        request = Request(leave)
+        request = Request(clean_up)
         try:
             if (is_committed and not keeps_work) or request.wait(FREE_S if keeps_work else CLEAN_S):
                 request.result()

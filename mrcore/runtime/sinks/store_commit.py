@@ -123,7 +123,8 @@ class StoreCommit:
             if stored is None or stored.size != part.bytes_out:
                 remedy = f"check that workers use the same endpoint, and start over with {self._spelling.overwrite}"
                 raise OutputExistsError(f"an uploaded part is missing or has changed: {shown(url)}: {remedy}")
-            moves |= {name: staged} if staged else {}
+            if staged:
+                moves[name] = staged
         return moves
 
     def _abort_earlier_copies(self, listing: Listing) -> None:
