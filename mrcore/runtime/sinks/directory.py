@@ -1,8 +1,8 @@
 """Writes a job's result into a directory, as part files.
 
-The sink takes a file in the directory for somebody else's until it is proved to be ours: ``_work`` by its owner, its
-permissions and the names in it, parts by a manifest that lists them. It leaves all other files alone; if one of them is
-in the way, it refuses the job before that runs.
+The sink treats a file in the directory as foreign until it is proved to belong to mrcore: ``_work`` by its owner,
+permissions and contents, and a part file by a manifest that lists it. Foreign files are never touched. If one has a
+name that the result needs, the job is rejected before it runs.
 """
 
 from __future__ import annotations
@@ -47,16 +47,16 @@ if TYPE_CHECKING:
     from mrcore.runtime.skipped import Skipped
 
 _OTHERS = stat.S_IWGRP | stat.S_IWOTH
-BESIDE = (OUTPUT_MARKER, OUTPUT_IDENTITY, OUTPUT_SKIPPED, OUTPUT_RECEIPT)  # the marker goes first
+BESIDE = (OUTPUT_MARKER, OUTPUT_IDENTITY, OUTPUT_SKIPPED, OUTPUT_RECEIPT)  # the success marker must be first
 
 
 class DirectorySink:
-    """Writes ``part-00000…``, ``_manifest.json`` and ``_identity``, and last ``_SUCCESS``.
+    """A sink that writes ``part-00000…``, ``_manifest.json``, ``_identity`` and finally ``_SUCCESS``.
 
     Args:
         path: a directory that does not exist yet or is empty.
         overwrite: replace the output of an earlier job in the directory; other files are left alone.
-        resume: resume what an interrupted job left there; begin anew if there is nothing.
+        resume: resume an interrupted job in the directory, or start from scratch if there is none.
         spelling: how errors name the options.
     """
 
@@ -78,12 +78,12 @@ class DirectorySink:
         self._overwrite = overwrite
         self.may_resume = resume
         self._made: list[bytes] = []
-        self._mode: int | None = None  # permissions that the directory gets at the end
-        self._known: set[str] = set()  # our parts in the directory
-        self._is_output = False  # whether the directory has a manifest of ours
+        self._mode: int | None = None  # the permissions to restore after the commit
+        self._known: set[str] = set()  # the names of the part files that a manifest lists
+        self._is_output = False  # whether the directory has an mrcore manifest
         elsewhere = f"choose another directory with {spelling.output}"
-        anew = f"start over with {spelling.overwrite}"
-        self._remedies = Remedies(elsewhere, anew)
+        start_over = f"start over with {spelling.overwrite}"
+        self._remedies = Remedies(elsewhere, start_over)
         self._publication = Publication(self.path, self._in(OUTPUT_WORK), elsewhere)
         self._parts: list[TaskResult] = []
 
@@ -92,26 +92,26 @@ class DirectorySink:
         return self._in(OUTPUT_WORK)
 
     def files(self) -> dict[FileId, bytes]:
-        """Returns the files in the directory, or the file that has its name."""
+        """Returns the regular files in the directory, or the output path itself if it is a regular file."""
         return regular_files(self.path) | regular_file(self.path)
 
     # ---- before the job -----------------------------------------------------------------
 
     def find_finished(self) -> list[Part] | None:
-        """Returns the parts of a complete output, if the job is to be resumed; None if there is work to do.
+        """Returns the parts of the output if a job to be resumed is already complete, and otherwise None.
 
         Raises:
-            OutputExistsError: the output is not as its job left it.
+            OutputExistsError: the output was modified after its job finished.
         """
         if not self.may_resume or not os.path.lexists(self._in(OUTPUT_MARKER)):
             return None
         if os.path.lexists(self._in(OUTPUT_WORK)):
             lock = self._claim(alone=False)
-            left = set(list_names(self._in(OUTPUT_WORK))) - {LOCK}
-            if left and DONE not in left:
+            leftovers = set(list_names(self._in(OUTPUT_WORK))) - {LOCK}
+            if leftovers and DONE not in leftovers:
                 os.close(lock)  # an interrupted job was about to replace this complete output
                 return None
-            self._remove_work(lock)  # the job died after its commit, while it removed this
+            self._remove_work(lock)  # the job was killed after its commit, while removing _work
         parts = read_parts(self._in(OUTPUT_MANIFEST))
         if parts is None:
             raise foreign(self._in(OUTPUT_MANIFEST), "it is not an mrcore manifest", self._remedies.elsewhere)
@@ -120,13 +120,14 @@ class DirectorySink:
         return parts
 
     def remove_leftovers(self, tmp: bytes) -> None:
-        """Does nothing: :meth:`find_finished` has."""
+        """Does nothing, because :meth:`find_finished` has already removed them."""
 
     def replace_finished(self) -> None:
         """Lets the job replace the complete output that :meth:`find_finished` has found, as ``overwrite`` does."""
         self._overwrite = True
 
     def _check_part(self, part: Part) -> None:
+        """Raises OutputExistsError unless the part is a regular file with the size that the manifest records."""
         name = os.fsencode(part.file)
         try:
             status = os.lstat(self._in(name))
@@ -135,12 +136,12 @@ class DirectorySink:
         if not stat.S_ISREG(status.st_mode) or status.st_size != part.bytes:
             raise self._changed(name, f"it is no longer a file of {part.bytes} bytes")
 
-    def _changed(self, name: bytes, why: str) -> OutputExistsError:
-        return OutputExistsError(f"output was changed: {shown(self._in(name))}: {why}: {self._remedies.anew}")
+    def _changed(self, name: bytes, problem: str) -> OutputExistsError:
+        return OutputExistsError(f"output was changed: {shown(self._in(name))}: {problem}: {self._remedies.anew}")
 
     def open(self, tmp: bytes) -> WorkDir:
-        """Makes the directory and ``_work`` in it; see :class:`mrcore.runtime.sinks.base.Sink`."""
-        # a job that runs again opens it again
+        """Creates and claims the output directory, and returns its work directory, ``_work``."""
+        # Reset the state: a job that is rerun opens the sink again.
         self.resumed = False
         self._made = []
         self._parts = []
@@ -155,25 +156,27 @@ class DirectorySink:
         return work
 
     def _open_work(self) -> WorkDir:
+        """Creates ``_work``, or takes over that of an interrupted run, after checking for conflicting files."""
         with writing(self.path):
             self._make(self.path)
-            present = list_names(self.path)
-        if present and not self._overwrite and not (self.may_resume and OUTPUT_WORK in present):
-            raise self._exists(present)
+            existing_names = list_names(self.path)
+        if existing_names and not self._overwrite and not (self.may_resume and OUTPUT_WORK in existing_names):
+            raise self._exists(existing_names)
         self._learn(self._in(OUTPUT_MANIFEST))
-        if OUTPUT_WORK not in present:
-            self._check_in_the_way(present)
+        if OUTPUT_WORK not in existing_names:
+            self._check_in_the_way(existing_names)
             self._close_to_others()
             return WorkDir(self._in(OUTPUT_WORK), named=True)
         lock = self._claim(alone=self.may_resume)
         try:
             self._learn(self._in(OUTPUT_WORK, OUTPUT_MANIFEST))
-            self._check_in_the_way(present)
+            self._check_in_the_way(existing_names)
         except BaseException:
             os.close(lock)
             raise
         if self.may_resume:
-            for name in _names_of_old(self._in(OUTPUT_WORK)):  # the interrupted run was about to replace them
+            # Files of an older output that the interrupted commit had moved aside.
+            for name in _names_of_old(self._in(OUTPUT_WORK)):
                 os.unlink(self._in(OUTPUT_WORK, name))
             self._publication.take_back()
             self.resumed = True
@@ -185,45 +188,47 @@ class DirectorySink:
         return os.path.join(self.path, *names)
 
     def _learn(self, manifest: bytes) -> None:
+        """Marks the part files in a manifest as belonging to mrcore. A missing or foreign manifest is ignored."""
         parts = read_parts(manifest)
         self._is_output |= parts is not None
         self._known |= {part.file for part in parts or ()}
 
-    def _exists(self, present: list[bytes]) -> OutputExistsError:
-        words = self.spelling
+    def _exists(self, existing_names: list[bytes]) -> OutputExistsError:
+        """Returns the error for a non-empty directory: it holds a running job, an unfinished job or other files."""
+        spelling = self.spelling
         if is_job_running(self.path):
-            return job_is_running(self.path, words.output, words.overwrite)
-        if OUTPUT_WORK in present:
-            how = f"continue it with {words.resume}, or start over with {words.overwrite}"
-            return OutputExistsError(f"output of an unfinished job: {shown(self.path)}: {how}")
-        how = f"choose another directory, or add {words.overwrite}, which replaces only mrcore's own files"
-        return OutputExistsError(f"output exists: {shown(self.path)}: {how}")
+            return job_is_running(self.path, spelling.output, spelling.overwrite)
+        if OUTPUT_WORK in existing_names:
+            remedy = f"continue it with {spelling.resume}, or start over with {spelling.overwrite}"
+            return OutputExistsError(f"output of an unfinished job: {shown(self.path)}: {remedy}")
+        remedy = f"choose another directory, or add {spelling.overwrite}, which replaces only mrcore's own files"
+        return OutputExistsError(f"output exists: {shown(self.path)}: {remedy}")
 
     def _check_kind(self) -> None:
-        """Refuses the path of a file, as the user may mean a single file."""
+        """Raises OutputExistsError if the path exists but is not a directory; the user may want a single file."""
         if os.path.exists(self.path) and not os.path.isdir(self.path):
-            words = self.spelling
-            more = f" {words.overwrite}" if os.path.isfile(self.path) else ""
-            how = "choose a directory"
+            spelling = self.spelling
+            overwrite_option = f" {spelling.overwrite}" if os.path.isfile(self.path) else ""
+            remedy = "choose a directory"
             if not self.may_resume:
-                how = f"add {words.single}{more} to write one file, or {how}"
-            raise OutputExistsError(f"output is not a directory: {shown(self.path)}: {how}")
+                remedy = f"add {spelling.single}{overwrite_option} to write one file, or {remedy}"
+            raise OutputExistsError(f"output is not a directory: {shown(self.path)}: {remedy}")
 
-    def _check_in_the_way(self, present: list[bytes]) -> None:
-        """Refuses to write if a file that no manifest of ours lists has a name that the result needs."""
-        for name in sorted(present):
+    def _check_in_the_way(self, existing_names: list[bytes]) -> None:
+        """Raises OutputExistsError if a file that no mrcore manifest lists has a name that the result needs."""
+        for name in sorted(existing_names):
             if not self._may_replace(name):
-                how = f"move it away, or {self._remedies.elsewhere}"
-                raise foreign(self._in(name), "no mrcore manifest lists it", how)
+                remedy = f"move it away, or {self._remedies.elsewhere}"
+                raise foreign(self._in(name), "no mrcore manifest lists it", remedy)
 
     def check_free(self, names: Iterable[str]) -> None:
-        """Does the same for the files of a corpus job, which may have any names."""
+        """Raises OutputExistsError if a file that no manifest lists has one of a corpus job's output names."""
         for name in names:
             if name not in self._known and os.path.lexists(path := self._in(os.fsencode(name))):
                 raise foreign(path, "no mrcore manifest lists it", f"move it away, or {self._remedies.elsewhere}")
 
     def _may_replace(self, name: bytes) -> bool:
-        """Whether the file of this name is ours, or is not in the way."""
+        """Whether the named file belongs to an earlier mrcore output, or does not conflict with the result."""
         is_part = is_part_name(os.fsdecode(name))
         if not is_part and name not in (OUTPUT_MANIFEST, *BESIDE):
             return True
@@ -235,6 +240,7 @@ class DirectorySink:
         return self._is_output or (name == OUTPUT_MARKER and not status.st_size)
 
     def _make(self, path: bytes) -> None:
+        """Creates a directory and its missing parents, and records them for :meth:`abandon`."""
         try:
             os.mkdir(path)
         except FileExistsError:
@@ -250,7 +256,10 @@ class DirectorySink:
         self._made.append(path)
 
     def _close_to_others(self) -> None:
-        """Until the job is done, keeps others from writing to a directory that we made, so that it can be resumed."""
+        """Removes write permission for other users from a newly created output directory, until the commit.
+
+        A job can be resumed only from a directory that other users cannot modify.
+        """
         if self.path not in self._made:
             return
         mode = stat.S_IMODE(os.lstat(self.path).st_mode)
@@ -262,42 +271,46 @@ class DirectorySink:
     # ---- an earlier run's work directory ------------------------------------------------
 
     def _claim(self, *, alone: bool) -> int:
-        """Checks that the work directory is ours and that its job is dead; returns the descriptor that holds its lock.
+        """Locks an earlier run's work directory, after checking that it is this user's and that its job has ended.
 
         Args:
-            alone: check that nobody else could change the files in it, because this job will read them.
+            alone: also check that no other user could have modified its files, because this job will read them.
+
+        Returns:
+            The file descriptor that holds the lock.
         """
         work = self._in(OUTPUT_WORK)
         with writing(self.path):
-            folder = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+            output_fd = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
             if alone:
-                self._check_alone(folder)
+                self._check_alone(output_fd)
             try:
-                fd = open_own_folder(OUTPUT_WORK, dir_fd=folder)
+                work_fd = open_own_folder(OUTPUT_WORK, dir_fd=output_fd)
             except PermissionError as error:
                 raise foreign(work, reason(error), f"move it away, or {self._remedies.elsewhere}") from error
         except OSError as error:
             with writing(work):
                 raise error
         finally:
-            os.close(folder)
+            os.close(output_fd)
         try:
-            check_work(fd, work, self._remedies, alone=alone)
-            return self._lock_dead(fd, work)
+            check_work(work_fd, work, self._remedies, alone=alone)
+            return self._lock_dead(work_fd, work)
         finally:
-            os.close(fd)
+            os.close(work_fd)
 
-    def _check_alone(self, folder: int) -> None:
+    def _check_alone(self, directory_fd: int) -> None:
         """Refuses a directory in which other users could replace ``_work``."""
-        status = os.fstat(folder)
-        why = why_not_own(status, b".", folder)
-        if why and status.st_uid != 0:
-            raise foreign(self.path, why, self._remedies.elsewhere)
-        if others_may_write(status, folder):
+        status = os.fstat(directory_fd)
+        problem = why_not_own(status, b".", directory_fd)
+        if problem and status.st_uid != 0:
+            raise foreign(self.path, problem, self._remedies.elsewhere)
+        if others_may_write(status, directory_fd):
             raise open_to_others(self.path, self._remedies.anew)
 
     def _lock_dead(self, fd: int, work: bytes) -> int:
+        """Locks the work directory open as ``fd``, and returns the lock's descriptor; raises if a job holds it."""
         with writing(work):
             lock = open_own_file(LOCK, os.O_RDWR | os.O_CREAT, dir_fd=fd)
         try:
@@ -321,12 +334,12 @@ class DirectorySink:
     # ---- the result ---------------------------------------------------------------------
 
     def adopt(self, task: int) -> bytes | None:
-        """Returns the path of a part that the resumed run had published already, or None."""
+        """Returns the path of a task's part if the interrupted run had already published it, else None."""
         path = self._in(b"part-%05d%s" % (task, self.ending.encode()))
         return path if self.resumed and os.path.isfile(path) and not os.path.islink(path) else None
 
     def leave(self, fetch: object) -> bool:
-        """Returns False: the parts are wanted here."""
+        """Returns False, because this sink needs the parts on the driver."""
         return False
 
     def take(self, part: TaskResult) -> None:
@@ -341,7 +354,7 @@ class DirectorySink:
         self._parts.append(part)
 
     def write(self, blocks: Iterable[bytes], records: int) -> int:
-        """Writes the text into a part, the only one; returns its size in bytes."""
+        """Writes the text as the result's only part, and returns its size in bytes."""
         path = self._in(OUTPUT_WORK, b"result")
         with contextlib.suppress(FileNotFoundError):  # left by the run that this one resumes
             os.unlink(path)
@@ -354,37 +367,41 @@ class DirectorySink:
     def commit(
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
     ) -> tuple[bytes, ...]:
-        """Renames into place the parts, then the identity and the manifest, and last the marker.
+        """Renames the parts into place, then the identity and the manifest, and finally ``_SUCCESS``.
 
-        Whatever needs space on the disk is written before the first rename.
+        Everything that needs disk space is written before the first rename.
+
+        Returns:
+            The paths of the part files, excluding reports.
         """
-        named = with_names(self._parts, self.ending)
-        more = files_beside(named, self.ending, job, identity, skipped)
-        prepared = self._write(OUTPUT_MANIFEST, more.pop(OUTPUT_MANIFEST))
-        written = [(self._write(name, content), name) for name, content in more.items()]
+        named_parts = with_names(self._parts, self.ending)
+        metadata = files_beside(named_parts, self.ending, job, identity, skipped)
+        staged_manifest = self._write(OUTPUT_MANIFEST, metadata.pop(OUTPUT_MANIFEST))
+        staged_metadata = [(self._write(name, content), name) for name, content in metadata.items()]
         marker = self._write(OUTPUT_MARKER, b"")
-        files = [(part.output, os.fsencode(name)) for name, part in named]
-        if any(part.folder for _, part in named):
+        files = [(part.output, os.fsencode(name)) for name, part in named_parts]
+        if any(part.folder for _, part in named_parts):
             self._write(MOVES, self._publication.moves(files))
         self._put_old_aside()
         publish = self._publication.publish
         outputs = [publish(path, name) for path, name in files]
-        for path, name in written:
+        for path, name in staged_metadata:
             publish(path, name)
-        publish(prepared, OUTPUT_MANIFEST)
+        publish(staged_manifest, OUTPUT_MANIFEST)
         self._write(DONE, b"")
         publish(marker, OUTPUT_MARKER)
         self._publication.sync()
         if self._mode is not None:
             with writing(self.path):
                 os.chmod(self.path, self._mode)
-        return tuple([path for path, (name, _) in zip(outputs, named, strict=True) if name not in REPORTS])
+        return tuple([path for path, (name, _) in zip(outputs, named_parts, strict=True) if name not in REPORTS])
 
     def settle(self) -> None:
         """Makes the commit final; see :class:`mrcore.runtime.sinks.base.Sink`."""
         self._publication.settle()
 
     def _write(self, name: bytes, content: bytes) -> bytes:
+        """Writes and syncs a small file in the work directory, and returns its path."""
         path = self._in(OUTPUT_WORK, name)
         with writing(path):
             with contextlib.suppress(FileNotFoundError):  # left by the run that this one resumes
@@ -396,59 +413,65 @@ class DirectorySink:
         return path
 
     def _put_old_aside(self) -> None:
-        """Moves an earlier output away: first the marker, last the manifest, because it lists which files are ours."""
+        """Moves an earlier output into the work directory, so that :meth:`undo` can restore it.
+
+        ``_SUCCESS`` is moved first. The manifest is moved last, because it proves which files belong to mrcore.
+        """
         with writing(self.path):
-            present = list_names(self.path)
-            if OUTPUT_STREAM in present:  # a stream has found the directory empty at the same moment
+            existing_names = list_names(self.path)
+            if OUTPUT_STREAM in existing_names:  # a stream claimed the empty directory at the same time as this job
                 check_output(self.path)
-            self._check_in_the_way(present)
+            self._check_in_the_way(existing_names)
         parts = [os.fsencode(name) for name in sorted(self._known)]
-        wanted = (*BESIDE, *[name for name in parts if not os.path.isdir(self._in(name))], OUTPUT_MANIFEST)
-        self._publication.put_aside([name for name in wanted if os.path.lexists(self._in(name))])
+        old_names = (*BESIDE, *[name for name in parts if not os.path.isdir(self._in(name))], OUTPUT_MANIFEST)
+        self._publication.put_aside([name for name in old_names if os.path.lexists(self._in(name))])
 
     def undo(self) -> None:
-        """Removes what was published, and moves the earlier output back."""
+        """Removes the published files, and restores the earlier output."""
         self._publication.undo()
 
     def abandon(self) -> None:
-        """Removes the directories that open() made, if they are empty."""
+        """Removes the directories that open() created, if they are empty."""
         with contextlib.suppress(OSError):
             for path in reversed(self._made):
                 remove_empty(path)
 
 
 def check_flags(overwrite: bool, resume: bool, spelling: Spelling) -> None:
-    """Raises UsageError if a job is both to replace and to resume."""
+    """Raises UsageError if both ``overwrite`` and ``resume`` are set."""
     if overwrite and resume:
-        how = f"remove {spelling.resume} to start over, or {spelling.overwrite} to continue"
-        raise UsageError(f"cannot both resume and overwrite: {how}")
+        remedy = f"remove {spelling.resume} to start over, or {spelling.overwrite} to continue"
+        raise UsageError(f"cannot both resume and overwrite: {remedy}")
 
 
 def files_beside(
-    named: Sequence[tuple[str, TaskResult]],
+    named_parts: Sequence[tuple[str, TaskResult]],
     ending: str,
     job: Mapping[str, object],
     identity: bytes | None,
     skipped: Skipped | None,
 ) -> dict[bytes, bytes]:
-    """Returns the content of the files that describe some parts, by name. The manifest is the last."""
-    listed = [
+    """Returns the contents of an output's metadata files by name: identity, skipped rows and, last, manifest."""
+    entries = [
         {"file": name, "records": part.records_out, "bytes": part.bytes_out, "xxh3": part.check}
         | ({"types": part.types} if part.types else {})
-        for name, part in named
+        for name, part in named_parts
     ]
-    version = version_of(ending, [name for name, _ in named], [kind for _, part in named for kind in part.types])
-    parts = [one for one in listed if one["file"] not in REPORTS]
+    version = version_of(
+        ending, [name for name, _ in named_parts], [kind for _, part in named_parts for kind in part.types]
+    )
+    parts = [entry for entry in entries if entry["file"] not in REPORTS]
     manifest: dict[str, object] = {"format": FORMAT, "version": version, "job": job, "parts": parts}
-    if reports := [one for one in listed if one["file"] in REPORTS]:
-        # The released reports keep their places in this list.
+    if reports := [entry for entry in entries if entry["file"] in REPORTS]:
+        # List the dataset config last, so that the other reports keep the positions they had in earlier releases.
         manifest["reports"] = sorted(reports, key=lambda report: report["file"] == DATASET_CONFIG)
-    more = {} if identity is None else {OUTPUT_IDENTITY: identity}
+    files = {} if identity is None else {OUTPUT_IDENTITY: identity}
     if skipped is not None and skipped.total:
         manifest["skipped"] = skipped.total
-        more[OUTPUT_SKIPPED] = skipped.lines()
-    return more | {OUTPUT_MANIFEST: json.dumps(manifest, indent=1).encode() + b"\n"}
+        files[OUTPUT_SKIPPED] = skipped.lines()
+    return files | {OUTPUT_MANIFEST: json.dumps(manifest, indent=1).encode() + b"\n"}
 
 
 def _names_of_old(work: bytes) -> list[bytes]:
+    """Returns the names of the replaced output files that a commit has moved into the work directory."""
     return [name for name in os.listdir(work) if name.startswith(OLD)]

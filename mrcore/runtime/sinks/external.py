@@ -1,4 +1,4 @@
-"""Gives the result of a batch job to a :class:`mrcore.StreamSink`, as the only epoch of a new stream ID."""
+"""Writes the result of a batch job to a :class:`mrcore.StreamSink`, as the only epoch of a new stream ID."""
 
 from __future__ import annotations
 
@@ -41,10 +41,10 @@ EPOCH = 1
 
 
 class JobRefusals:
-    """Applies a job's ``skip_bad`` to the rows that its sinks refuse.
+    """Applies a job's ``skip_bad`` limit to the rows that its sinks reject.
 
     Attributes:
-        skipped: what the tasks have left out, and the sinks that have committed.
+        skipped: the rows skipped by the tasks and by the sinks that have committed so far.
     """
 
     def __init__(self, retries: RetryPolicy, skipped: Skipped) -> None:
@@ -52,7 +52,7 @@ class JobRefusals:
         self.skipped = skipped
 
     def objection(self, refused: int, rows: int) -> str:
-        """See :class:`mrcore.connectors.refusals.RefusalLog`."""
+        """Returns the error text if ``refused`` rejected rows out of ``rows`` exceed ``skip_bad``; else empty."""
         limit = self._retries.skip_bad
         rate = self._retries.skip_rate
         if not limit:
@@ -64,23 +64,23 @@ class JobRefusals:
         return ""
 
     def add(self, log: RefusalLog) -> None:
-        """Counts the rows that a sink has left out of its commit, and lists the first ones."""
+        """Adds the rows that a sink rejected to the skipped count, and lists as many as fit in the report."""
         rows = list(self.skipped.rows)
         size = 0
-        for letter in log.letters():
-            text = letter.text[:TEXT_BYTES]
-            size += ROW_BYTES + len(letter.sink) + len(letter.reason) + len(text)
+        for dead_letter in log.letters():
+            text = dead_letter.text[:TEXT_BYTES]
+            size += ROW_BYTES + len(dead_letter.sink) + len(dead_letter.reason) + len(text)
             if size > REPORT_BYTES:
                 break
-            rows.append(msgspec.structs.asdict(letter) | {"text": text})
+            rows.append(msgspec.structs.asdict(dead_letter) | {"text": text})
         self.skipped = Skipped(self.skipped.total + len(log), tuple(rows))
 
 
 class ExternalSink(Unresumed):
-    """Keeps the parts on disk until the job is complete, and then commits them; see :mod:`mrcore.runtime.sinks.base`.
+    """Stages the parts on disk until the job is complete, and then commits them to a stream sink.
 
     Args:
-        form, columns: of the parts.
+        form, columns: the format and the columns of the parts.
     """
 
     ordered = True
@@ -97,7 +97,8 @@ class ExternalSink(Unresumed):
         self._columns = columns
         self._awaits_header = bool(head_of(form, columns))
         self._files: list[StagedFile] = []
-        self._checksum = secrets.token_hex(8)  # no other run has this stream ID, so any text identifies the rows
+        # A random value is enough to identify the rows, because no other run has this stream ID.
+        self._checksum = secrets.token_hex(8)
         self._folder: WorkDir | None = None
         self._connection: SinkConnection | None = None
         self._check_stop: Callable[[], None] | None = None
@@ -107,7 +108,7 @@ class ExternalSink(Unresumed):
         return {}
 
     def open(self, tmp: bytes) -> WorkDir:
-        """Checks that the sink can be opened, and makes a work directory."""
+        """Checks that the sink can be opened, and returns a new work directory."""
         context = SinkContext(self._columns, is_batch=True, should_give_up=self._is_cancelled)
         self._connection = SinkConnection(self._sink, f"job-{secrets.token_hex(8)}", context)
         self._check_stop = stop_checks.get(threading.get_ident())
@@ -130,16 +131,16 @@ class ExternalSink(Unresumed):
         return self._folder.file(f"part-{len(self._files)}")
 
     def take(self, part: TaskResult) -> None:
-        """Keeps a part."""
+        """Stages a part for the commit, by hard link or copy."""
         path = self._next_path()
         try:
             os.link(part.output, path)
-        except OSError:  # the file system has no links, or the job works on another one
+        except OSError:  # the file system has no hard links, or the part is on another file system
             copy_part(part.output, path)
         self._files.append(StagedFile(path, part.records_out, has_header=False))
 
     def write(self, blocks: Iterable[bytes], records: int) -> int:
-        """Keeps text, but for the header, which comes first and alone."""
+        """Stages text for the commit, and returns its size. A header arrives alone in the first call and is dropped."""
         if self._awaits_header:
             self._awaits_header = False
             return sum(map(len, blocks))
@@ -150,11 +151,13 @@ class ExternalSink(Unresumed):
         return size
 
     def _counted_files(self) -> list[StagedFile]:
-        """Returns the files with their own numbers of rows, by which :class:`mrcore.EpochRows` skips them."""
+        """Returns the staged files with exact row counts, which :class:`mrcore.EpochRows` needs to skip files."""
         if all(file.rows or not os.path.getsize(file.path) for file in self._files):
             return self._files
         files = [file._replace(rows=count_rows(file.path, self._form)) for file in self._files]
-        assert sum([file.rows for file in files]) == sum([file.rows for file in self._files]), "a part lacks rows"
+        assert sum([file.rows for file in files]) == sum([file.rows for file in self._files]), (
+            "the staged parts do not contain the number of rows that their tasks reported"
+        )
         return files
 
     def commit(
@@ -174,29 +177,30 @@ class ExternalSink(Unresumed):
         log = RefusalLog(path, self._sink.name, "the result", self.refusals.objection, lambda offset: None)
 
         def attempt() -> None:
+            """Commits the rows that the sink does not have yet, according to its cursor."""
             nonlocal is_in_doubt
             cursor = connection.open()
             is_in_doubt = cursor is not None
-            stored = 0 if cursor is None else cursor.epoch
-            if cursor is None or stored < EPOCH or cursor.rows is not None:
+            stored_epoch = 0 if cursor is None else cursor.epoch
+            if cursor is None or stored_epoch < EPOCH or cursor.rows is not None:
                 start = 0 if cursor is None else cursor.rows or 0
                 rows = EpochRows(files, self._form, self._columns, self._checksum, start)
                 is_in_doubt = True
                 with log.attempt(rows):
-                    connection.call("commit()", lambda: self._sink.commit(EPOCH, stored, rows))
+                    connection.call("commit()", lambda: self._sink.commit(EPOCH, stored_epoch, rows))
 
         self._check_stop = stop_checks.get(threading.get_ident())
         try:
             try:
                 attempt()
-            except Unavailable:  # the time of the first attempt, which may be long, is no part of the outage
+            except Unavailable:  # start the outage timeout only now, because the first attempt may take long
                 Outages(BATCH_S).retry(self._sink.name, attempt)
         except Unavailable as error:
             if is_in_doubt:
                 raise Unavailable(f"{error}; the commit may have happened: check before you rerun the job") from error
             raise
         self.refusals.add(log)
-        with contextlib.suppress(MrcoreError):  # the job has succeeded, whatever becomes of its cursor
+        with contextlib.suppress(MrcoreError):  # the job has succeeded even if its cursor cannot be removed
             connection.call("remove_cursor()", self._sink.remove_cursor)
         self.abandon()
         return ()

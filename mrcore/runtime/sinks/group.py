@@ -1,12 +1,18 @@
-"""All sinks of a job: their results are published together, or none is.
+"""Commits all sinks of a job together: either every result is published, or none is.
 
-The job uses the work directory of its main sink: the first one that writes to a prefix or else a directory, because a
-later run can resume the work there. The group commits the other sinks first and the main one last, so that a complete
-main result means that all are complete. Until then it can take back each result, and each place keeps the files that
-prove it is ours. Nothing brings back what datasets and stores replace, so they come after the other sinks, and a commit
-that has reached a prefix of a store can only go forward. Datasets even follow a main directory, when the parts of all
-of them are on the workers: no job that writes a dataset can be resumed. So does a database, which would get its rows
-twice if a job were resumed between its commit and the directory's.
+The job uses the work directory of its *main* sink. That is the first sink that writes to an object store prefix, or
+else the first that writes to a directory, because a later run can resume from there.
+
+The commit order follows from these rules:
+
+- The main sink is committed last, so a complete main result implies that all results are complete. Until then the other
+  results can be rolled back, and each destination keeps the files which prove that it belongs to mrcore.
+- Cluster datasets and object stores cannot restore the data that they replace, so they come after the sinks that can. A
+  commit that has modified a store prefix can only be rolled forward.
+- Cluster datasets come even after a main directory, once the parts of all datasets are on the workers. A job that
+  writes a dataset cannot be resumed anyway.
+- A database also comes after a main directory. It would get its rows twice if the job were resumed between its commit
+  and the directory's.
 """
 
 from __future__ import annotations
@@ -30,23 +36,23 @@ if TYPE_CHECKING:
 
 
 def resumable(sink: Sink | None) -> ResumableSink | None:
-    """Returns the sink if it is resumable."""
+    """Returns the sink if it is resumable, and otherwise None."""
     return cast("ResumableSink", sink) if sink is not None and sink.is_resumable else None
 
 
 class SinkGroup:
-    """Does for all sinks of a job what :class:`mrcore.runtime.sinks.base.Sink` describes for one.
+    """Opens, commits and rolls back all sinks of a job as a unit.
 
     Args:
-        ends: the stages that make the results.
-        sinks: one for each of these stages; None: the result stays in memory. Another one may follow, for the reports
-            of a corpus job.
-        cluster: where the job runs; None: on this machine.
+        ends: the indexes of the stages that produce the results.
+        sinks: a sink for each of these stages, or None if its result stays in memory. An extra sink may follow, for the
+            reports of a corpus job.
+        cluster: the cluster that runs the job; None for a local job.
 
     Attributes:
-        main: the sink whose work directory the job uses; None: all results stay in memory.
-        stores: the sinks that write to a prefix. The first is the main one.
-        is_half_committed: a commit has failed that cannot be undone, so the work must be kept.
+        main: the sink whose work directory the job uses; None if all results stay in memory.
+        stores: the sinks that write to an object store prefix. The first of them is the main sink.
+        is_half_committed: a commit failed and cannot be rolled back, so the work must be kept.
     """
 
     def __init__(
@@ -57,11 +63,13 @@ class SinkGroup:
         for dataset in self._datasets:
             dataset.cluster = cluster
         self._by_stage = dict(zip(ends, sinks, strict=False))
-        named = [sink for sink in sinks if sink is not None]
-        lasting = sorted([sink for sink in named if sink.is_resumable], key=lambda sink: not sink.is_final)
-        self.main = next(iter(lasting or named), None)
-        self.stores = cast("list[StoreSink]", [sink for sink in lasting if sink.is_final])
-        self._others = [sink for sink in named if sink is not self.main]
+        actual_sinks = [sink for sink in sinks if sink is not None]
+        resumable_sinks = sorted(
+            [sink for sink in actual_sinks if sink.is_resumable], key=lambda sink: not sink.is_final
+        )
+        self.main = next(iter(resumable_sinks or actual_sinks), None)
+        self.stores = cast("list[StoreSink]", [sink for sink in resumable_sinks if sink.is_final])
+        self._others = [sink for sink in actual_sinks if sink is not self.main]
         self.is_half_committed = False
         self._works: list[tuple[Sink, WorkDir]] = []
         self._left: list[Sink] = []  # sinks whose work a later run can resume
@@ -73,8 +81,8 @@ class SinkGroup:
 
     @property
     def folders(self) -> list[bytes]:
-        """The directories that results go into."""
-        return [one.path for one in self.sinks if one is not None and one.is_resumable and one.path is not None]
+        """The output directories and store prefixes of the resumable sinks."""
+        return [sink.path for sink in self.sinks if sink is not None and sink.is_resumable and sink.path is not None]
 
     @property
     def resumed(self) -> bool:
@@ -89,15 +97,19 @@ class SinkGroup:
                 self._works.append((sink, stack.enter_context(sink.open(tmp))))
         except BaseException:
             for sink, work in self._works:
-                if sink.resumed:  # nothing has run yet that the earlier run's work could be lost for
+                if sink.resumed:  # no task has run yet, so do not discard the earlier run's work
                     work.keep()
             raise
         return self._works[0][1]
 
     def adopt(self, stages: int, step: str, task: int) -> bytes | None:
-        """See :meth:`mrcore.runtime.sinks.base.Sink.adopt`; the job has so many stages."""
-        found = parse_step(step)
-        sink = None if found is None else self._by_stage.get(found[0] % stages)
+        """Returns the path of a task's output if an interrupted commit has already published it, else None.
+
+        Args:
+            stages: the number of stages in the job.
+        """
+        parsed_step = parse_step(step)
+        sink = None if parsed_step is None else self._by_stage.get(parsed_step[0] % stages)
         return None if sink is None else sink.adopt(task)
 
     def commit(
@@ -107,7 +119,7 @@ class SinkGroup:
 
         Args:
             jobs, identities: one for each sink, as for :meth:`mrcore.runtime.sinks.base.Sink.commit`.
-            skipped: what the job left out.
+            skipped: the malformed rows that the job skipped.
         """
         outputs: dict[int, tuple[bytes, ...]] = {}
         if len(self.sinks) > 1:
@@ -115,26 +127,36 @@ class SinkGroup:
                 dataset.prepare()
         has_external = any(getattr(sink, "is_external", False) for sink in self.sinks)
         last = self.main if self.is_resumable and not self._datasets and not has_external else None
+        # Commit the sinks that can be rolled back first. Within each of the two groups, the main sink comes last.
         ranks = [(sink is not None and (sink.is_final or sink is last), sink is self.main) for sink in self.sinks]
         try:
-            for at, sink in sorted(enumerate(self.sinks), key=lambda one: ranks[one[0]]):
-                outputs[at] = () if sink is None else sink.commit(jobs[at], identities[at], skipped)
+            for index, sink in sorted(enumerate(self.sinks), key=lambda entry: ranks[entry[0]]):
+                outputs[index] = () if sink is None else sink.commit(jobs[index], identities[index], skipped)
         except BaseException as error:
-            begun = next((one for one in map(resumable, self.sinks) if one is not None and one.has_begun_commit), None)
-            self.is_half_committed = begun is not None
-            if begun is not None and isinstance(error, MrcoreError):
-                error.args = (f"{error}; then finish the commit to {shown(begun.path)} with {begun.spelling.resume}",)
+            partial = next(
+                (
+                    candidate
+                    for candidate in map(resumable, self.sinks)
+                    if candidate is not None and candidate.has_begun_commit
+                ),
+                None,
+            )
+            self.is_half_committed = partial is not None
+            if partial is not None and isinstance(error, MrcoreError):
+                error.args = (
+                    f"{error}; then finish the commit to {shown(partial.path)} with {partial.spelling.resume}",
+                )
             raise
         for sink in (self.main, *self._others):
             if sink is not None:
                 sink.settle()
-        return [outputs[at] for at in range(len(self.sinks))]
+        return [outputs[index] for index in range(len(self.sinks))]
 
     def keep(self, *, begun: bool) -> None:
-        """Leaves the work in directories for a run that resumes it, and undoes the other sinks.
+        """Keeps the work directories of resumable sinks for a later run, and rolls back the other sinks.
 
         Args:
-            begun: this run has done some work; else only an earlier run's work is left.
+            begun: whether this run has done any work. If not, only an earlier run's work is kept.
         """
         for sink, work in self._works:
             if sink.resumed or ((begun or self.is_half_committed) and sink.is_resumable):
@@ -144,19 +166,19 @@ class SinkGroup:
                 sink.undo()
 
     def undo(self) -> None:
-        """Takes back what :meth:`commit` did, if not all sinks were committed."""
+        """Rolls back a :meth:`commit` that did not complete for all sinks."""
         for sink, _ in self._works:
             sink.undo()
 
     def abandon(self) -> None:
-        """Abandons all sinks but those whose work is left."""
+        """Abandons all sinks except those whose work is kept for a later run."""
         for sink in (*self._others, *([self.main] if self.main is not None else [])):
             if sink not in self._left:
                 sink.abandon()
 
 
 def _datasets_among(sinks: Sequence[Sink | None]) -> list[DatasetSink]:
-    if not any(sink is not None and sink.is_final for sink in sinks):  # most jobs need not load their module
+    if not any(sink is not None and sink.is_final for sink in sinks):  # spares most jobs the import
         return []
     from mrcore.runtime.sinks.dataset import DatasetSink
 

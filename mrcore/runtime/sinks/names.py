@@ -1,6 +1,7 @@
-"""What the name of an output says: one file or a directory, its sink, its compression, and the format of its rows.
+"""Infers from an output's name whether it is a file or a directory, and its sink, compression and format.
 
-Options win over the name, and the name of a directory says nothing. ``docs/guides/writing.md`` has the rules.
+Explicit options override the name, and nothing is inferred from the name of a directory. The rules are in
+``docs/guides/writing.md``.
 """
 
 from __future__ import annotations
@@ -46,8 +47,10 @@ FILE_ENDINGS = tuple(
         b"zst",
     )
 )
-"""Such a name means one file, unless it is that of a directory or ends in a slash. The list cannot grow, because
-programs rely on other names being directories."""
+"""The extensions that make an output a single file, unless it is an existing directory or ends in a slash.
+
+The list must not grow, because users' programs rely on other names being directories.
+"""
 
 _FORMATS = {**SUFFIXES, b".tsv": "tabs", b".tab": "tabs"}
 COMPRESSIONS = ("auto", "none", "gzip", "zstd", "bzip2", "xz", "lz4")
@@ -65,18 +68,18 @@ _FOREIGN = {
     **dict.fromkeys((b".avro", b".db", b".duckdb", b".h5", b".orc", b".pkl", b".sqlite"), "name it *.parquet or *.csv"),
 }
 _WRITERS = ("csv", "tsv", "jsonl", "parquet", "ipc")
-_METHODS = {"tabs": "tsv", "arrow": "ipc"}  # of write_*(), where the format has another name
+_METHODS = {"tabs": "tsv", "arrow": "ipc"}  # format -> suffix of its write_*() method, where they differ
 
 
 class Target(NamedTuple):
-    """Where a result goes, as its name and the options say together.
+    """The destination of a result, resolved from its name and the options.
 
     Attributes:
-        path: empty for standard output.
-        single: it is one file, and no directory.
-        resume: an interrupted job is to be continued there.
-        compression: of the file, or of the parts; empty: none.
-        format: that the name of the file asks for, as :class:`mrcore.plan.nodes.Write` has it; empty: it does not say.
+        path: the output path; empty for standard output.
+        single: whether it is a single file rather than a directory.
+        resume: whether to resume an interrupted job there.
+        compression: the compression of the file or the parts; empty for none.
+        format: the format that the file name implies, as in :class:`mrcore.plan.nodes.Write`; empty if it implies none.
     """
 
     path: bytes
@@ -87,34 +90,36 @@ class Target(NamedTuple):
     spelling: Spelling
 
     def text_options(self, form: str, *, escape_formulas: bool = False) -> TextOptions | None:
-        """Returns what happens to the lines of a format. Tells a program if the file's name asks for another one.
+        """Returns the compression and formula escaping for output in format ``form``, or None if neither applies.
+
+        In the Python API, also shows a note if the file name implies a different format.
 
         Raises:
-            UsageError: the format cannot be compressed, or has no cells to escape.
+            UsageError: the format does not support compression or formula escaping.
         """
         if escape_formulas and form not in ("csv", "tabs", "tsv"):
             raise UsageError(f"{self.spelling.formulas} with {form}: it applies only to CSV and TSV: remove it")
         if self.compression and form in COLUMNAR:
             remedy = f"name it *.{form}, or write it uncompressed with {self.spelling.compression.format('none')}"
-            what = f"{COLUMNAR[form].title} inside {self.compression}"
-            raise UsageError(f"{what} cannot be opened by its readers: {remedy}")
+            combination = f"{COLUMNAR[form].title} inside {self.compression}"
+            raise UsageError(f"{combination} cannot be opened by its readers: {remedy}")
         if self.format not in ("", form) and form not in ("tsv", "text") and self.spelling.output != COMMAND.output:
-            written, named = (_METHODS.get(one, one) for one in (form, self.format))
-            remedy = f"call write_{named}() for that format" if named in _WRITERS else "rename it"
-            note(f"{shown(self.path)} is written as {written.upper()}, despite its name: {remedy}")
+            actual_format, implied_format = (_METHODS.get(name, name) for name in (form, self.format))
+            remedy = f"call write_{implied_format}() for that format" if implied_format in _WRITERS else "rename it"
+            note(f"{shown(self.path)} is written as {actual_format.upper()}, despite its name: {remedy}")
         if not escape_formulas and not self.compression:
             return None
         return TextOptions(form if escape_formulas else "", self.compression)
 
     def check_pairs(self, remedy: str, *, may_refuse: bool = True) -> None:
-        """Says so if the name asks for a format of rows, and the file gets lines ``key TAB value``.
+        """Shows a note if the file name implies a row format, although the result is ``key TAB value`` lines.
 
         Raises:
-            UsageError: it asks for a columnar format.
+            UsageError: the name implies a columnar format, and ``may_refuse`` is set.
         """
         if self.format in COLUMNAR and may_refuse:
-            what = f"{COLUMNAR[self.format].title} needs columns, but the result has pairs"
-            raise UsageError(f"{what}: {shown(self.path)}: {remedy}")
+            problem = f"{COLUMNAR[self.format].title} needs columns, but the result has pairs"
+            raise UsageError(f"{problem}: {shown(self.path)}: {remedy}")
         if self.format not in ("", "tabs"):
             note(f"{shown(self.path)} is written as key TAB value lines, despite its name: {remedy}")
 
@@ -129,26 +134,26 @@ def target_of(
     is_partitioned: bool = False,
     is_stream: bool = False,
 ) -> Target:
-    """Returns what a path and the options mean. It makes nothing.
+    """Resolves an output path and its options into a :class:`Target`, without creating anything.
 
     Args:
-        path: empty for standard output.
-        is_partitioned: the rows are divided among folders.
-        is_stream: the rows never end; they go into a directory, whatever its name is.
+        path: the output path; empty for standard output.
+        is_partitioned: whether the rows are divided among subdirectories (Hive partitioning).
+        is_stream: whether this is the output of a stream, which is a directory regardless of its name.
 
     Raises:
-        UsageError: the options contradict the name, or the compression cannot be written.
-        OutputExistsError: a file is where the folders are to be.
+        UsageError: the options contradict the name, or the compression is not supported for writing.
+        OutputExistsError: the path of a partitioned output exists and is not a directory.
     """
     if compression not in COMPRESSIONS:
-        known = did_you_mean(str(compression), COMPRESSIONS, f"choose from {', '.join(COMPRESSIONS)}")
-        raise UsageError(f"unknown compression {compression!r}{known}")
+        suggestion = did_you_mean(str(compression), COMPRESSIONS, f"choose from {', '.join(COMPRESSIONS)}")
+        raise UsageError(f"unknown compression {compression!r}{suggestion}")
     if is_stream:
         refuse_url(path, "the output of a stream")
-    is_named = not single and not is_stream and dataset_of(path) is None
-    if is_named and is_partitioned and os.path.exists(path) and not os.path.isdir(path):
+    infers_from_name = not single and not is_stream and dataset_of(path) is None
+    if infers_from_name and is_partitioned and os.path.exists(path) and not os.path.isdir(path):
         raise OutputExistsError(f"output is not a directory: {shown(path)}: Hive partitioning needs one")
-    if is_named and names_a_file(path):
+    if infers_from_name and names_a_file(path):
         if is_partitioned:
             raise UsageError(f"cannot partition a single file: {shown(path)}: for a directory, name it {shown(path)}/")
         if resume:
@@ -156,13 +161,18 @@ def target_of(
         single = True
         resume = False
     name = os.path.basename(path).lower()
-    stem, ending = os.path.splitext(name)
-    if not single and is_named and ending in (*_FORMATS, *_COMPRESSED, *_UNWRITABLE) and not os.path.lexists(path):
+    stem, extension = os.path.splitext(name)
+    if (
+        not single
+        and infers_from_name
+        and extension in (*_FORMATS, *_COMPRESSED, *_UNWRITABLE)
+        and not os.path.lexists(path)
+    ):
         note(f"{shown(path)} is a directory of part files: add {spelling.single} for one file")
-    if ending in _FOREIGN and ending not in SUFFIXES and not os.path.isdir(path):
+    if extension in _FOREIGN and extension not in SUFFIXES and not os.path.isdir(path):
         kind = "file" if single else "directory of part files"
-        what = f"{shown(path)} is a {kind} in another format, because mrcore writes no {ending.decode()} files"
-        note(f"{what}: {_FOREIGN[ending]}")
+        problem = f"{shown(path)} is a {kind} in another format, because mrcore writes no {extension.decode()} files"
+        note(f"{problem}: {_FOREIGN[extension]}")
     if compression == "auto":
         compression = compression_of(path, spelling) if single else ""
     elif compression == "none":
@@ -170,10 +180,10 @@ def target_of(
     if compression:
         from mrcore.formats.codecs.compression import Compressor
 
-        Compressor(compression)  # a missing library is found before the job
-    if ending in _COMPRESSED or ending in _UNWRITABLE:
-        ending = os.path.splitext(stem)[1]
-    return Target(path, single, resume, compression, _FORMATS.get(ending, "") if single else "", spelling)
+        Compressor(compression)  # fail before the job starts if the library is missing
+    if extension in _COMPRESSED or extension in _UNWRITABLE:
+        extension = os.path.splitext(stem)[1]
+    return Target(path, single, resume, compression, _FORMATS.get(extension, "") if single else "", spelling)
 
 
 def parts_sink(path: bytes, *, overwrite: bool, resume: bool, spelling: Spelling = COMMAND) -> ResumableSink:
@@ -190,7 +200,7 @@ def parts_sink(path: bytes, *, overwrite: bool, resume: bool, spelling: Spelling
 def single_sink(
     path: bytes, *, overwrite: bool, stdout: int = 1, inherited: bool = False, spelling: Spelling = COMMAND
 ) -> FileSink | DescriptorSink:
-    """Returns the sink for one object, or what :func:`mrcore.runtime.sinks.single.local_sink` does."""
+    """Returns the sink for a single output: an object if ``path`` is a URL, else a file, device or descriptor."""
     if is_url(path):
         from mrcore.runtime.sinks.store_file import ObjectSink
 
@@ -201,7 +211,7 @@ def single_sink(
 
 
 def names_a_file(path: bytes) -> bool:
-    """Whether a path means one file although no option says so."""
+    """Whether a path implies a single file: it has a known extension and is not an existing directory."""
     if not path.lower().endswith(FILE_ENDINGS):
         return False
     try:
@@ -211,19 +221,21 @@ def names_a_file(path: bytes) -> bool:
 
 
 def compression_of(path: bytes, spelling: Spelling | None = None) -> str:
-    """Returns the compression that the name of a file asks for; empty: none.
+    """Returns the compression that a file's extension implies; empty for none.
 
     Args:
-        spelling: of the option that overrides the name; None: there is none.
+        spelling: how errors name the option that overrides the extension; None if there is no such option.
 
     Raises:
-        UsageError: mrcore cannot write it.
+        UsageError: mrcore cannot write that compression or archive format.
     """
-    stem, ending = os.path.splitext(os.path.basename(path).lower())
-    if ending in _COMPRESSED and stem.endswith(b".tar"):
-        ending = b".tar"
-    if ending in _UNWRITABLE:
-        plain = "" if spelling is None else f", or write it uncompressed with {spelling.compression.format('none')}"
-        remedy = f"end the name in .gz, .zst, .bz2, .xz or .lz4{plain}"
-        raise UsageError(f"cannot write {ending.decode()} files: {shown(path)}: {remedy}")
-    return _COMPRESSED.get(ending, "")
+    stem, extension = os.path.splitext(os.path.basename(path).lower())
+    if extension in _COMPRESSED and stem.endswith(b".tar"):
+        extension = b".tar"
+    if extension in _UNWRITABLE:
+        alternative = (
+            "" if spelling is None else f", or write it uncompressed with {spelling.compression.format('none')}"
+        )
+        remedy = f"end the name in .gz, .zst, .bz2, .xz or .lz4{alternative}"
+        raise UsageError(f"cannot write {extension.decode()} files: {shown(path)}: {remedy}")
+    return _COMPRESSED.get(extension, "")

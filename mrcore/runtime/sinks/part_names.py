@@ -1,4 +1,4 @@
-"""The names of part files: their numbers in the order of the tasks that made them, in each folder from 0 on."""
+"""Names part files. They are numbered in task order, starting from 0 in each directory."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def with_names(parts: Iterable[TaskResult], ending: str) -> list[tuple[str, TaskResult]]:
-    """Returns the parts in the order of their names, each behind its own. Those of a corpus job have theirs."""
+    """Returns ``(name, part)`` pairs, ordered by directory and task. The parts of a corpus job keep their own names."""
     found = sorted(parts, key=lambda part: (part.folder, part.task))
     folders = itertools.groupby(found, lambda part: part.folder)
     return [

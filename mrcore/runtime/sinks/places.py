@@ -1,4 +1,4 @@
-"""Makes sinks for the output paths that Python programs pass."""
+"""Creates sinks for the output paths given to the Python API."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ def output_path(path: str | bytes | os.PathLike[str]) -> bytes:
     """Returns the path of an output as bytes.
 
     Raises:
-        UsageError: it is no path, or an invalid URL.
+        UsageError: ``path`` is empty, not a path, or an invalid URL.
     """
     try:
         target = os.fsencode(unfolded(path))
@@ -37,7 +37,7 @@ def sink_at(
     """Returns the sink for a path: a directory of parts, or with ``single`` one file or device.
 
     Raises:
-        UsageError: ``path`` is no path, or ``resume`` is given with ``single`` or with ``overwrite``.
+        UsageError: ``path`` is not a path, or ``resume`` is combined with ``single`` or ``overwrite``.
     """
     target = output_path(path)
     if (dataset := dataset_of(target)) is not None:

@@ -1,7 +1,7 @@
-"""Moves finished files into an output directory in place of earlier ones, and can take that back.
+"""Moves finished files into an output directory, replacing earlier files, with support for rollback.
 
-A name may have folders in it, ``country=DE/part-00000.csv``, which are made, and removed when they are empty. If a job
-ends in the middle, the next one that resumes it moves such files back to where its tasks left them.
+A name may include subdirectories, as in ``country=DE/part-00000.csv``. They are created as needed and removed when
+empty. If a job is interrupted while publishing such files, the resuming run moves them back to the work directory.
 """
 
 from __future__ import annotations
@@ -20,17 +20,18 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-_NAMED = (OUTPUT_MARKER, OUTPUT_MANIFEST, OUTPUT_IDENTITY, OUTPUT_SKIPPED)  # keep their names when put aside
-SYNCS_MAX = 100  # folders that are synced one by one; with more, a sync of all file systems takes less time
+# These files keep their names when they are moved aside.
+_NAMED = (OUTPUT_MARKER, OUTPUT_MANIFEST, OUTPUT_IDENTITY, OUTPUT_SKIPPED)
+SYNCS_MAX = 100  # with more new directories than this, one sync of all file systems is faster than syncing each
 
 
 class Publication:
-    """What was published in a directory and replaced there.
+    """Publishes files in an output directory, and tracks the changes so that they can be rolled back.
 
     Args:
         folder: the output directory.
-        work: the work directory in it, which keeps the files that are replaced.
-        elsewhere: advice for a file that is in the way.
+        work: its work directory, which holds the replaced files.
+        elsewhere: the remedy that errors suggest for a conflicting file.
     """
 
     def __init__(self, folder: bytes, work: bytes, elsewhere: str) -> None:
@@ -38,34 +39,35 @@ class Publication:
         self._work = work
         self._elsewhere = elsewhere
         self._published: list[bytes] = []
-        self._made: list[bytes] = []  # folders
-        self._replaced: list[tuple[bytes, bytes]] = []  # files of an earlier output, and what they are called in `work`
+        self._made: list[bytes] = []
+        # (original name, name in the work directory) of each replaced file.
+        self._replaced: list[tuple[bytes, bytes]] = []
 
     def put_aside(self, names: Iterable[bytes]) -> None:
-        """Moves files of an earlier output into the work directory, and removes folders that are empty then.
+        """Moves files of an earlier output into the work directory, and removes subdirectories that become empty.
 
         Raises:
-            OutputExistsError: a folder on the way to a file is a link.
+            OutputExistsError: a parent directory of a file is a symbolic link.
         """
         with writing(self._folder):
             for name in names:
-                aside = OLD + (name if name in _NAMED else b"part-%05d" % len(self._replaced))
+                backup_name = OLD + (name if name in _NAMED else b"part-%05d" % len(self._replaced))
                 self._check_folders(name)
-                os.rename(self._in(name), os.path.join(self._work, aside))
-                self._replaced.append((name, aside))
+                os.rename(self._in(name), os.path.join(self._work, backup_name))
+                self._replaced.append((name, backup_name))
                 while name := os.path.dirname(name):
-                    with contextlib.suppress(OSError):  # it has other files
+                    with contextlib.suppress(OSError):  # the directory is not empty
                         os.rmdir(self._in(name))
 
     def publish(self, source: bytes, name: bytes) -> bytes:
-        """Gives a finished file its name in the directory; returns its path.
+        """Renames the finished file ``source`` to ``name`` in the output directory, and returns its new path.
 
         Raises:
             OutputExistsError: there is a file of that name.
         """
         target = self._in(name)
-        if folder := os.path.dirname(name):
-            self._make(folder)
+        if subdirectory := os.path.dirname(name):
+            self._make(subdirectory)
         if os.path.lexists(target):
             raise foreign(target, "no mrcore manifest lists it", self._elsewhere)
         self._published.append(target)
@@ -73,7 +75,7 @@ class Publication:
         return target
 
     def sync(self) -> None:
-        """Makes the names durable."""
+        """Syncs the directories, so that the renames are durable."""
         with writing(self._folder):
             if len(self._made) > SYNCS_MAX:
                 os.sync()
@@ -81,38 +83,39 @@ class Publication:
                 sync_directory(folder)
 
     def settle(self) -> None:
-        """Makes everything final."""
+        """Makes the changes final by discarding the rollback information."""
         self._published.clear()
         self._made.clear()
         self._replaced.clear()
 
     def undo(self) -> None:
-        """Removes what was published, and moves the earlier output back."""
+        """Removes the published files, and restores the earlier output."""
         manifest = self._in(OUTPUT_MANIFEST)
-        some = [path for path in reversed(self._published) if path != manifest]
-        for path in (*some, *(path for path in self._published if path == manifest)):  # last: it lists what is ours
+        other_files = [path for path in reversed(self._published) if path != manifest]
+        # Remove the manifest last, because it proves which files belong to mrcore.
+        for path in (*other_files, *(path for path in self._published if path == manifest)):
             with contextlib.suppress(OSError):
                 os.unlink(path)
-        for folder in reversed(self._made):
+        for directory in reversed(self._made):
             with contextlib.suppress(OSError):
-                os.rmdir(folder)
-        while self._replaced:  # the manifest first
-            name, aside = self._replaced.pop()
+                os.rmdir(directory)
+        while self._replaced:  # reverse order restores the manifest first
+            name, backup_name = self._replaced.pop()
             with contextlib.suppress(OSError):
                 os.makedirs(os.path.dirname(self._in(name)), exist_ok=True)
-                os.rename(os.path.join(self._work, aside), self._in(name))
+                os.rename(os.path.join(self._work, backup_name), self._in(name))
         self._published.clear()
 
-    # ---- folders ------------------------------------------------------------------------------
+    # ---- subdirectories-----------------------------------------------------------------------
 
     @staticmethod
     def moves(files: Iterable[tuple[bytes, bytes]]) -> bytes:
-        """Returns the text for the file :data:`MOVES`: what will be published, and under which name."""
+        """Returns the content of the :data:`MOVES` file, which lists each staged file with its final name."""
         names = [(os.fsdecode(os.path.basename(source)), os.fsdecode(name)) for source, name in files]
         return json.dumps(names).encode()
 
     def take_back(self) -> None:
-        """Moves back what an interrupted job had published in folders, as the file :data:`MOVES` says."""
+        """Moves the files that an interrupted commit listed in :data:`MOVES` back into the work directory."""
         moves = os.path.join(self._work, MOVES)
         if not os.path.lexists(moves):
             return
@@ -130,19 +133,20 @@ class Publication:
     def _in(self, name: bytes) -> bytes:
         return os.path.join(self._folder, name)
 
-    def _make(self, folder: bytes) -> None:
-        if parent := os.path.dirname(folder):
+    def _make(self, subdirectory: bytes) -> None:
+        """Creates a subdirectory of the output and its missing parents, and records them for :meth:`undo`."""
+        if parent := os.path.dirname(subdirectory):
             self._make(parent)
-        path = self._in(folder)
+        path = self._in(subdirectory)
         with writing(path):
             try:
                 os.mkdir(path)
                 self._made.append(path)
             except FileExistsError:
-                self._check_folders(os.path.join(folder, b""))
+                self._check_folders(os.path.join(subdirectory, b""))
 
     def _check_folders(self, name: bytes) -> None:
-        """Refuses to go through a link, which may lead to files of others."""
+        """Raises OutputExistsError if a parent of ``name`` is not a real directory: a link could lead elsewhere."""
         while name := os.path.dirname(name):
             path = self._in(name)
             if os.path.lexists(path) and not stat.S_ISDIR(os.lstat(path).st_mode):

@@ -22,17 +22,17 @@ _ACL = "system.posix_acl_access"
 
 
 class ReplacingSink(FileSink):
-    """A file that needs no permission to overwrite, except that of the file system."""
+    """A file sink that always overwrites, provided that the existing file is writable."""
 
     def __init__(self, path: bytes, spelling: Spelling) -> None:
         super().__init__(path, overwrite=True, spelling=spelling)
 
     def files(self) -> dict[FileId, bytes]:
-        """Returns none: the old file is untouched until the commit, when all input has been read."""
+        """Returns no files: the output may be an input, since it is replaced only after all input is read."""
         return {}
 
     def create(self) -> None:
-        """Makes the hidden file. If it will replace another, only its owner can read it until the commit."""
+        """Creates the temporary file. If it will replace a file, only its owner can read it until the commit."""
         if os.path.isfile(self.path):
             with writing(self.path):
                 if not os.access(self.path, os.W_OK):  # a rename would succeed, although the file is protected
@@ -43,25 +43,25 @@ class ReplacingSink(FileSink):
     def commit(
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
     ) -> tuple[bytes, ...]:
-        """Gives the file the permissions of the one that it replaces, and renames it into place."""
+        """Copies the permissions of the file being replaced, and renames the new file into place."""
         with writing(self.path), contextlib.suppress(FileNotFoundError):
             _copy_permissions(self.path, self._fd)
         return super().commit(job, identity, skipped)
 
 
 def _copy_permissions(path: bytes, fd: int) -> None:
-    """Copies the mode and the access control list, and owner and group as far as this user may set them."""
+    """Copies the mode and ACL of ``path`` to ``fd``, and also the owner and group if this user may set them."""
     old = os.stat(path)
     for owner in (old.st_uid, -1):
         with contextlib.suppress(OSError):
             os.fchown(fd, owner, old.st_gid)
             break
-    with contextlib.suppress(OSError):  # the directory's default list may grant more than the old file did
+    with contextlib.suppress(OSError):  # an ACL inherited from the directory may grant more than the old file did
         os.removexattr(fd, _ACL)
     with contextlib.suppress(OSError):
         os.setxattr(fd, _ACL, os.getxattr(path, _ACL))
     mode = stat.S_IMODE(old.st_mode) & ~(stat.S_ISUID | stat.S_ISGID)
-    if os.fstat(fd).st_gid != old.st_gid:  # another group gets no more than everybody had
+    if os.fstat(fd).st_gid != old.st_gid:  # a different group must not get more access than other users had
         mode &= ~stat.S_IRWXG | (mode & stat.S_IRWXO) << 3
     with contextlib.suppress(PermissionError):  # file systems such as FAT have no modes
         os.fchmod(fd, mode)
