@@ -452,11 +452,11 @@ def files_beside(
     skipped: Skipped | None,
 ) -> dict[bytes, bytes]:
     """Returns the contents of an output's metadata files by name: identity, skipped rows and, last, manifest."""
-    entries = [
-        {"file": name, "records": part.records_out, "bytes": part.bytes_out, "xxh3": part.check}
-        | ({"types": part.types} if part.types else {})
-        for name, part in named_parts
-    ]
+    entries: list[dict[str, object]] = []
+    for name, part in named_parts:
+        entries.append({"file": name, "records": part.records_out, "bytes": part.bytes_out, "xxh3": part.check})
+        if part.types:
+            entries[-1]["types"] = part.types
     version = version_of(
         ending, [name for name, _ in named_parts], [kind for _, part in named_parts for kind in part.types]
     )

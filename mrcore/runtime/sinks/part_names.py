@@ -13,10 +13,11 @@ if TYPE_CHECKING:
 
 def with_names(parts: Iterable[TaskResult], ending: str) -> list[tuple[str, TaskResult]]:
     """Returns ``(name, part)`` pairs, ordered by directory and task. The parts of a corpus job keep their own names."""
-    found = sorted(parts, key=lambda part: (part.folder, part.task))
-    folders = itertools.groupby(found, lambda part: part.folder)
-    return [
-        (f"{folder}part-{number:05d}{ending}" if folder[-1:] in ("", "/") else folder, part)
-        for folder, some in folders
-        for number, part in enumerate(some)
-    ]
+    sorted_parts = sorted(parts, key=lambda part: (part.folder, part.task))
+    named_parts: list[tuple[str, TaskResult]] = []
+    for prefix, group in itertools.groupby(sorted_parts, lambda part: part.folder):
+        is_directory = prefix[-1:] in ("", "/")  # otherwise it is the complete file name
+        for number, part in enumerate(group):
+            name = f"{prefix}part-{number:05d}{ending}" if is_directory else prefix
+            named_parts.append((name, part))
+    return named_parts

@@ -79,8 +79,10 @@ class Publication:
         with writing(self._folder):
             if len(self._made) > SYNCS_MAX:
                 os.sync()
-            for folder in (*(self._made if len(self._made) <= SYNCS_MAX else ()), self._folder):
-                sync_directory(folder)
+            else:
+                for directory in self._made:
+                    sync_directory(directory)
+            sync_directory(self._folder)
 
     def settle(self) -> None:
         """Makes the changes final by discarding the rollback information."""
