@@ -1,6 +1,7 @@
-"""The operation ``text.tokens``: the words or n-grams of each string of a column, as a list in JSON.
+"""The ``text.tokens`` operation, which returns the words or n-grams of each string as a JSON array.
 
-A string goes through the kernels that :mod:`mrcore.engine.text.keys` chains for a file, but in one piece.
+Each string passes through the chain of kernels that :mod:`mrcore.engine.text.keys` uses for files (tokenizer, stop word
+filter, n-grams), but as a whole instead of in blocks.
 """
 from libc.string cimport memchr
 
@@ -26,25 +27,30 @@ cdef extern from "values/mr_lines.h" nogil:
     size_t mr_lines_json_size(_c.mr_type type, mr_string text)
 
 cdef enum:
+    # The stages of the chain; each has its own output buffer.
     UNICODE = 0
     STOP = 1
     NGRAMS = 2
-    ROOM_MIN = 65536
-    ESCAPE_MAX = 6  # bytes of JSON for a byte of text
+    BUFFER_BYTES_MIN = 65536
+    ESCAPE_MAX = 6  # the maximum size of one byte of text after JSON escaping
 
 
 cdef class Tokens(Function):
-    """Finds the tokens of strings.
+    """Splits each string into tokens.
 
-    The arguments are the fields of :class:`mrcore.engine.spec.KeyExtraction`. ``lower`` may be ``FOLD_DOTTED_I``. The
-    stop words are folded already, except for that; they are the lines of a text that has a character for each byte.
-    With a pattern, ``find`` is its :func:`mrcore.engine.text.regex.token_finder`.
+    The arguments are the fields of :class:`mrcore.engine.spec.KeyExtraction`, with these differences.
+
+    Args:
+        lower: may also be ``FOLD_DOTTED_I``.
+        stop_words: one word per line, with the bytes decoded as Latin-1. They are already case-folded, except for the
+            dotted I.
+        find: if the tokenizer is a pattern, its :func:`mrcore.engine.text.regex.token_finder`; otherwise None.
     """
 
-    cdef object find, found
+    cdef object find, pattern_tokens
     cdef UnicodeExpander unicode
     cdef StopExpander stop
-    cdef bint has_find, has_stop, is_unicode, marks
+    cdef bint has_find, has_stop, is_unicode, marks_lines
     cdef mr_ngrams_rule rule
     cdef _c.mr_tokenize_fn lines
     cdef list pages
@@ -57,34 +63,35 @@ cdef class Tokens(Function):
         self.has_find = find is not None
         self.is_unicode = tokenizer == "unicode"
         self.find = find
-        self.marks = n_max > 1 and not cross_lines
+        self.marks_lines = n_max > 1 and not cross_lines
         self.rule.n_min = n_min
         self.rule.n_max = n_max
-        self.rule.newlines_break = 2 * self.marks
+        self.rule.newlines_break = 2 * self.marks_lines
         if self.is_unicode:
-            self.unicode = UnicodeExpander(lower, self.marks)
+            self.unicode = UnicodeExpander(lower, self.marks_lines)
         words = stop_words.encode("latin-1").split(b"\n")
         if lower == MR_FOLD_DOTTED_I:
             words = [with_plain_i(word, matches_str) for word in words]
         if not (self.has_find or self.is_unicode):
-            self.stop = StopExpander(tokenizer, words, lower, self.marks)
+            self.stop = StopExpander(tokenizer, words, lower, self.marks_lines)
         elif stop_words:
             self.stop = StopExpander("lines", words)
         self.has_stop = self.stop is not None
         self.lines = dispatch().tokenize[<int>TOKENIZERS.index("lines")]
         self.pages = [None] * 3
         for stage in range(3):
-            self.enlarge(stage, ROOM_MIN)
+            self.enlarge(stage, BUFFER_BYTES_MIN)
 
-    cdef int enlarge(self, int stage, size_t room) except -1:
-        cdef Pages pages = Pages(room)
+    cdef int enlarge(self, int stage, size_t capacity) except -1:
+        """Replaces a stage's output buffer with an empty one of ``capacity`` bytes."""
+        cdef Pages pages = Pages(capacity)
         self.out[stage] = <uint8_t *>pages.address
         self.pages[stage] = pages
-        self.room[stage] = room
+        self.room[stage] = capacity
         return 0
 
     cdef mr_status expand(self, int stage, mr_string *text) noexcept nogil:
-        """Replaces a text by what a kernel makes of it."""
+        """Runs one stage on ``text``, and points ``text`` at the output. Retries with a larger buffer if needed."""
         cdef size_t consumed = 0
         cdef size_t written = 0
         cdef size_t want = 0
@@ -106,19 +113,20 @@ cdef class Tokens(Function):
             with gil:
                 try:
                     check_room(self.room[stage])
-                    self.enlarge(stage, max(2 * self.room[stage], text.size + ROOM_MIN))
+                    self.enlarge(stage, max(2 * self.room[stage], text.size + BUFFER_BYTES_MIN))
                 except BaseException as error:
                     self.error = error
                     return _c.MR_CORRUPT
 
     cdef mr_status match(self, mr_string *text) noexcept with gil:
-        cdef bytes found
+        """Tokenizes ``text`` with the pattern, and points ``text`` at the LF-terminated tokens."""
+        cdef bytes tokens
         try:
-            self.found = self.find((<const char *>text.at)[:text.size])
-            self.found.decode()  # a pattern for bytes may have cut a character
-            found = <bytes?>self.found
-            text.at = found
-            text.size = len(found)
+            self.pattern_tokens = self.find((<const char *>text.at)[:text.size])
+            self.pattern_tokens.decode()  # raises if a bytes pattern has split a character
+            tokens = <bytes?>self.pattern_tokens
+            text.at = tokens
+            text.size = len(tokens)
         except UnicodeDecodeError:
             self.error = UsageError(CUT_CHARACTER)
             return _c.MR_CORRUPT
@@ -130,12 +138,13 @@ cdef class Tokens(Function):
     cdef mr_status run(
         self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
     ) noexcept nogil:
+        """Sets each row of ``out`` to the JSON array of the tokens of the string in ``a``."""
         cdef size_t row
         cdef mr_string lines
         cdef mr_status status = _c.MR_OK
         out.nulls = 0
         for row in range(rows):
-            lines = a.strings[row]  # of a null, the empty string
+            lines = a.strings[row]  # empty for a null
             if self.has_find:
                 status = self.match(&lines)
             elif self.is_unicode:
@@ -155,35 +164,41 @@ cdef class Tokens(Function):
         return status
 
 
-cdef mr_status put_list(mr_string lines, mr_arena *text, mr_string *made) noexcept nogil:
-    """Writes the lines of a text, each of which ends with an LF, as an array."""
-    cdef size_t most = ESCAPE_MAX * lines.size + 2
+cdef mr_status put_list(mr_string lines, mr_arena *text, mr_string *result) noexcept nogil:
+    """Appends LF-terminated lines to the arena ``text`` as a JSON array of strings, and points ``result`` at it."""
+    cdef size_t size_bound = ESCAPE_MAX * lines.size + 2
     cdef const uint8_t *end = lines.at + lines.size
-    cdef uint8_t *at
+    cdef uint8_t *cursor
     cdef mr_string token
-    if text.room - text.used < most:  # an LF counts two bytes here, and takes three as quotes and a comma
-        most = mr_lines_json_size(_c.MR_TYPE_STRING, lines) + lines.size
-    if text.room - text.used < most:
-        text.used += most
+    if text.room - text.used < size_bound:
+        # Use a tighter bound. An escaped LF counts as two bytes, but becomes three: two quotes and a comma.
+        size_bound = mr_lines_json_size(_c.MR_TYPE_STRING, lines) + lines.size
+    if text.room - text.used < size_bound:
+        text.used += size_bound
         return _c.MR_NEED_ROOM
-    at = text.at + text.used
+    cursor = text.at + text.used
     token.at = lines.at
-    made.at = at
-    at[0] = b"["
-    at += 1
+    result.at = cursor
+    cursor[0] = b"["
+    cursor += 1
     while token.at < end:
         token.size = <const uint8_t *>memchr(token.at, b"\n", end - token.at) - token.at
-        at = mr_lines_put_json(at, _c.MR_TYPE_STRING, token)
-        at[0] = b","
-        at += 1
+        cursor = mr_lines_put_json(cursor, _c.MR_TYPE_STRING, token)
+        cursor[0] = b","
+        cursor += 1
         token.at += token.size + 1
-    at -= lines.size > 0
-    at[0] = b"]"
-    made.size = at + 1 - made.at
-    text.used += made.size
+    # Overwrite the trailing comma, if any.
+    cursor -= lines.size > 0
+    cursor[0] = b"]"
+    result.size = cursor + 1 - result.at
+    text.used += result.size
     return _c.MR_OK
 
 
 def with_plain_i(bytes word, bint matches_str):
-    """Returns a folded stop word with ``i`` for what ``str.lower``, or else the Unicode tokenizer, made of U+0130."""
+    """Returns a case-folded stop word with the dotted capital I (U+0130) replaced by a plain ``i``.
+
+    With ``matches_str`` the word was folded by ``str.lower``, which turns U+0130 into two characters. Otherwise it was
+    folded by the Unicode tokenizer, which leaves U+0130 unchanged.
+    """
     return word.replace(("i\u0307" if matches_str else "\u0130").encode(), b"i")

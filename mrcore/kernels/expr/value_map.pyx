@@ -1,4 +1,4 @@
-"""Replaces the values that a dictionary has as keys; see :mod:`mrcore.engine.operators.value_maps`."""
+"""Replaces a column's values by lookup in a hash table; see :mod:`mrcore.engine.operators.value_maps`."""
 from libc.string cimport memcmp, memcpy
 
 from mrcore.kernels.base._c cimport (
@@ -9,28 +9,28 @@ from mrcore.kernels.expr.function cimport Function
 from mrcore.kernels.values cimport _c
 
 cdef enum:
-    SLOTS_A_KEY = 4  # at least; most rows that have no key then find an empty slot at once
+    SLOTS_PER_KEY = 4  # a minimum; most lookups of an absent key then hit an empty slot at once
 
 cdef uint64_t GOLDEN_RATIO = 0x9E3779B97F4A7C15  # spreads consecutive ints over the slots
 
 
-cdef struct cell:
+cdef struct Scalar:
     uint64_t number
     mr_string text  # empty for numbers
 
 
 cdef struct entry:
-    cell key
-    cell value
-    bint is_null  # of the value
+    Scalar key
+    Scalar value
+    bint is_null  # whether the value is null
 
 
 cdef class ValueMap(Function):
-    """Gives the value of a row's first column in a dictionary, or else its second column.
+    """Looks up the first argument in a mapping, and returns the second argument for rows that are not found.
 
     Args:
-        mapping: the keys are ints or bytes; the values are ints, floats, bytes or None. Ints stand for bools, times
-            and decimals too.
+        mapping: the keys are ints or bytes; the values are ints, floats, bytes or None. Bools, times and decimals are
+            represented as ints.
     """
 
     cdef dict mapping  # keeps the text alive
@@ -44,8 +44,8 @@ cdef class ValueMap(Function):
     def __init__(self, dict mapping not None):
         cdef size_t index
         cdef size_t slot
-        cdef unsigned bits = (SLOTS_A_KEY * len(mapping) + 1).bit_length()
-        self.is_cached = False  # a null gives the second column
+        cdef unsigned bits = (SLOTS_PER_KEY * len(mapping) + 1).bit_length()
+        self.is_cached = False  # a null key gives the second argument, which need not be null
         self.mapping = dict(mapping)
         self.mask = (<size_t>1 << bits) - 1
         self.shift = 64 - bits
@@ -54,14 +54,14 @@ cdef class ValueMap(Function):
         self.entries = <entry *><uint8_t *>self.entry_memory
         self.slots = <uint32_t *><uint8_t *>self.slot_memory
         for index, (key, value) in enumerate(self.mapping.items()):
-            self.entries[index].key = cell_of(key)
-            self.entries[index].value = cell_of(value)
+            self.entries[index].key = scalar_of(key)
+            self.entries[index].value = scalar_of(value)
             self.entries[index].is_null = value is None
             slot = self.slot_of(self.entries[index].key)
             self.slots[slot] = <uint32_t>index + 1
 
-    cdef inline size_t slot_of(self, cell key) noexcept nogil:
-        """Returns the slot of a key, or the empty one where it would be."""
+    cdef inline size_t slot_of(self, Scalar key) noexcept nogil:
+        """Returns the slot that holds ``key``, or the empty slot where it would be inserted."""
         cdef uint64_t hashed = mr_hash_xxh3(key.text.at, key.text.size, 0) if key.text.size else key.number
         cdef size_t slot = hashed * GOLDEN_RATIO >> self.shift
         while self.slots[slot] and not is_equal(&self.entries[self.slots[slot] - 1].key, &key):
@@ -73,16 +73,16 @@ cdef class ValueMap(Function):
     ) noexcept nogil:
         cdef bint gives_text = _c.mr_type_is_text(out.type)
         cdef uint32_t index
-        cdef cell value
+        cdef Scalar value
         cdef size_t row
         out.nulls = 0
         for row in range(rows):
-            index = 0 if a.nulls and a.null[row] else self.slots[self.slot_of(cell_at(a, row))]
+            index = 0 if a.nulls and a.null[row] else self.slots[self.slot_of(scalar_at(a, row))]
             if index:
                 value = self.entries[index - 1].value
                 out.null[row] = self.entries[index - 1].is_null
             else:
-                value = cell_at(b, row)
+                value = scalar_at(b, row)
                 out.null[row] = b.nulls and b.null[row]
             out.nulls += out.null[row]
             if gives_text:
@@ -92,8 +92,9 @@ cdef class ValueMap(Function):
         return MR_OK
 
 
-cdef cell cell_of(value) except *:
-    cdef cell result
+cdef Scalar scalar_of(value) except *:
+    """Converts a Python int, float, bytes or None to a ``Scalar``. Bytes are referenced, not copied."""
+    cdef Scalar result
     cdef double real
     result.number = 0
     result.text.at = <const uint8_t *>""
@@ -109,8 +110,8 @@ cdef cell cell_of(value) except *:
     return result
 
 
-cdef inline cell cell_at(const mr_column *column, size_t row) noexcept nogil:
-    cdef cell result
+cdef inline Scalar scalar_at(const mr_column *column, size_t row) noexcept nogil:
+    cdef Scalar result
     if _c.mr_type_is_text(column.type):
         result.number = 0
         result.text = column.strings[row]
@@ -121,7 +122,7 @@ cdef inline cell cell_at(const mr_column *column, size_t row) noexcept nogil:
     return result
 
 
-cdef inline bint is_equal(const cell *a, const cell *b) noexcept nogil:
+cdef inline bint is_equal(const Scalar *a, const Scalar *b) noexcept nogil:
     if a.number != b.number or a.text.size != b.text.size:
         return False
     return not a.text.size or not memcmp(a.text.at, b.text.at, a.text.size)

@@ -13,14 +13,14 @@ from mrcore.kernels.values.columns cimport Columns
 
 cdef enum:
     ROWS_MAX = 1024  # MR_BATCH
-    TEXT_MAX = 256 << 10  # a batch ends with the row that brings its strings to so many bytes
-    ALL_TEXT_MAX = 4 << 20  # or those of all partitions, about
+    TEXT_MAX = 256 << 10  # a batch ends with the row that brings its strings to this many bytes
+    ALL_TEXT_MAX = 4 << 20  # approximate limit on the buffered strings of all partitions together
     PARTITIONS_MAX = 256
     VALUE_BYTES = 8
 
 
 cdef class Pending:
-    """The rows of one partition that are not yet a batch."""
+    """The buffered rows of one partition that have not been encoded yet."""
 
     cdef Pages memory
     cdef mr_chunk *chunks
@@ -34,18 +34,18 @@ cdef class Pending:
 
 
 cdef class BatchEncoder:
-    """Collects the rows of each partition into full batches. Where they end depends only on the rows.
+    """Buffers rows by partition, and encodes each full batch. Batch boundaries depend only on the rows.
 
-    Each partition that has rows holds 9 KiB for each column, and its strings.
+    Each non-empty partition uses 9 KiB per column, plus its strings.
 
     Args:
-        types: of the columns.
-        take: called with the partition, the number of rows and the bytes of each batch, which it must copy.
-        by: indices of the columns whose values decide the partition of a row.
+        types: the column types.
+        take: called with the partition, row count and bytes of each encoded batch. It must copy the bytes.
+        by: the indexes of the columns that are hashed to choose a row's partition.
 
     Attributes:
-        rows: how many were added.
-        raw_bytes: 8 for each value, and the bytes of the strings.
+        rows: the number of rows added.
+        raw_bytes: their size before encoding: 8 bytes per value, plus the string data.
     """
 
     cdef tuple types, by
@@ -78,13 +78,16 @@ cdef class BatchEncoder:
             self.scatter_by_hash(columns)
 
     def add_to(self, Columns columns not None, bytes partitions not None):
-        """Appends each row to the partition that its byte names."""
+        """Appends row i to partition ``partitions[i]``."""
         self.check(columns)
         if <size_t>len(partitions) != columns.rows:
-            raise ValueError(f"{len(partitions)} partitions for {columns.rows} rows")
+            raise ValueError(
+                f"expected one partition number per row, got {len(partitions)} for {columns.rows} rows"
+            )
         self.scatter(columns, partitions)
 
     cdef int scatter_by_hash(self, Columns columns) except -1:
+        """Appends each row to the partition chosen by the hash of its key columns."""
         cdef uint64_t hashes[ROWS_MAX]
         cdef uint8_t partitions[ROWS_MAX]
         cdef size_t row, column
@@ -97,6 +100,7 @@ cdef class BatchEncoder:
         return self.scatter(columns, partitions)
 
     cdef int scatter(self, Columns columns, const uint8_t *partitions) except -1:
+        """Groups the rows by ``partitions[row]``, and appends each group to its partition."""
         cdef uint32_t ends[PARTITIONS_MAX + 1]
         cdef size_t row, partition
         cdef size_t start = 0
@@ -104,7 +108,7 @@ cdef class BatchEncoder:
         memset(ends, 0, sizeof(ends))
         for row in range(columns.rows):  # a counting sort
             if partitions[row] >= count:
-                raise ValueError(f"partition {partitions[row]} of {count}")
+                raise ValueError(f"partition {partitions[row]} is out of range: there are {count} partitions")
             ends[partitions[row] + 1] += 1
         for partition in range(count):
             ends[partition + 1] += ends[partition]
@@ -128,41 +132,44 @@ cdef class BatchEncoder:
         return 0
 
     cdef int append(self, Columns columns, size_t partition, const uint16_t *rows, size_t count) except -1:
+        """Copies the rows with the given indexes to a partition's buffer, encoding a batch whenever it fills up."""
         cdef Pending pending
         cdef Scratch text
-        cdef size_t some, column, size
+        cdef size_t to_copy, column, size
         if not count:
             return 0
         if self.pending[partition] is None:
             self.pending[partition] = Pending(columns.count)
         pending = self.pending[partition]
         while count:
-            some = min(count, ROWS_MAX - pending.rows)
-            size = text_size(columns, rows, some)
+            to_copy = min(count, ROWS_MAX - pending.rows)
+            size = text_size(columns, rows, to_copy)
             if pending.text_size + size >= self.text_max:
-                some = 0
+                # Stop at the row that reaches the limit on string data.
+                to_copy = 0
                 size = 0
                 while pending.text_size + size < self.text_max:
-                    size += text_size(columns, rows + some, 1)
-                    some += 1
+                    size += text_size(columns, rows + to_copy, 1)
+                    to_copy += 1
             for column in range(columns.count):
                 if _c.mr_type_is_text(columns.column[column].type):
                     text = pending.texts[column]
                     text.used = pending.chunks[column].text_size
-                    text.reserve(_c.mr_chunk_text_size(&columns.column[column], rows, some))
+                    text.reserve(_c.mr_chunk_text_size(&columns.column[column], rows, to_copy))
                     pending.chunks[column].text = text.bytes
-                _c.mr_chunk_append(&pending.chunks[column], pending.rows, &columns.column[column], rows, some)
-            pending.rows += some
+                _c.mr_chunk_append(&pending.chunks[column], pending.rows, &columns.column[column], rows, to_copy)
+            pending.rows += to_copy
             pending.text_size += size
-            self.rows += some
-            self.raw_bytes += some * columns.count * VALUE_BYTES + size
-            rows += some
-            count -= some
+            self.rows += to_copy
+            self.raw_bytes += to_copy * columns.count * VALUE_BYTES + size
+            rows += to_copy
+            count -= to_copy
             if pending.rows == ROWS_MAX or pending.text_size >= self.text_max:
                 self.encode(pending, partition)
         return 0
 
     cdef int encode(self, Pending pending, size_t partition) except -1:
+        """Encodes a partition's buffered rows as one batch, passes it to ``take``, and empties the buffer."""
         cdef size_t column
         cdef size_t count = len(self.types)
         cdef size_t rows = pending.rows
@@ -177,7 +184,8 @@ cdef class BatchEncoder:
         for column in range(count):
             size += _c.mr_chunk_encode(&pending.chunks[column], rows, column, out + size)
             memcpy(out + column * sizeof(uint64_t), &size, sizeof(uint64_t))
-        if pending.text_size > 2 * self.text_max and len(self.pending) > 1:  # or each partition keeps its longest row
+        # Free oversized buffers, or every partition would keep enough memory for its longest row.
+        if pending.text_size > 2 * self.text_max and len(self.pending) > 1:
             pending.texts = [Scratch() for _ in range(count)]
         pending.rows = 0
         pending.text_size = 0
@@ -186,12 +194,14 @@ cdef class BatchEncoder:
 
 
 cdef size_t text_size(Columns columns, const uint16_t *rows, size_t count) noexcept:
+    """Returns the total size of the strings in the given rows."""
     cdef size_t column, size = 0
     for column in range(columns.count):
         size += _c.mr_chunk_text_size(&columns.column[column], rows, count)
     return size
 
 
+# The arguments of decode_batch().
 cdef struct Decoding:
     const uint8_t *data
     size_t size, rows, stored, count
@@ -201,28 +211,33 @@ cdef struct Decoding:
 
 
 cdef _c.mr_status decode_batch(void *context) noexcept nogil:
+    """Decodes the requested columns of the batch that a ``Decoding`` struct describes."""
     cdef Decoding *batch = <Decoding *>context
     cdef uint64_t start, end
-    cdef size_t at, column, first = batch.stored * sizeof(uint64_t)
-    if batch.size < first:
+    cdef size_t index, column, header_size = batch.stored * sizeof(uint64_t)
+    if batch.size < header_size:
         return _c.MR_CORRUPT
-    for at in range(batch.count):
-        column = batch.wanted[at]
-        start = first
+    for index in range(batch.count):
+        column = batch.wanted[index]
+        start = header_size
         if column:
             memcpy(&start, batch.data + (column - 1) * sizeof(uint64_t), sizeof(uint64_t))
         memcpy(&end, batch.data + column * sizeof(uint64_t), sizeof(uint64_t))
-        if not first <= start <= end <= batch.size or _c.mr_chunk_decode(
-            batch.data + start, end - start, batch.rows, column, &batch.columns[at], batch.text + start
+        if not header_size <= start <= end <= batch.size or _c.mr_chunk_decode(
+            batch.data + start, end - start, batch.rows, column, &batch.columns[index], batch.text + start
         ):
             return _c.MR_CORRUPT
     return _c.MR_OK
 
 
 cdef class BatchDecoder:
-    """Fills ``columns`` from batches of ``stored`` columns, of which it touches only those with the indices ``wanted``.
+    """Decodes selected columns of encoded batches, without reading the other columns.
 
-    With ``is_numbered``, ``columns`` ends with one more column, of ints, which :meth:`number` fills.
+    Args:
+        columns: receives the decoded values.
+        stored: the number of columns in an encoded batch.
+        wanted: the indexes of the columns to decode.
+        is_numbered: whether ``columns`` ends with an extra int column for row numbers, which :meth:`number` fills.
     """
 
     cdef Columns columns
@@ -233,9 +248,13 @@ cdef class BatchDecoder:
     def __init__(self, Columns columns not None, size_t stored, wanted, bint is_numbered=False):
         self.count = len(wanted)
         if is_numbered and columns.types[-1:] != ("int",):
-            raise ValueError(f"no column for numbers among {columns.types}")
+            raise ValueError(
+                f"is_numbered needs a last column of type int for row numbers, got {columns.types}"
+            )
         if self.count + is_numbered != columns.count or (wanted and not 0 <= min(wanted) <= max(wanted) < stored):
-            raise ValueError(f"columns {wanted} of {stored}, for {columns.count}")
+            raise ValueError(
+                f"cannot decode columns {wanted} of {stored} stored columns into {columns.count} output columns"
+            )
         guard_install()
         self.columns = columns
         self.stored = stored
@@ -243,10 +262,15 @@ cdef class BatchDecoder:
         self.text = Pages(1)
 
     def decode(self, const uint8_t[::1] data not None, size_t start, size_t stop, size_t rows):
-        """Decodes the batch in ``data[start:stop]``, which may be mapped. Returns False if it is damaged or gone."""
+        """Decodes the batch in ``data[start:stop]``, which may be memory-mapped.
+
+        Returns False if the batch is corrupt, or its mapped pages can no longer be read.
+        """
         cdef Decoding batch
         if not start <= stop <= <size_t>data.shape[0] or not data.shape[0] or rows > ROWS_MAX:
-            raise ValueError(f"{rows} rows in bytes {start} to {stop} of {data.shape[0]}")
+            raise ValueError(
+                f"invalid batch: {rows} rows in bytes {start} to {stop} of a buffer of {data.shape[0]} bytes"
+            )
         self.columns.rows = 0
         if stop - start > self.text.size:
             self.text.reserve(max(stop - start, 2 * self.text.size))
@@ -261,10 +285,10 @@ cdef class BatchDecoder:
         return True
 
     def number(self, uint64_t first):
-        """Numbers the rows of the last batch from ``first`` on."""
+        """Fills the row number column of the last decoded batch, counting up from ``first``."""
         cdef size_t row
         if self.count == self.columns.count:
-            raise ValueError("no column for numbers")
+            raise ValueError("the decoder has no column for row numbers: create it with is_numbered=True")
         cdef _c.mr_column *column = &self.columns.column[self.count]
         column.nulls = 0
         column.dictionary = NULL

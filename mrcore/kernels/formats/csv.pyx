@@ -8,17 +8,17 @@ from mrcore.kernels.formats cimport _c
 from mrcore.kernels.values._c cimport mr_is_missing
 from mrcore.kernels.values.columns cimport Columns, TextReader
 
-# What is wrong with a row, by the number in mr_csv.h.
+# The names of the row errors, indexed by mr_csv_fault.
 FAULTS = ("", "few fields", "many fields", "bare quote", "after quote", "open quote", "other type", "too large",
           "zeros first", "not utf-8", "unnamed")
-# What is worth telling, likewise.
+# The names of the non-fatal irregularities to report to the user, in the order of mr_csv.h.
 FINDINGS = ("empty rows", "headers", "comments", "markers", "respelled")
-# Bits of a column's ``guessed``.
+# Flags for a column's entry in ``guessed``; see mr_csv.h.
 GUESSED = 1
 GAPS = 2
 SHORTEST = 4
 EXACT = 8
-# Bits of what a value is; see mr_csv_classify().
+# Flags that classify a value for schema inference; see mr_csv_classify().
 IS_INT, IS_FLOAT, IS_NOT_FINITE, IS_MISSING, IS_TEXT, IS_CODE, IS_PADDED, IS_LONG = [1 << bit for bit in range(8)]
 cdef enum:
     EXAMPLES_MAX = 8
@@ -30,26 +30,26 @@ def is_missing(bytes text not None):
     return bool(mr_is_missing(mr_string(<const uint8_t *><const char *>text, len(text))))
 
 
-cdef uint8_t byte_of(bytes given):
-    return given[0] if given else 0
+cdef uint8_t byte_of(bytes option):
+    """Returns the first byte of ``option``, or 0 if it is empty."""
+    return option[0] if option else 0
 
 
 cdef class CsvReader(TextReader):
-    """Reads rows of CSV.
+    """Parses CSV text into batches of columns.
 
     Args:
-        columns: takes the values of the wanted columns.
-        fields: number of fields of each row.
-        wanted: for each column, the index of its field; None if the rows lack it, so that it is null.
-        guessed: for each column, whether its type was guessed, so that 007 is not taken for a number; or these bits
-            of ``csrc/formats/mr_csv.h``: GUESSED, GAPS, SHORTEST and EXACT.
-        separators: for each column, the decimal separator of its numbers, followed by that of thousands if there is
-            one; none: all numbers are plain.
+        columns: receives the values of the requested columns.
+        fields: the number of fields in each row.
+        wanted: for each column, the index of its field, or None for a column that is absent and read as null.
+        guessed: for each column, whether its type was inferred, in which case 007 is not accepted as a number; or a
+            combination of the flags GUESSED, GAPS, SHORTEST and EXACT of ``csrc/formats/mr_csv.h``.
+        separators: for each column, its decimal separator, optionally followed by its thousands separator. If empty,
+            all numbers have the default format.
         delimiter: one byte.
-        quote: one byte, or empty if no byte quotes.
-        nulls: texts that stand for null if they are not quoted. A field without bytes is always null.
-        escape, comment: one byte each, or empty; these and the other arguments are those of
-            ``mr_csv_dialect``.
+        quote: one byte, or empty to disable quoting.
+        nulls: texts that mean null unless they are quoted. An empty field is always null.
+        escape, comment: one byte each, or empty. These and the remaining arguments are fields of ``mr_csv_dialect``.
     """
 
     cdef _c.mr_csv csv
@@ -72,14 +72,17 @@ cdef class CsvReader(TextReader):
         if not 1 <= fields <= 1 << 20 or len(wanted) != count or any(not 0 <= one < fields for one in present):
             raise ValueError(f"columns {wanted} of {fields} fields")
         if leading >= fields or trailing > 1 << 20:
-            raise ValueError(f"{leading} leading and {trailing} trailing fields of {fields}")
+            raise ValueError(
+                f"too many leading ({leading}) or trailing ({trailing}) fields for rows of {fields} fields"
+            )
         memset(&self.csv, 0, sizeof(_c.mr_csv))
         self.header = header
         self.csv.dialect = _c.mr_csv_dialect(
             byte_of(escape), byte_of(comment), lazy_quotes, skip_spaces, keeps_rows, drop_empty, False, leading,
             trailing, mr_string(<const uint8_t *><const char *>header, len(header)))
         super().__init__(columns)
-        self.nulls = [each for each in nulls if each]
+        self.nulls = [marker for marker in nulls if marker]
+        # One buffer holds the null markers, then each column's field index, flags and separators.
         self.settings = bytearray(
             len(self.nulls) * sizeof(mr_string) + count * (sizeof(uint32_t) + 1 + sizeof(_c.mr_csv_separators)) + 1)
         null = <mr_string *><uint8_t *>self.settings
@@ -117,17 +120,17 @@ cdef class CsvReader(TextReader):
         self.csv.masks = <uint64_t *><uint8_t *>self.masks
 
     def begin(self, const uint8_t[::1] data not None, size_t at=0):
-        """Begins at the row at offset ``at`` of a text, which must not change until another one is begun."""
+        """Starts reading ``data`` at the row at offset ``at``. The data must not change until the next call."""
         self.open(data, at)
         self.csv.spare = <uint8_t *>self.spare.address
         _c.mr_csv_begin(&self.csv, at)
 
     def read(self, size_t size, size_t stop, bint final):
-        """Reads the next rows of the first ``size`` bytes into the columns; returns how many.
+        """Parses the next batch of rows from the first ``size`` bytes into the columns, and returns the row count.
 
         Args:
             stop: only rows that begin before this offset are read.
-            final: the text ends with its last row.
+            final: whether no more data follows, so that the last row is complete.
         """
         cdef const uint8_t *text = &self.data[0] if self.data.shape[0] else NULL
         self.check(size)
@@ -138,7 +141,7 @@ cdef class CsvReader(TextReader):
         return self.columns.rows
 
     def skip(self, size_t size, size_t stop, bint final):
-        """Passes over the rows that :meth:`read` would read, and faulty ones; returns the offset behind the last."""
+        """Skips the rows that :meth:`read` would read, even malformed ones, and returns the offset after them."""
         cdef const uint8_t *text = &self.data[0] if self.data.shape[0] else NULL
         cdef size_t end
         self.check(size)
@@ -147,69 +150,75 @@ cdef class CsvReader(TextReader):
         return end
 
     def set_growing(self, bint growing):
-        """Says whether more lines may follow a text that is given as final."""
+        """Sets whether the input may still grow after data that was passed as ``final``."""
         self.csv.dialect.growing = growing
 
     @property
     def fault_fields(self):
-        """The number of fields of a row that has too few."""
+        """The field count of the malformed row, if it has too few fields."""
         return self.csv.fault_fields
 
     def take_findings(self):
-        """Returns what was found since the last call: for each of :data:`FINDINGS` that there was, its name, how
-        often, and of the first one offset, size and column, or -1."""
-        cdef _c.mr_csv_finding *one
-        found = []
+        """Returns and resets the irregularities seen since the last call.
+
+        Returns:
+            ``(name, count, offset, size, column)`` for each of :data:`FINDINGS` that occurred. The last three locate
+            its first occurrence; the column is -1 for a whole row.
+        """
+        cdef _c.mr_csv_finding *finding
+        findings = []
         for kind in range(_c.MR_CSV_FINDINGS):
-            one = &self.csv.finding[kind]
-            if one.count:
-                column = -1 if one.column == _c.MR_CSV_ROW else <int>one.column
-                found.append((FINDINGS[kind], one.count, one.at, one.size, column))
-                one.count = 0
-        return found
+            finding = &self.csv.finding[kind]
+            if finding.count:
+                column = -1 if finding.column == _c.MR_CSV_ROW else <int>finding.column
+                findings.append((FINDINGS[kind], finding.count, finding.at, finding.size, column))
+                finding.count = 0
+        return findings
 
     def classify(self, uint32_t column, dict examples not None):
-        """Returns what the values of a text column in the last batch are as numbers: the bits of all of them.
+        """Returns the union of the ``IS_*`` flags of a text column's values in the last batch, for schema inference.
+
+        Stops once there are ``EXAMPLES_MAX`` non-numeric examples, because more values cannot change the inferred type.
 
         Args:
-            examples: gets the first few different values that are missing or text, and the first of each other
-                combination of bits, with their bits. It stops at too many texts, because nothing can change then.
+            examples: maps example values to their flags. Receives the first few distinct missing-value markers and
+                non-numeric values, and the first value with each other combination of flags.
         """
         cdef _c.mr_column *values
-        cdef size_t row, texts = sum([bits == IS_TEXT for bits in examples.values()])
-        cdef unsigned kind, found = 0
+        cdef size_t row, text_examples = sum([bits == IS_TEXT for bits in examples.values()])
+        cdef unsigned kind, all_flags = 0
         cdef uint8_t seen[256]
         if column >= self.columns.count or not _c.mr_type_is_text(self.columns.column[column].type):
-            raise ValueError(f"column {column} is not one of strings")
+            raise ValueError(f"column {column} is not a string column")
         memset(seen, 0, sizeof(seen))
         for kind in examples.values():
             seen[kind & 255] = 1
         values = &self.columns.column[column]
         for row in range(self.columns.rows):
-            if texts >= EXAMPLES_MAX:
+            if text_examples >= EXAMPLES_MAX:
                 break
             if values.nulls and values.null[row]:
                 continue
             kind = _c.mr_csv_classify(self.csv.separators[column], values.strings[row])
-            found |= kind
+            all_flags |= kind
             if not seen[kind] or kind == _c.MR_CSV_IS_TEXT or (kind == _c.MR_CSV_IS_MISSING and len(examples) < 32):
                 seen[kind] = 1
                 text = (<const char *>values.strings[row].at)[:min(values.strings[row].size, <size_t>EXAMPLE_BYTES)]
-                texts += kind == _c.MR_CSV_IS_TEXT and text not in examples
+                text_examples += kind == _c.MR_CSV_IS_TEXT and text not in examples
                 examples[text] = kind
-        return found
+        return all_flags
 
     def starts(self, size_t base):
-        """Returns ``base`` plus the offset of each row that was read last."""
+        """Returns the offset of each row of the last batch, plus ``base``."""
         cdef size_t row
         return [base + _c.mr_csv_row_start(&self.csv, row) for row in range(self.columns.rows)]
 
     def offsets(self):
-        """Returns the offset of each row that was read last, and that behind the last one, as an array of uint64."""
-        cdef bytearray made = bytearray((self.columns.rows + 1) * sizeof(uint64_t))
-        cdef uint64_t *offset = <uint64_t *><uint8_t *>made
+        """Returns the start offset of each row of the last batch, then the end offset, as an array of uint64."""
+        cdef bytearray buffer = bytearray((self.columns.rows + 1) * sizeof(uint64_t))
+        cdef uint64_t *offset = <uint64_t *><uint8_t *>buffer
         cdef size_t row
         for row in range(self.columns.rows):
             offset[row] = _c.mr_csv_row_start(&self.csv, row)
         offset[self.columns.rows] = self.next
-        return memoryview(made).cast("Q")
+        return memoryview(buffer).cast("Q")

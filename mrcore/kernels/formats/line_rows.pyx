@@ -1,4 +1,4 @@
-"""Reads lines of text as rows: each line itself, or what the groups of a regular expression match in it."""
+"""Reads lines of text as rows, whose columns are the whole line or the groups of a regular expression."""
 from libc.string cimport memchr
 
 from mrcore.kernels.base._c cimport int64_t, mr_column, mr_status, mr_string, uint8_t, uint32_t
@@ -21,14 +21,18 @@ cdef uint32_t NO_COLUMN = 0xFFFFFFFF
 
 
 cdef class LineReader(TextReader):
-    """Its faults are ``not utf-8`` and ``too large``. A text that is no value of its column's type becomes null.
+    """Reads each line as a row, optionally extracting columns with a regular expression.
+
+    Text that cannot be parsed as its column's type becomes null. The possible faults are ``not utf-8`` and ``too
+    large``.
 
     Args:
-        sources: for each column the index of one of the matcher's groups, :data:`LINE`, or :data:`MATCHED`.
-        is_text: lines must be UTF-8.
+        sources: for each column, the index of one of the matcher's groups, :data:`LINE` for the whole line, or
+            :data:`MATCHED` for whether the line matched.
+        is_text: whether lines must be valid UTF-8.
 
     Attributes:
-        failures: by column, how many texts have become null or have not matched, and the first one.
+        failures: maps a column index to the number of texts that failed to parse or match, and the first such text.
     """
 
     cdef Matcher matcher
@@ -48,10 +52,12 @@ cdef class LineReader(TextReader):
             if source == WHOLE and kind in ("string", "binary"):
                 continue
             if matcher is None or not (0 <= source < matcher.groups or (source == IS_MATCHED and kind == "bool")):
-                raise ValueError(f"a column of type {kind} from {source}")
+                raise ValueError(
+                    f"cannot fill a column of type {kind} from source {source} (a group index, LINE or MATCHED)"
+                )
 
     def begin(self, data not None, size_t at=0):
-        """Takes a text whose lines from an offset on are wanted."""
+        """Starts reading ``data`` at the line at offset ``at``."""
         self.open(data, at)
 
     def starts(self, size_t base):
@@ -60,31 +66,32 @@ cdef class LineReader(TextReader):
         return [base + (self.lines.column.strings[row].at - &self.data[0]) for row in range(self.columns.rows)]
 
     def read(self, size_t size, size_t stop, bint final):
-        """Reads a batch of the lines that begin before ``stop``, and returns how many.
+        """Reads a batch of lines that begin before offset ``stop``, and returns the row count.
 
         Args:
-            size: bytes of the text that are filled.
-            final: no text follows, so the last line needs no LF.
+            size: the number of valid bytes in the data.
+            final: whether no more data follows, so that the last line needs no LF.
         """
         cdef mr_string *lines = self.lines.column.strings
-        cdef size_t rows, count, at = self.next
-        cdef uint32_t column, faulty = NO_COLUMN
+        cdef size_t rows, count, offset = self.next
+        cdef uint32_t column, faulty_column = NO_COLUMN
         self.check(size)
         self.columns.rows = 0
-        if self.fault or at >= min(size, stop):
+        if self.fault or offset >= min(size, stop):
             return 0
         count = self.split(size, min(size, stop), final)
         rows = count
         if self.matcher is not None:
             self.matcher.match(self.lines.column, rows)
-        for column in range(self.columns.count):  # a fault ends the batch, and the next one begins with it
+        # Fill the numeric columns first: an overflow ends the batch, and the next batch starts at that row.
+        for column in range(self.columns.count):
             if self.columns.column[column].type in (_c.MR_TYPE_INT, _c.MR_TYPE_FLOAT):
                 count = self.fill(column, rows)
-                faulty = column if count < rows else faulty
+                faulty_column = column if count < rows else faulty_column
                 rows = count
-        if faulty != NO_COLUMN:
-            at = lines[rows].at - &self.data[0]
-            self.say(at, "too large", at, faulty, min(size, at + lines[rows].size + 1))
+        if faulty_column != NO_COLUMN:
+            offset = lines[rows].at - &self.data[0]
+            self.say(offset, "too large", offset, faulty_column, min(size, offset + lines[rows].size + 1))
         for column in range(self.columns.count):
             if self.columns.column[column].type not in (_c.MR_TYPE_INT, _c.MR_TYPE_FLOAT):
                 self.fill(column, rows)
@@ -93,37 +100,38 @@ cdef class LineReader(TextReader):
         return rows
 
     cdef size_t split(self, size_t size, size_t stop, bint final) except? 0:
-        """Finds the lines of a batch, up to one that is not UTF-8."""
+        """Stores the next batch of lines in ``self.lines``, and returns their count. Stops before invalid UTF-8."""
         cdef const uint8_t *text = &self.data[0]
         cdef const uint8_t *end
         cdef mr_string *lines = self.lines.column.strings
         cdef size_t rows = 0
         cdef size_t first = self.next
-        cdef size_t at = first
-        cdef size_t valid
-        while rows < _c.MR_BATCH and at < stop:
-            end = <const uint8_t *>memchr(text + at, c"\n", size - at)
+        cdef size_t offset = first
+        cdef size_t valid_end
+        while rows < _c.MR_BATCH and offset < stop:
+            end = <const uint8_t *>memchr(text + offset, c"\n", size - offset)
             if end == NULL and not final:
                 break
-            lines[rows] = mr_string(text + at, size - at if end == NULL else end - text - at)
-            at = min(size, at + lines[rows].size + 1)
+            lines[rows] = mr_string(text + offset, size - offset if end == NULL else end - text - offset)
+            offset = min(size, offset + lines[rows].size + 1)
             rows += 1
-        valid = first + _c.mr_utf8_valid(text + first, at - first) if self.is_text else at
-        self.next = at
-        if valid < at:
+        valid_end = first + _c.mr_utf8_valid(text + first, offset - first) if self.is_text else offset
+        self.next = offset
+        if valid_end < offset:
+            # Drop the line with the invalid byte, and all later lines.
             rows -= 1
-            while lines[rows].at > text + valid:
+            while lines[rows].at > text + valid_end:
                 rows -= 1
-            at = lines[rows].at - text
-            self.say(at, "not utf-8", valid, NO_COLUMN, min(size, at + lines[rows].size + 1))
+            offset = lines[rows].at - text
+            self.say(offset, "not utf-8", valid_end, NO_COLUMN, min(size, offset + lines[rows].size + 1))
         return rows
 
-    cdef size_t fill(self, uint32_t number, size_t rows) except? 0:
-        """Fills a column. Returns the first row with a number that is too large, else ``rows``."""
-        cdef mr_column *column = &self.columns.column[number]
+    cdef size_t fill(self, uint32_t index, size_t rows) except? 0:
+        """Fills a column from the current lines. Returns the first row whose number overflows, or else ``rows``."""
+        cdef mr_column *column = &self.columns.column[index]
         cdef mr_string *lines = self.lines.column.strings
         cdef Span *spans = NULL if self.matcher is None else <Span *>self.matcher.found.bytes
-        cdef int source = self.sources[number]
+        cdef int source = self.sources[index]
         cdef bint is_text = _c.mr_type_is_text(column.type)
         cdef mr_status status
         cdef mr_string text
@@ -154,12 +162,12 @@ cdef class LineReader(TextReader):
                 column.null[row] = 1
         return rows
 
-    cdef int count_nulls(self, uint32_t number, size_t rows) except -1:
-        """Counts the nulls of a column, and adds to ``failures``."""
-        cdef mr_column *column = &self.columns.column[number]
+    cdef int count_nulls(self, uint32_t index, size_t rows) except -1:
+        """Sets a column's null count, and records the texts that failed to parse or match in ``failures``."""
+        cdef mr_column *column = &self.columns.column[index]
         cdef mr_string *lines = self.lines.column.strings
         cdef Span *spans = NULL if self.matcher is None else <Span *>self.matcher.found.bytes
-        cdef int source = self.sources[number]
+        cdef int source = self.sources[index]
         cdef mr_string first = mr_string(NULL, 0)
         cdef size_t row, count = 0
         column.nulls = 0
@@ -176,12 +184,13 @@ cdef class LineReader(TextReader):
             spans += self.matcher.groups
         if count:
             example = (<const char *>first.at)[:first.size] if first.size else b""
-            before, example = self.failures.get(number, (0, example))
-            self.failures[number] = before + count, example
+            earlier_count, example = self.failures.get(index, (0, example))
+            self.failures[index] = earlier_count + count, example
         return 0
 
 
 cdef inline mr_status parse(mr_column *column, mr_string text, size_t row) noexcept:
+    """Parses ``text`` as the column's type into the given row, and returns the status."""
     if not text.size:
         return _c.MR_CORRUPT
     if column.type == _c.MR_TYPE_INT:

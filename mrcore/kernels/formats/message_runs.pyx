@@ -1,34 +1,35 @@
-"""Takes the values out of the message objects of a client library, in one pass and while they are in the cache."""
+"""Extracts the payloads of a client library's message objects, in one pass while they are in the CPU cache."""
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_CheckExact, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from libc.string cimport memchr, memcmp, memcpy, memset
 
 
 def values_of_run(list messages not None, Py_ssize_t start, error, value, partition, topic=None):
-    """Returns the values of the messages from an index on that have no error, and are of one partition.
+    """Returns the values of consecutive messages from index ``start``, up to an error or a change of partition.
 
-    The other arguments are the methods of a message. Without ``topic``, all are of one topic.
+    ``error``, ``value``, ``partition`` and ``topic`` are unbound methods of the message class. If ``topic`` is None,
+    all messages are assumed to have the same topic.
     """
     cdef list values = []
     cdef Py_ssize_t index
-    own_partition = partition(messages[start])
-    own_topic = None if topic is None else topic(messages[start])
+    first_partition = partition(messages[start])
+    first_topic = None if topic is None else topic(messages[start])
     for index in range(start, len(messages)):
         message = messages[index]
         if error(message) is not None:
             break
         number = partition(message)
-        if number is not own_partition and number != own_partition:
+        if number is not first_partition and number != first_partition:
             break
-        if topic is not None and topic(message) != own_topic:
+        if topic is not None and topic(message) != first_topic:
             break
         values.append(value(message))
     return values
 
 
 def join_lines(list values not None):
-    """Returns the text in which each value is a line, and whether all begin with a brace.
+    """Returns the values joined as LF-terminated lines, and whether every value starts with ``{``.
 
-    The text is None if a value has a line feed, or is not bytes.
+    Returns ``(None, False)`` if a value contains a line feed, or is not bytes.
     """
     cdef size_t total = 0, size
     cdef const char *data
@@ -53,22 +54,22 @@ def join_lines(list values not None):
 
 
 def split_lines(bytes text not None):
-    """Returns the lines that end with a line feed, without it. ``bytes.split`` compares one byte at a time."""
-    cdef const char *at = text
-    cdef const char *end = at + len(text)
-    cdef const char *line_feed = <const char *>memchr(at, b"\n", end - at)
+    """Returns the LF-terminated lines without their LF. Faster than ``bytes.split``, which scans byte by byte."""
+    cdef const char *start = text
+    cdef const char *end = start + len(text)
+    cdef const char *line_feed = <const char *>memchr(start, b"\n", end - start)
     cdef list lines = []
     while line_feed != NULL:
-        lines.append(at[:line_feed - at])
-        at = line_feed + 1
-        line_feed = <const char *>memchr(at, b"\n", end - at)
+        lines.append(start[:line_feed - start])
+        start = line_feed + 1
+        line_feed = <const char *>memchr(start, b"\n", end - start)
     return lines
 
 
 def object_tails(lines, tuple hidden not None):
-    """Returns each JSON object as the text that continues another one: a comma takes the place of its brace.
+    """Returns each JSON object with a comma for its opening brace, so it can be appended to other members.
 
-    Its own members with a key in ``hidden``, which are written with their quotes, become blanks.
+    Top-level members whose key is in ``hidden`` are overwritten with spaces. These keys include their quotes.
     """
     cdef list tails = []
     cdef bytes line, key
@@ -94,21 +95,21 @@ def object_tails(lines, tuple hidden not None):
     return tails
 
 
-cdef Py_ssize_t _member_end(const char *text, Py_ssize_t at, Py_ssize_t size) noexcept:
-    """Returns the offset of the comma or bracket behind a member; ``size`` if there is none."""
+cdef Py_ssize_t _member_end(const char *text, Py_ssize_t offset, Py_ssize_t size) noexcept:
+    """Returns the offset of the comma or bracket after the JSON member at ``offset``, or ``size`` if there is none."""
     cdef Py_ssize_t depth = 0
-    while at < size:
-        if text[at] == b'"':
-            at += 1
-            while at < size and text[at] != b'"':
-                if text[at] == b"\\":
-                    at += 1
-                at += 1
-        elif text[at] in b"{[":
+    while offset < size:
+        if text[offset] == b'"':
+            offset += 1
+            while offset < size and text[offset] != b'"':
+                if text[offset] == b"\\":
+                    offset += 1
+                offset += 1
+        elif text[offset] in b"{[":
             depth += 1
-        elif text[at] in b",]}":
+        elif text[offset] in b",]}":
             if depth == 0:
-                return at
-            depth -= text[at] != b","
-        at += 1
+                return offset
+            depth -= text[offset] != b","
+        offset += 1
     return size
