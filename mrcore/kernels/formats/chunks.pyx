@@ -59,7 +59,10 @@ cdef class BatchEncoder:
     def __init__(self, types, take, size_t partitions=1, by=()):
         cdef size_t row
         if not 0 < partitions <= PARTITIONS_MAX or not all([0 <= column < len(types) for column in by]):
-            raise ValueError(f"{partitions} partitions by the columns {by} of {len(types)}")
+            raise ValueError(
+                f"expected 1 to {PARTITIONS_MAX} partitions and key column indexes below {len(types)}, got "
+                f"{partitions} partitions and indexes {by}"
+            )
         self.types = tuple(types)
         self.pending = [None] * partitions
         self.take = take
@@ -128,7 +131,10 @@ cdef class BatchEncoder:
 
     cdef int check(self, Columns columns) except -1:
         if columns.types != self.types or columns.rows > ROWS_MAX:
-            raise ValueError(f"{columns.rows} rows of the types {columns.types}, not {self.types}")
+            raise ValueError(
+                f"expected at most {ROWS_MAX} rows of types {self.types}, got {columns.rows} rows of types "
+                f"{columns.types}"
+            )
         return 0
 
     cdef int append(self, Columns columns, size_t partition, const uint16_t *rows, size_t count) except -1:

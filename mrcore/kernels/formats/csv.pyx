@@ -21,8 +21,8 @@ EXACT = 8
 # Flags that classify a value for schema inference; see mr_csv_classify().
 IS_INT, IS_FLOAT, IS_NOT_FINITE, IS_MISSING, IS_TEXT, IS_CODE, IS_PADDED, IS_LONG = [1 << bit for bit in range(8)]
 cdef enum:
-    EXAMPLES_MAX = 8
-    EXAMPLE_BYTES = 200
+    EXAMPLES_MAX = 8  # distinct non-numeric values after which classify() stops
+    EXAMPLE_BYTES = 200  # longer example values are truncated
 
 
 def is_missing(bytes text not None):
@@ -69,8 +69,8 @@ cdef class CsvReader(TextReader):
         cdef _c.mr_csv_separators *separator
         cdef mr_string *null
         present = [index for index in wanted if index is not None]
-        if not 1 <= fields <= 1 << 20 or len(wanted) != count or any(not 0 <= one < fields for one in present):
-            raise ValueError(f"columns {wanted} of {fields} fields")
+        if not 1 <= fields <= 1 << 20 or len(wanted) != count or any(not 0 <= i < fields for i in present):
+            raise ValueError(f"cannot read fields {wanted} into {count} columns from rows of {fields} fields")
         if leading >= fields or trailing > 1 << 20:
             raise ValueError(
                 f"too many leading ({leading}) or trailing ({trailing}) fields for rows of {fields} fields"
@@ -86,8 +86,8 @@ cdef class CsvReader(TextReader):
         self.settings = bytearray(
             len(self.nulls) * sizeof(mr_string) + count * (sizeof(uint32_t) + 1 + sizeof(_c.mr_csv_separators)) + 1)
         null = <mr_string *><uint8_t *>self.settings
-        for index, one in enumerate(self.nulls):
-            text = one
+        for index, null_text in enumerate(self.nulls):
+            text = null_text
             null[index] = mr_string(&text[0], text.shape[0])
         field = <uint32_t *>(null + len(self.nulls))
         is_guessed = <uint8_t *>(field + count)
