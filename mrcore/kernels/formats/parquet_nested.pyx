@@ -1,4 +1,8 @@
-"""Reads a nested Parquet column as cells, which only the selected rows get (``csrc/formats/mr_parquet_nested.h``)."""
+"""Reads a nested Parquet column, assembling values only for selected rows (``csrc/formats/mr_parquet_nested.h``).
+
+Each leaf column is read ahead into a buffer of *entries*, which have repetition and definition levels. The entries of a
+row are then assembled into a *cell*, the binary encoding of a nested value.
+"""
 from libc.string cimport memcpy
 
 from mrcore.kernels.base._c cimport MR_BATCH, MR_CORRUPT, MR_NEED_ROOM, mr_column, uint8_t, uint16_t, uint32_t
@@ -28,12 +32,12 @@ cdef extern from "formats/mr_parquet_nested.h" nogil:
                               size_t *, mr_room_left *)
 
 cdef enum:
-    WINDOW_BYTES = 256 << 10  # about the most that a leaf reads ahead, and at which a batch of cells ends
+    WINDOW_BYTES = 256 << 10  # approximate limit on a leaf's read-ahead, and on the cells of one batch
     BUFFER_BYTES_MAX = 1 << 29  # so that offsets and cells stay below 2 GiB
 
 
-cdef PageBuffer grown(ColumnCursor cursor, PageBuffer old, size_t used, size_t more):
-    """Returns a buffer that has the used bytes of another, and room for more."""
+cdef PageBuffer ensure_capacity(ColumnCursor cursor, PageBuffer old, size_t used, size_t more):
+    """Returns ``old`` if it can hold ``more`` extra bytes, or else a larger buffer with its first ``used`` bytes."""
     if old is not None and used + more <= old.size:
         return old
     if used + more > BUFFER_BYTES_MAX:
@@ -45,20 +49,21 @@ cdef PageBuffer grown(ColumnCursor cursor, PageBuffer old, size_t used, size_t m
 
 
 cdef class _Leaf:
-    """The entries of a leaf that have been read ahead."""
+    """The read-ahead buffer of one leaf column."""
 
     cdef mr_nested_leaf state
     cdef const mr_layout *layout
-    cdef ColumnCursor cursor  # whose rows are entries
+    cdef ColumnCursor cursor  # counts leaf entries as its rows
     cdef Columns window
     cdef PageBuffer entries, values
 
     cdef size_t complete_rows(self) noexcept:
+        """Returns the number of unread buffered rows, excluding a last row that may have more entries."""
         cdef bint may_continue = self.cursor.page.max_repetition and 0 < self.cursor.row < self.cursor.rows
         return self.state.rows - self.state.first_row - may_continue
 
     cdef int read_ahead(self, bint checks_times) except -1:
-        """Reads at least one complete row."""
+        """Buffers about one batch of rows, or ``WINDOW_BYTES`` if that is less, but at least one complete row."""
         cdef mr_nested_leaf *state = &self.state
         cdef size_t count, size
         checks_times &= self.layout.kind in (MR_LAYOUT_DATE, MR_LAYOUT_TIMESTAMP)
@@ -68,8 +73,9 @@ cdef class _Leaf:
             self.cursor.advance(count)
             self.cursor.peek(self.window.column, NULL, count)
             size = mr_nested_size(self.window.column, count) + MR_NESTED_SLACK
-            self.values = grown(self.cursor, self.values, state.size, size)
-            self.entries = grown(self.cursor, self.entries, state.count * ENTRY_BYTES, (count + 1) * ENTRY_BYTES)
+            self.values = ensure_capacity(self.cursor, self.values, state.size, size)
+            self.entries = ensure_capacity(self.cursor, self.entries, state.count * ENTRY_BYTES,
+                                           (count + 1) * ENTRY_BYTES)
             state.values = self.values.at
             state.entries = <void *>self.entries.at
             if status := mr_nested_add(state, self.layout, self.cursor.page, self.window.column, checks_times):
@@ -82,21 +88,26 @@ cdef class _Leaf:
 
 
 cdef class NestedCursor(ColumnCursor):
-    """Reads a row group from its start, for a scan but not for its conditions. It also raises ``BadValueError``
-    without arguments, for contradictory levels, a time out of range or a huge value.
+    """A cursor that assembles the values of a nested column from the cursors of its leaves.
+
+    It must read a row group from the start, and cannot be used in a scan's conditions. In addition to the errors of its
+    base class, it raises ``BadValueError`` without arguments for inconsistent levels, a time out of range, or an
+    oversized value.
 
     Args:
-        levels: for each node of the codec's layout, its definition level and its repetition level.
-        cursors: one for each leaf, just opened, and the type that it reads: for leaves of a fixed width, numbers.
-        checks_times: dates and timestamps must be of the years 1 to 9999.
+        levels: the definition and repetition level of each node of the codec's layout.
+        cursors: for each leaf, a newly opened cursor and the type that it reads, which is numeric for fixed-width
+            leaves.
+        checks_times: whether dates and timestamps must be in the years 1 to 9999.
     """
 
     cdef CellCodec cells
     cdef bytearray nodes
-    cdef list leaves, full_rooms
+    cdef list leaves, full_buffers
     cdef bint checks_times
-    cdef size_t passed_rows, room_used
-    cdef const mr_column *filled  # the column that has the cells of the window, if several share this cursor
+    cdef size_t passed_rows, buffer_used
+    # The column that already holds this window's values, for other columns that share the cursor.
+    cdef const mr_column *filled
 
     def __init__(self, CellCodec codec not None, levels, cursors, bint checks_times):
         cdef _Leaf leaf = _Leaf()
@@ -111,7 +122,9 @@ cdef class NestedCursor(ColumnCursor):
             if not codec.nodes[index].children:
                 leaf.cursor, kind = cursors[len(self.leaves)]
                 if (kind in ("string", "binary")) == bool(codec.nodes[index].width):
-                    raise ValueError(f"a cursor of type {kind} for a leaf of width {codec.nodes[index].width}")
+                    raise ValueError(
+                        f"a cursor of type {kind} cannot read a leaf of width {codec.nodes[index].width}"
+                    )
                 leaf.cursor.page.max_repetition = repetition
                 leaf.cursor.page.definitions = leaf.state.definitions
                 leaf.layout = &codec.nodes[index]
@@ -122,6 +135,7 @@ cdef class NestedCursor(ColumnCursor):
         self.room = new_buffer(self, WINDOW_BYTES // 4)
 
     cpdef Py_ssize_t available(self, size_t at) except -1:
+        """Returns the number of rows that all leaves have buffered, or 0 if the current batch is large enough."""
         cdef _Leaf leaf
         cdef size_t rows = MR_BATCH
         for leaf in self.leaves:
@@ -130,7 +144,7 @@ cdef class NestedCursor(ColumnCursor):
                 leaf.read_ahead(self.checks_times)
             rows = min(rows, leaf.complete_rows())
         self.passed_rows = 0
-        return 0 if at and self.room_used > WINDOW_BYTES else rows
+        return 0 if at and self.buffer_used > WINDOW_BYTES else rows
 
     cpdef int advance(self, size_t rows) except -1:
         self.passed_rows = rows
@@ -138,6 +152,7 @@ cdef class NestedCursor(ColumnCursor):
         return 0
 
     cdef int append(self, mr_column *into, size_t at, const uint16_t *selection, size_t count) except -1:
+        """Assembles the selected rows of the window, and writes them to ``into`` starting at row ``at``."""
         cdef const mr_nested_node *nodes = <mr_nested_node *><uint8_t *>self.nodes
         cdef size_t done = 0
         cdef mr_status status
@@ -149,14 +164,14 @@ cdef class NestedCursor(ColumnCursor):
         self.filled = into
         if not at:
             into.nulls = 0
-            self.full_rooms = []
-            self.room_used = 0
-        cdef mr_room_left room = mr_room_left(self.room.at + self.room_used, self.room.at + self.room.size)
-        while status := mr_nested_fetch(self.cells.nodes, nodes, selection, count, into, at, &done, &room):
+            self.full_buffers = []
+            self.buffer_used = 0
+        cdef mr_room_left free_space = mr_room_left(self.room.at + self.buffer_used, self.room.at + self.room.size)
+        while status := mr_nested_fetch(self.cells.nodes, nodes, selection, count, into, at, &done, &free_space):
             if status != MR_NEED_ROOM:
                 raise BadValueError
-            self.full_rooms.append(self.room)  # earlier cells of the batch are in it
-            self.room = grown(self, None, 0, 2 * self.room.size)
-            room = mr_room_left(self.room.at, self.room.at + self.room.size)
-        self.room_used = room.at - self.room.at
+            self.full_buffers.append(self.room)  # earlier rows of the batch still point into it
+            self.room = ensure_capacity(self, None, 0, 2 * self.room.size)
+            free_space = mr_room_left(self.room.at, self.room.at + self.room.size)
+        self.buffer_used = free_space.at - self.room.at
         return 0

@@ -24,13 +24,13 @@ cdef class ColumnCursor:
     cdef uint32_t *batch_codes
     cdef PageBuffer state, input, body, values, room, dictionary_body, dictionary_room
 
-    # The chunk, and the bytes of it that `input` has.
+    # The column chunk, and the range of it that is buffered in `input`.
     cdef object read_into, path, codec
     cdef int codec_number
     cdef uint64_t next_offset, end_offset, input_offset
     cdef size_t input_size
 
-    # Its dictionary and its current data page. Rows count from the start of the chunk.
+    # The chunk's dictionary and current data page. Rows are numbered from the start of the chunk.
     cdef _c.mr_parquet_header dictionary_header, header
     cdef uint64_t dictionary_offset, page_offset, page_row, page_end_row
     cdef bint has_dictionary, is_dictionary_loaded, is_loaded

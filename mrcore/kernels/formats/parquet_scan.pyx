@@ -13,13 +13,13 @@ cdef enum:
     BYTES_MAX = 2 << 20
 assert BATCH == _c.MR_BATCH
 
-BATCH_BYTES = BYTES_MAX  # of rows that are so long that fewer of them make a batch: later steps copy batches
+BATCH_BYTES = BYTES_MAX  # long rows are batched up to about this size, because later steps copy whole batches
 
 
 cdef struct Window:
     uint64_t first_row
-    size_t count  # of its rows in the batch
-    bint is_whole  # no selection was written
+    size_t count  # the number of its rows that are in the batch
+    bint is_whole  # all rows were selected, so no indexes were written
 
 
 cdef void fill_nulls(mr_column *column, size_t rows) noexcept nogil:
@@ -40,7 +40,7 @@ class FilteredColumns(Columns):
 
 
 cdef size_t coded_rows_max(ColumnCursor cursor) noexcept:
-    """Returns how many rows a batch may have if the cursor's page has codes, from the mean size of their entries."""
+    """Returns the row limit that keeps a dictionary-encoded batch near ``BYTES_MAX``, from the mean entry size."""
     cdef uint64_t size = cursor.dictionary_header.size
     cdef uint64_t entries = cursor.dictionary_header.count
     if cursor.header.encoding != _c.MR_PARQUET_RLE_DICTIONARY or not cursor.has_dictionary or not size or not entries:
@@ -52,9 +52,9 @@ cdef class Scan:
     """Reads a range of a row group: :meth:`begin`, then :meth:`read` until it returns 0.
 
     Attributes:
-        columns: takes the values, except for the ``unused`` ones, which only conditions read.
-        rejected: how many rows the filter has rejected since :meth:`begin`.
-        first_row: the number in the file of the first row that was examined for the last batch.
+        columns: receives the values. The ``unused`` columns, which only conditions read, are not filled.
+        rejected: the number of rows that the filter has rejected since :meth:`begin`.
+        first_row: the file row number of the first row examined for the last batch.
     """
 
     cdef readonly Columns columns
@@ -62,13 +62,13 @@ cdef class Scan:
     cdef list cursors, fetched
     cdef Filter filter
     cdef object draw
-    cdef uint64_t next, stop  # numbers of rows in the file
-    cdef uint64_t period, origin  # runs of rows are counted from the row `origin`
-    cdef list copies  # of the batch's strings, by column, once their page has ended
+    cdef uint64_t next, stop  # row numbers in the file
+    cdef uint64_t period, origin  # if `period` is not 0, a batch ends every `period` rows after `origin`
+    cdef list copies  # for each column, the batch's strings that were copied out of finished pages
     cdef size_t batch_rows
-    cdef bint is_selective  # rows may be left out, so the batch has those that were selected of some windows
+    cdef bint is_selective  # whether sampling or a filter may drop rows
     cdef uint16_t selection[BATCH]
-    cdef uint16_t selected[BATCH]  # the selections of these windows, one after the other
+    cdef uint16_t selected[BATCH]  # the concatenated selections of the batch's windows
     cdef Window windows[BATCH]
     cdef size_t window_count
 
@@ -79,15 +79,15 @@ cdef class Scan:
 
     def begin(self, cursors, uint64_t first_row, uint64_t start, uint64_t stop, draw=None, size_t batch_rows=BATCH,
               Filter conditions=None, uint64_t period=0):
-        """Begins the rows ``[start, stop)`` of a row group, whose first row has a number in its file.
+        """Starts reading rows ``[start, stop)`` of a row group that begins at row ``first_row`` of its file.
 
         Args:
-            cursors: for each column one that has just been opened; None: all its values are null.
-            draw: takes a range of row numbers, and returns the ascending indices of those that are wanted.
-            conditions: on the rows that are drawn.
-            batch_rows: most rows of a batch.
-            period: if not 0, batches are full, except the last one within each run of so many rows. So they end where
-                those of a reader with record batches of this size do, whatever the file's pages are.
+            cursors: a newly opened cursor for each column, or None for an all-null column.
+            draw: a sampling function that takes a range of row numbers, and returns the ascending indexes to keep.
+            conditions: the filter to apply after sampling.
+            batch_rows: the maximum number of rows in a batch.
+            period: if not 0, all batches are full except the last in every ``period`` rows. Batch boundaries then match
+                those of a reader with record batches of this size, regardless of page boundaries.
         """
         cdef ColumnCursor cursor
         self.cursors = list(cursors)
@@ -110,7 +110,7 @@ cdef class Scan:
                 cursor.skip(start)
 
     def read(self):
-        """Sets the columns to the next rows, and returns how many. Its errors are those of the cursors."""
+        """Reads the next batch into ``columns``, and returns its row count. Errors of the cursors propagate."""
         cdef ColumnCursor cursor
         cdef mr_column *into = self.columns.column
         cdef size_t filled = 0, window, count, index
@@ -125,7 +125,8 @@ cdef class Scan:
                 if cursor is not None and self.fetched[index] is True:
                     cursor.append(&into[index], filled, NULL if count == window else self.selection, count)
             filled += count
-            if filled > self.batch_rows // 2 and self.filter is not None:  # the rest needs ever smaller windows
+            # Filling the rest would take ever smaller windows.
+            if filled > self.batch_rows // 2 and self.filter is not None:
                 break
         for index in range(self.columns.count):
             if self.cursors[index] is None:
@@ -134,7 +135,7 @@ cdef class Scan:
         return filled
 
     cdef Py_ssize_t advance(self, size_t filled) except -1:
-        """Moves all cursors to the next window of rows. Returns its size; 0: the batch is complete."""
+        """Moves all cursors to the next window of rows. Returns its size, or 0 if the batch is complete."""
         cdef ColumnCursor cursor
         cdef size_t window = min(<uint64_t>(self.batch_rows - filled), self.stop - self.next)
         cdef size_t index, available
@@ -147,6 +148,7 @@ cdef class Scan:
             if cursor is not None and window:
                 available = cursor.available(filled)
                 if not available and filled and self.period:
+                    # The batch must continue past the end of the page that its strings point into.
                     self.copy_strings(index, filled)
                     available = cursor.available(0)
                 window = min(window, available)
@@ -160,57 +162,58 @@ cdef class Scan:
         return window
 
     cdef int copy_strings(self, size_t index, size_t rows) except -1:
-        """Moves the strings that a column of the batch has got since the last copy out of their page."""
+        """Copies the strings added to a column since the last copy, so that their page can be released."""
         cdef mr_string *strings = self.columns.column[index].strings
         cdef size_t row, start, size = 0
-        first_row, start, held = self.copies[index] or (None, 0, None)
+        first_row, start, buffers = self.copies[index] or (None, 0, None)
         if first_row != self.first_row:
             start = 0
-            held = []
+            buffers = []
         for row in range(start, rows):
             size += strings[row].size
-        held.append(PyBytes_FromStringAndSize(NULL, size))
-        cdef uint8_t *at = <uint8_t *>PyBytes_AS_STRING(held[-1])
+        buffers.append(PyBytes_FromStringAndSize(NULL, size))
+        cdef uint8_t *out = <uint8_t *>PyBytes_AS_STRING(buffers[-1])
         for row in range(start, rows):
             if strings[row].size:
-                memcpy(at, strings[row].at, strings[row].size)
-            strings[row].at = at
-            at += strings[row].size
-        self.copies[index] = self.first_row, rows, held
+                memcpy(out, strings[row].at, strings[row].size)
+            strings[row].at = out
+            out += strings[row].size
+        self.copies[index] = self.first_row, rows, buffers
         return 0
 
     cdef Py_ssize_t select(self, size_t window, size_t filled) except -1:
-        """Puts the wanted rows of the window into the selection, and returns how many they are."""
-        cdef size_t count = window if self.draw is None else self.drawn(window)
-        cdef size_t kept = count
+        """Applies sampling and the filter to the window, fills ``selection``, and returns the selected row count."""
+        cdef size_t count = window if self.draw is None else self.sample_window(window)
+        cdef size_t selected_count = count
         if self.filter is not None:
-            kept = self.filter.narrow(self.cursors, window, self.stop - self.next, self.selection, count)
-            self.rejected += count - kept
-        if kept:
-            self.windows[self.window_count] = Window(self.next, kept, kept == window)
+            selected_count = self.filter.narrow(self.cursors, window, self.stop - self.next, self.selection, count)
+            self.rejected += count - selected_count
+        if selected_count:
+            self.windows[self.window_count] = Window(self.next, selected_count, selected_count == window)
             self.window_count += 1
-            memcpy(self.selected + filled, self.selection, kept * sizeof(uint16_t))
-        return kept
+            memcpy(self.selected + filled, self.selection, selected_count * sizeof(uint16_t))
+        return selected_count
 
-    cdef Py_ssize_t drawn(self, size_t window) except -1:
+    cdef Py_ssize_t sample_window(self, size_t window) except -1:
+        """Fills ``selection`` with the window's rows that the sampling function picks, and returns their count."""
         cdef size_t count = 0, row
         for row in self.draw(range(self.next, self.next + window)):
             if row >= window or (count and row <= self.selection[count - 1]):
-                raise ValueError(f"row {row} of {window} is out of order")
+                raise ValueError(f"sampled row {row} is out of order, or outside the window of {window} rows")
             self.selection[count] = <uint16_t>row
             count += 1
         return count
 
     def places(self):
-        """Returns the number of each row of the last batch in its file."""
+        """Returns the file row number of each row in the last batch."""
         cdef const Window *window
-        cdef size_t index, row, at = 0
-        cdef list found = []
+        cdef size_t index, row, start = 0
+        cdef list row_numbers = []
         if not self.is_selective:
             return list(range(self.first_row, self.first_row + self.columns.rows))
         for index in range(self.window_count):
             window = &self.windows[index]
             for row in range(window.count):
-                found.append(window.first_row + (row if window.is_whole else self.selected[at + row]))
-            at += window.count
-        return found
+                row_numbers.append(window.first_row + (row if window.is_whole else self.selected[start + row]))
+            start += window.count
+        return row_numbers

@@ -1,11 +1,11 @@
 """Applies conditions to the column cursors of a scan, before it fetches the other columns (late materialization).
 
-Each condition narrows the selection of a window of rows (``csrc/formats/mr_selection.h``). One on a single
-dictionary-encoded column is evaluated for each entry, and rows look the result up by code. Others are evaluated on the
-selected rows.
+Each condition narrows the selection vector of a window of rows (``csrc/formats/mr_selection.h``). A condition on a
+single dictionary-encoded column is evaluated once per dictionary entry, and rows look up the result by code. Other
+conditions are evaluated on the selected rows.
 
-Conditions are reordered by the rows that they have rejected and by an estimate of their cost. No clock is read, so the
-same rows always give the same batches.
+Conditions are periodically sorted by estimated cost per rejected row. No timings are used, so the same rows always give
+the same batches.
 """
 from libc.string cimport memset
 
@@ -25,28 +25,28 @@ from mrcore.kernels.formats.parquet_pages import BadValueError
 
 cdef enum:
     BATCH = 1024
-    REORDER_WINDOWS = 16  # between two changes of the order
-    TRIAL_ROWS = 4096  # after which an optional condition is judged
-    PAUSE_WINDOWS = 64  # for which it is then skipped, if more than three quarters have passed
-    # Costs for a row, in units of a lookup by code.
+    REORDER_WINDOWS = 16  # the conditions are reordered once per this many windows
+    TRIAL_ROWS = 4096  # rows tested before the selectivity of an optional condition is checked
+    PAUSE_WINDOWS = 64  # windows for which that condition is skipped if over 75% of the rows passed
+    # Estimated costs per row and column, in units of one lookup by dictionary code.
     NUMBER_COST = 2
     TEXT_COST = 12
 assert BATCH == _c.MR_BATCH
 
 
 cdef class Condition:
-    """A test of some columns of a scan.
+    """A predicate on some columns of a scan.
 
     Args:
-        indices, types: of these columns.
-        test: a computer of them whose only result is a truth value, or the key filter of a join.
-        top: the filter of a sort with a limit. The computer's results are then the leading columns of its key.
-        is_optional: the rows are tested again later, so any row may pass here.
+        indices, types: the positions in the scan and the types of these columns.
+        test: a ``Computer`` over these columns whose only result is a bool, or the key filter of a join.
+        top: the filter of a sort with a limit. The computer's results are then the leading columns of the sort key.
+        is_optional: whether the rows are tested again later, so that false positives are allowed here.
     """
 
     cdef list indices
-    cdef Columns values  # of the selected rows
-    cdef Pages codes  # of their text
+    cdef Columns values  # the values of the selected rows
+    cdef Pages codes  # the dictionary codes of the selected rows, for text columns
     cdef Computer computer
     cdef KeyFilter keys
     cdef TopFilter top
@@ -54,9 +54,9 @@ cdef class Condition:
     cdef bint is_optional
     cdef double row_cost, cost, tested, passed  # sums over recent windows, except for the first
     cdef size_t pause
-    cdef uint64_t serial  # of the dictionary for whose codes `passes` is
+    cdef uint64_t serial  # identifies the dictionary that `passes` was computed for
     cdef bytearray passes
-    cdef bint rejects_all  # neither an entry of that dictionary passes, nor a null
+    cdef bint rejects_all  # neither null nor any entry of that dictionary passes
     cdef uint64_t truths[BATCH]
 
     def __init__(self, indices, types, test, *, bint is_optional=False, TopFilter top=None):
@@ -71,18 +71,21 @@ cdef class Condition:
             self.keys = test
         else:
             self.computer = test
-        if not self.indices or len(self.indices) != self.values.count or not self.fits():
-            raise ValueError(f"the test does not take columns of types {self.values.types}, or gives no truth value")
+        if not self.indices or len(self.indices) != self.values.count or not self.has_matching_types():
+            raise ValueError(
+                f"the predicate does not take columns of types {self.values.types}, or does not return a bool"
+            )
         for index in range(self.values.count):
             self.row_cost += TEXT_COST if _c.mr_type_is_text(self.values.column[index].type) else NUMBER_COST
         self.row_cost += NUMBER_COST if self.computer is None else self.computer.count / 2.0
 
-    cdef bint fits(self) except -1:
+    cdef bint has_matching_types(self) except -1:
+        """Returns whether the predicate accepts the condition's column types and has the required result types."""
         cdef size_t index
         if self.computer is None:
             return self.keys is not None and self.keys.table.key_types == self.values.types
-        wanted = ("bool",) if self.top is None else self.top.key_types[:max(1, self.computer.results.count)]
-        if self.computer.read != self.values.count or self.computer.results.types != wanted:
+        result_types = ("bool",) if self.top is None else self.top.key_types[:max(1, self.computer.results.count)]
+        if self.computer.read != self.values.count or self.computer.results.types != result_types:
             return False
         for index in range(self.values.count):
             if self.computer.computer.column[index].type != self.values.column[index].type:
@@ -91,38 +94,43 @@ cdef class Condition:
 
     cdef Py_ssize_t narrow(self, list cursors, size_t rows, size_t rows_left, uint16_t *selection,
                            size_t count) except -1:
-        """See :meth:`Filter.narrow`."""
-        cdef const uint16_t *before = NULL if count == rows else selection
+        """Removes the rows that fail this condition from ``selection``, and returns the number that remain.
+
+        The arguments are as in :meth:`Filter.narrow`.
+        """
+        cdef const uint16_t *input_rows = NULL if count == rows else selection
         cdef const mr_dictionary *dictionary = NULL
         cdef const uint32_t *codes = NULL
-        cdef size_t index, kept
+        cdef size_t index, remaining
         cdef ColumnCursor first = cursors[<size_t>self.indices[0]]
-        if self.rejects_all and first.has_codes_of(self.serial):  # so the codes need not be decoded
+        if self.rejects_all and first.has_codes_of(self.serial):  # no need to decode the codes
             self.tested += count
             return 0
-        # The bound of a sort moves, so its results for the entries of a dictionary would soon be outdated.
+        # A top-k bound keeps tightening, so results cached per dictionary entry would soon be stale.
         cdef bint is_coded = self.values.count == 1 and self.top is None and first.codes(&codes, &dictionary)
         if is_coded and dictionary.serial != self.serial and dictionary.count <= rows_left // rows * count:
-            self.test_entries(dictionary)  # they are fewer than the rows that are expected to reach this condition
+            self.test_entries(dictionary)  # fewer entries than rows expected to reach this condition
         if is_coded and dictionary.serial == self.serial:
-            kept = _c.mr_selection_by_code(codes, <const uint8_t *>self.passes, before, count, selection)
+            remaining = _c.mr_selection_by_code(codes, <const uint8_t *>self.passes, input_rows, count, selection)
             self.cost += count
         else:
             for index in range(self.values.count):
-                self.fetch(cursors[<size_t>self.indices[index]], index, before, count)
-            kept = _c.mr_selection_by_value(self.vector, self.test(self.values.column, count), before, count, selection)
+                self.fetch(cursors[<size_t>self.indices[index]], index, input_rows, count)
+            remaining = _c.mr_selection_by_value(self.vector, self.test(self.values.column, count), input_rows, count,
+                                                 selection)
             self.cost += self.row_cost * count
         self.tested += count
-        self.passed += kept
+        self.passed += remaining
+        # Pause an optional condition that rejects too few rows.
         if self.is_optional and self.tested >= TRIAL_ROWS and self.passed > 0.75 * self.tested:
             self.pause = PAUSE_WINDOWS
             self.cost = 0
             self.tested = 0
             self.passed = 0
-        return kept
+        return remaining
 
     cdef int fetch(self, ColumnCursor cursor, size_t index, const uint16_t *selection, size_t count) except -1:
-        """Sets a column to the selected rows. Text keeps its codes, by which the computer caches its results."""
+        """Loads the selected rows of a column. Text keeps its dictionary codes, so that results can be cached."""
         cdef mr_column *column = &self.values.column[index]
         cdef const mr_dictionary *dictionary = NULL
         cdef const uint32_t *codes = NULL
@@ -139,7 +147,7 @@ cdef class Condition:
         return 0
 
     cdef const uint64_t *test(self, const mr_column *columns, size_t rows) except NULL:
-        """Returns a 1 for each row that passes, and a 0 for the others."""
+        """Evaluates the predicate, and returns an array with 1 for each passing row and 0 for the others."""
         cdef uint8_t passes[BATCH]
         cdef size_t row
         if self.top is not None:
@@ -151,7 +159,7 @@ cdef class Condition:
                 if self.test_all(columns, rows):
                     return self.computer.result(0).numbers
                 self.test_each(columns, rows, passes)
-            except OverflowError:  # the statistics were wrong; the later test reports the row
+            except OverflowError:  # the file's statistics were wrong; the later test reports the row
                 if not self.is_optional:
                     raise
                 memset(passes, 1, rows)
@@ -160,7 +168,10 @@ cdef class Condition:
         return self.truths
 
     cdef const uint64_t *test_top(self, const mr_column *columns, size_t rows) except NULL:
-        """Does that with the bound of a sort. Rows whose keys cannot be computed together all pass."""
+        """Returns an array with 1 for each row within the top-k bound, and 0 for the others.
+
+        All rows pass if their sort keys cannot be computed as one batch.
+        """
         cdef Columns keys = self.computer.results
         cdef size_t index
         try:
@@ -169,14 +180,14 @@ cdef class Condition:
                     keys.column[index] = self.computer.result(index)[0]
                 self.top.test_leading(keys.column, keys.count, rows, self.truths)
                 return self.truths
-        except OverflowError:  # the statistics were wrong; the steps report the row
+        except OverflowError:  # the file's statistics were wrong; the steps after the scan report the row
             pass
         for index in range(rows):
             self.truths[index] = 1
         return self.truths
 
     cdef int test_all(self, const mr_column *columns, size_t rows) except -1:
-        """Has the computer test rows. Returns False if they make too much text."""
+        """Evaluates the expression on all rows at once. Returns False if its text would need too much memory."""
         token = ROOM.set(BATCH_ROOM)
         try:
             self.computer.compute(columns, rows)
@@ -187,24 +198,25 @@ cdef class Condition:
         return True
 
     cdef int test_each(self, const mr_column *columns, size_t rows, uint8_t *passes) except -1:
-        cdef bytearray room = bytearray((self.values.count + 1) * sizeof(mr_column))
-        cdef mr_column *one = <mr_column *><uint8_t *>room
+        """Evaluates the predicate one row at a time, to limit memory use, and stores the results in ``passes``."""
+        cdef bytearray buffer = bytearray((self.values.count + 1) * sizeof(mr_column))
+        cdef mr_column *single_row = <mr_column *><uint8_t *>buffer
         cdef size_t row, index
         for row in range(rows):
             for index in range(self.values.count):
-                one[index].type = columns[index].type
-                one[index].nulls = columns[index].nulls and columns[index].null[row]
-                one[index].null = columns[index].null + row if columns[index].null != NULL else NULL
-                if _c.mr_type_is_text(one[index].type):
-                    one[index].strings = columns[index].strings + row
+                single_row[index].type = columns[index].type
+                single_row[index].nulls = columns[index].nulls and columns[index].null[row]
+                single_row[index].null = columns[index].null + row if columns[index].null != NULL else NULL
+                if _c.mr_type_is_text(single_row[index].type):
+                    single_row[index].strings = columns[index].strings + row
                 else:
-                    one[index].numbers = columns[index].numbers + row
-            self.computer.compute(one, 1)
+                    single_row[index].numbers = columns[index].numbers + row
+            self.computer.compute(single_row, 1)
             passes[row] = self.computer.result(0).numbers[0]
         return 0
 
     cdef int test_entries(self, const mr_dictionary *dictionary) except -1:
-        """Sets ``passes`` for each entry of a dictionary, and for a null."""
+        """Evaluates the predicate on each dictionary entry and on null, and caches the results in ``passes``."""
         cdef mr_column column
         cdef mr_string empty = mr_string(NULL, 0)
         cdef uint64_t zero = 0
@@ -230,12 +242,12 @@ cdef class Condition:
         return 0
 
     cdef double rank(self) noexcept:
-        """Returns the cost for each rejected row. One that has seen no row is assumed to reject half."""
+        """Returns the estimated cost per rejected row. An untested condition is assumed to reject half the rows."""
         return (self.cost + 2 * self.row_cost) / (self.tested - self.passed + 1)
 
 
 cdef class Filter:
-    """The conditions on the rows of one row group. The conditions forget what they have counted before."""
+    """The conjunction of the conditions on one row group. Creating it resets the conditions' statistics."""
 
     def __init__(self, conditions):
         cdef Condition condition
@@ -248,14 +260,17 @@ cdef class Filter:
 
     cdef Py_ssize_t narrow(self, list cursors, size_t rows, size_t rows_left, uint16_t *selection,
                            size_t count) except -1:
-        """Narrows a selection of the cursors' window, and returns how many rows are left.
+        """Removes the rows that fail any condition from ``selection``, and returns the number that remain.
 
         Args:
-            rows, rows_left: of the window, and from its start to the end of the scan.
-            selection: has ``count`` ascending indices. If that is ``rows``, they need not be written, also on return.
+            rows: the size of the cursors' current window.
+            rows_left: the number of rows from the start of the window to the end of the scan.
+            selection: ``count`` ascending row indexes. If all rows are selected, its contents are undefined, both on
+                entry and on return.
 
         Raises:
-            BadValueError: a condition reads such a value in a row that the others accept, whatever their order.
+            BadValueError: a condition reads an invalid value in a row that the other conditions accept. This does not
+                depend on their order.
         """
         cdef Condition condition
         cdef list postponed = None
@@ -269,6 +284,7 @@ cdef class Filter:
                 try:
                     count = condition.narrow(cursors, rows, rows_left, selection, count)
                 except BadValueError:
+                    # Retry at the end, because another condition may reject the row with the bad value.
                     postponed = [*(postponed or ()), condition]
         if postponed is not None:
             for condition in postponed:
@@ -277,17 +293,20 @@ cdef class Filter:
 
 
 cdef int reorder(list conditions) except -1:
-    """Sorts conditions by rank, and lets their counts decay, because sorted data changes their selectivity."""
+    """Insertion-sorts the conditions by cost per rejected row, and halves their statistics.
+
+    The statistics decay because selectivity changes over the course of sorted data.
+    """
     cdef Condition condition
-    cdef Py_ssize_t index, at
+    cdef Py_ssize_t index, position
     for index in range(len(conditions)):
         condition = conditions[index]
-        at = index
+        position = index
         condition.cost /= 2
         condition.tested /= 2
         condition.passed /= 2
-        while at and (<Condition>conditions[at - 1]).rank() > condition.rank():
-            conditions[at] = conditions[at - 1]
-            at -= 1
-        conditions[at] = condition
+        while position and (<Condition>conditions[position - 1]).rank() > condition.rank():
+            conditions[position] = conditions[position - 1]
+            position -= 1
+        conditions[position] = condition
     return 0

@@ -1,4 +1,4 @@
-# What the kernels use of csrc/groupby/. Those of this folder cimport it as `_c`.
+# Cython declarations for csrc/groupby/. The kernels in this package cimport this file as `_c`.
 from mrcore.kernels.base._c cimport *
 from mrcore.kernels.aggregates._c cimport mr_selection, mr_series, mr_state_folder, mr_states
 from mrcore.kernels.shuffle._c cimport (
