@@ -14,7 +14,7 @@ cdef class PageBuffer:
     cdef size_t size
     cdef PagePool pool
     cdef Pages pages
-    cdef object foreign
+    cdef object foreign  # replaces `pages` if the memory came from the pool's overflow function
 
 
 cdef class ColumnCursor:

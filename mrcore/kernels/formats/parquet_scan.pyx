@@ -92,7 +92,10 @@ cdef class Scan:
         cdef ColumnCursor cursor
         self.cursors = list(cursors)
         if len(self.cursors) != self.columns.count or start > stop:
-            raise ValueError(f"{len(self.cursors)} cursors for {self.columns.count} columns, rows {start} to {stop}")
+            raise ValueError(
+                f"expected {self.columns.count} cursors and an ascending row range, got {len(self.cursors)} cursors "
+                f"and rows {start} to {stop}"
+            )
         self.batch_rows = max(<size_t>1, min(batch_rows, <size_t>BATCH))
         self.columns.rows = 0
         self.next = first_row + start

@@ -52,8 +52,9 @@ cdef class Condition:
     cdef TopFilter top
     cdef const void *vector
     cdef bint is_optional
-    cdef double row_cost, cost, tested, passed  # sums over recent windows, except for the first
-    cdef size_t pause
+    cdef double row_cost  # the estimated cost of testing one row
+    cdef double cost, tested, passed  # decaying sums over recent windows
+    cdef size_t pause  # the number of windows for which the condition is still skipped
     cdef uint64_t serial  # identifies the dictionary that `passes` was computed for
     cdef bytearray passes
     cdef bint rejects_all  # neither null nor any entry of that dictionary passes
