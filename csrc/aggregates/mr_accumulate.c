@@ -4,15 +4,16 @@
 
 #include "base/mr_hash.h"
 
-#define LOAD_PERCENT 66 /* the table grows when this share of its slots is occupied */
-#define AHEAD 64        /* keys that are hashed, and whose slots are prefetched, before the first is probed */
+#define LOAD_PERCENT 66   /* the table grows when this share of its slots is occupied */
+#define PREFETCH_BATCH 64 /* keys hashed and prefetched together, before any of them is probed */
 
+/* Returns the index of the slot at which probing for `hash` starts. */
 static size_t first_slot(uint32_t hash, unsigned bits)
 {
     return hash >> (32 - bits);
 }
 
-/* Returns the slot of a key, or the empty slot that the key would take. */
+/* Returns the slot that holds a key, or the empty slot where it would be inserted. */
 static mr_accumulate_slot *find_slot(const mr_accumulate_table *table, const uint8_t *key, uint32_t key_size,
                                      uint32_t hash)
 {
@@ -26,7 +27,8 @@ static mr_accumulate_slot *find_slot(const mr_accumulate_table *table, const uin
     }
 }
 
-/* Takes whole words from the arena. Returns NULL if it has too little room; want_bytes then says how much is needed. */
+/* Allocates `bytes`, rounded up to a multiple of 8, from the arena. Returns NULL if there is not enough free space, and
+ * leaves the required size in table->want_bytes. */
 static void *allocate(mr_accumulate_table *table, size_t bytes)
 {
     table->want_bytes = (bytes + 7) / 8 * 8;
@@ -38,7 +40,8 @@ static void *allocate(mr_accumulate_table *table, size_t bytes)
     return memory;
 }
 
-/* Gives an empty slot to a key without values. MR_NEED_ROOM leaves the slot empty, so that the call can be repeated. */
+/* Inserts a key with an empty sum into an empty slot. On MR_NEED_ROOM the slot stays empty, so the call can be retried.
+ */
 static mr_status insert_key(mr_accumulate_table *table, mr_accumulate_slot *slot, const uint8_t *key, uint32_t key_size,
                             uint32_t hash)
 {
@@ -55,6 +58,7 @@ static mr_status insert_key(mr_accumulate_table *table, mr_accumulate_slot *slot
     return MR_OK;
 }
 
+/* Adds a value to an entry's sum and count. Returns MR_NEED_ROOM if the sum must be widened and the arena is full. */
 static mr_status add_value(mr_accumulate_table *table, mr_accumulate_entry *entry, double value)
 {
     uint64_t bits;
@@ -64,7 +68,7 @@ static mr_status add_value(mr_accumulate_table *table, mr_accumulate_entry *entr
         if (!limbs)
             return MR_NEED_ROOM;
         mr_sum_widen(&entry->sum, limbs);
-        mr_sum_add(&entry->sum, bits); /* a wide sum takes any value */
+        mr_sum_add(&entry->sum, bits); /* cannot fail: any value fits in a wide sum */
     }
     entry->count++;
     return MR_OK;
@@ -73,10 +77,10 @@ static mr_status add_value(mr_accumulate_table *table, mr_accumulate_entry *entr
 mr_status mr_accumulate_add(mr_accumulate_table *table, const uint8_t *const *keys, const uint32_t *key_sizes,
                             const double *values, size_t count, size_t *next)
 {
-    uint32_t hashes[AHEAD];
+    uint32_t hashes[PREFETCH_BATCH];
     while (*next < count) {
         const size_t start = *next;
-        const size_t stop = count - start < AHEAD ? count : start + AHEAD;
+        const size_t stop = count - start < PREFETCH_BATCH ? count : start + PREFETCH_BATCH;
         for (size_t i = start; i < stop; i++) {
             hashes[i - start] = (uint32_t)(mr_hash_xxh3(keys[i], key_sizes[i], 0) >> 32);
             __builtin_prefetch(table->slots + first_slot(hashes[i - start], table->bits), 1);

@@ -6,65 +6,67 @@
 typedef unsigned __int128 uint128;
 
 #define FRACTION_BITS 52
-#define HIDDEN ((uint64_t)1 << FRACTION_BITS)
-#define INFINITE ((uint64_t)0x7FF << FRACTION_BITS)
+#define IMPLICIT_BIT ((uint64_t)1 << FRACTION_BITS)
+#define INFINITY_BITS ((uint64_t)0x7FF << FRACTION_BITS)
 #define SIGN ((uint64_t)1 << 63)
-#define LEAST (-1074) /* the exponent of the smallest double */
+#define EXPONENT_MIN (-1074) /* the exponent of the smallest double */
 
 /* ---- bits ------------------------------------------------------------------------------ */
 
+/* Returns the limb at `index`, or 0 if the index is out of range. */
 static uint64_t limb_at(const mr_big *big, int index)
 {
     return index >= 0 && index < (int)big->count ? big->limb[index] : 0;
 }
 
-/* Returns the 64 bits of the size from 2^at on. */
-static uint64_t word_at(const mr_big *big, int at)
+/* Returns the 64 bits of the magnitude that start at the bit with the weight 2^exponent. */
+static uint64_t word_at(const mr_big *big, int exponent)
 {
-    int from = at - big->exponent, by = from & 63, index = (from - by) / 64;
+    int bit_offset = exponent - big->exponent, shift = bit_offset & 63, index = (bit_offset - shift) / 64;
     uint64_t low = limb_at(big, index);
-    return by ? low >> by | limb_at(big, index + 1) << (64 - by) : low;
+    return shift ? low >> shift | limb_at(big, index + 1) << (64 - shift) : low;
 }
 
-/* Returns the exponent behind the highest bit. The number is not 0. */
-static int end_of(const mr_big *big)
+/* Returns the exponent of the highest set bit, plus 1. The number must not be 0. */
+static int end_exponent(const mr_big *big)
 {
     return big->exponent + 64 * (int)big->count - __builtin_clzll(big->limb[big->count - 1]);
 }
 
-/* Drops zeros at both ends. */
-static void settle(mr_big *big)
+/* Removes leading zero limbs, and moves trailing zero bits into the exponent. */
+static void normalize(mr_big *big)
 {
-    unsigned low = 0;
+    unsigned zero_limbs = 0;
     while (big->count && !big->limb[big->count - 1])
         big->count--;
     if (!big->count)
         return;
-    while (!big->limb[low])
-        low++;
-    int zeros = 64 * (int)low + __builtin_ctzll(big->limb[low]);
-    if (!zeros)
+    while (!big->limb[zero_limbs])
+        zero_limbs++;
+    int zero_bits = 64 * (int)zero_limbs + __builtin_ctzll(big->limb[zero_limbs]);
+    if (!zero_bits)
         return;
-    int first = big->exponent + zeros;
-    for (unsigned i = 0; i < big->count; i++) /* what is read stands at i or behind it */
-        big->limb[i] = word_at(big, first + 64 * (int)i);
-    big->exponent = first;
+    int new_exponent = big->exponent + zero_bits;
+    for (unsigned i = 0; i < big->count; i++) /* safe in place: only limbs at index i or above are read */
+        big->limb[i] = word_at(big, new_exponent + 64 * (int)i);
+    big->exponent = new_exponent;
     while (!big->limb[big->count - 1])
         big->count--;
 }
 
-static int compare(const mr_big *a, const mr_big *b)
+/* Returns -1, 0 or 1 if |a| is less than, equal to or greater than |b|. */
+static int compare_magnitudes(const mr_big *a, const mr_big *b)
 {
     if (!a->count || !b->count)
         return (int)!b->count - (int)!a->count;
-    int end = end_of(a), lowest = a->exponent < b->exponent ? a->exponent : b->exponent;
-    if (end != end_of(b))
-        return end < end_of(b) ? -1 : 1;
-    for (int at = end - 64;; at -= 64) {
-        uint64_t left = word_at(a, at), right = word_at(b, at);
+    int end = end_exponent(a), lowest = a->exponent < b->exponent ? a->exponent : b->exponent;
+    if (end != end_exponent(b))
+        return end < end_exponent(b) ? -1 : 1;
+    for (int exponent = end - 64;; exponent -= 64) {
+        uint64_t left = word_at(a, exponent), right = word_at(b, exponent);
         if (left != right)
             return left < right ? -1 : 1;
-        if (at <= lowest)
+        if (exponent <= lowest)
             return 0;
     }
 }
@@ -73,6 +75,7 @@ static int compare(const mr_big *a, const mr_big *b)
 
 void mr_big_set(mr_big *big, const uint64_t *limbs, unsigned count, int exponent)
 {
+    /* Negate a negative number (invert and add 1) to get its magnitude. */
     uint64_t carry = limbs[count - 1] >> 63, flip = 0 - carry;
     big->negative = (int)carry;
     for (unsigned i = 0; i < count; i++) {
@@ -81,23 +84,23 @@ void mr_big_set(mr_big *big, const uint64_t *limbs, unsigned count, int exponent
     }
     big->count = count;
     big->exponent = exponent;
-    settle(big);
+    normalize(big);
 }
 
-void mr_big_set_word(mr_big *big, uint64_t size, int exponent)
+void mr_big_set_word(mr_big *big, uint64_t magnitude, int exponent)
 {
-    big->limb[0] = size;
+    big->limb[0] = magnitude;
     big->count = 1;
     big->exponent = exponent;
     big->negative = 0;
-    settle(big);
+    normalize(big);
 }
 
 void mr_big_set_double(mr_big *big, uint64_t bits)
 {
     int exponent = (int)(bits >> FRACTION_BITS & 0x7FF);
-    uint64_t fraction = bits & (HIDDEN - 1);
-    mr_big_set_word(big, exponent ? fraction | HIDDEN : fraction, (exponent ? exponent - 1 : 0) + LEAST);
+    uint64_t fraction = bits & (IMPLICIT_BIT - 1);
+    mr_big_set_word(big, exponent ? fraction | IMPLICIT_BIT : fraction, (exponent ? exponent - 1 : 0) + EXPONENT_MIN);
     big->negative = (bits & SIGN) != 0;
 }
 
@@ -116,7 +119,7 @@ void mr_big_multiply(mr_big *out, const mr_big *a, const mr_big *b)
         }
         out->limb[i + b->count] = carry;
     }
-    settle(out);
+    normalize(out);
 }
 
 void mr_big_subtract(mr_big *out, const mr_big *a, const mr_big *b)
@@ -126,63 +129,68 @@ void mr_big_subtract(mr_big *out, const mr_big *a, const mr_big *b)
         out->negative ^= !a->count;
         return;
     }
-    int adds = a->negative != b->negative, less = !adds && compare(a, b) < 0;
-    const mr_big *large = less ? b : a, *small = less ? a : b;
-    int end = end_of(a) > end_of(b) ? end_of(a) : end_of(b);
+    /* If the signs differ, add the magnitudes. Otherwise subtract the smaller from the larger. */
+    int signs_differ = a->negative != b->negative, swapped = !signs_differ && compare_magnitudes(a, b) < 0;
+    const mr_big *left = swapped ? b : a, *right = swapped ? a : b;
+    int end = end_exponent(a) > end_exponent(b) ? end_exponent(a) : end_exponent(b);
     out->exponent = a->exponent < b->exponent ? a->exponent : b->exponent;
-    out->count = (unsigned)(end - out->exponent) / 64 + 1; /* there may be one bit more */
-    out->negative = a->negative ^ less;
+    out->count = (unsigned)(end - out->exponent) / 64 + 1; /* a carry may add one bit */
+    out->negative = a->negative ^ swapped;
     uint64_t carry = 0;
     for (unsigned i = 0; i < out->count; i++) {
-        int at = out->exponent + 64 * (int)i;
-        uint128 one = word_at(large, at), other = (uint128)word_at(small, at) + carry;
-        uint128 sum = adds ? one + other : one - other;
+        int exponent = out->exponent + 64 * (int)i;
+        uint128 left_word = word_at(left, exponent), right_word = (uint128)word_at(right, exponent) + carry;
+        uint128 sum = signs_differ ? left_word + right_word : left_word - right_word;
         out->limb[i] = (uint64_t)sum;
         carry = (uint64_t)(sum >> 64) & 1;
     }
-    settle(out);
+    normalize(out);
 }
 
 /* ---- rounding -------------------------------------------------------------------------- */
 
-/* Compares p / q, or its root, with the number halfway between a double and the next one. */
-static int against_middle(const mr_big *p, const mr_big *q, int root, uint64_t bits)
+/* Compares |p / q|, or its square root, with the midpoint between the double `bits` and the next larger double. Returns
+ * -1, 0 or 1. To stay exact, it compares p with q * midpoint, or with q * midpoint^2. */
+static int compare_to_midpoint(const mr_big *p, const mr_big *q, int take_sqrt, uint64_t bits)
 {
-    mr_big middle, once, twice;
+    mr_big midpoint, q_midpoint, q_midpoint_squared;
     int exponent = (int)(bits >> FRACTION_BITS);
-    uint64_t fraction = bits & (HIDDEN - 1);
-    mr_big_set_word(&middle, 2 * (exponent ? fraction | HIDDEN : fraction) + 1,
-                    (exponent ? exponent - 1 : 0) + LEAST - 1);
-    mr_big_multiply(&once, q, &middle);
-    if (root)
-        mr_big_multiply(&twice, &once, &middle);
-    return compare(p, root ? &twice : &once);
+    uint64_t fraction = bits & (IMPLICIT_BIT - 1);
+    mr_big_set_word(&midpoint, 2 * (exponent ? fraction | IMPLICIT_BIT : fraction) + 1,
+                    (exponent ? exponent - 1 : 0) + EXPONENT_MIN - 1);
+    mr_big_multiply(&q_midpoint, q, &midpoint);
+    if (take_sqrt)
+        mr_big_multiply(&q_midpoint_squared, &q_midpoint, &midpoint);
+    return compare_magnitudes(p, take_sqrt ? &q_midpoint_squared : &q_midpoint);
 }
 
-/* Returns the highest 64 bits of a number that is not 0, and the exponent of the lowest of them. */
-static double upper_of(const mr_big *big, int *exponent)
+/* Returns the top 64 bits of a nonzero number as a double, and sets *exponent to the exponent of the lowest of these
+ * bits. */
+static double top_64_bits(const mr_big *big, int *exponent)
 {
-    *exponent = end_of(big) - 64;
+    *exponent = end_exponent(big) - 64;
     return (double)word_at(big, *exponent);
 }
 
-uint64_t mr_big_nearest(const mr_big *p, const mr_big *q, int root)
+uint64_t mr_big_nearest(const mr_big *p, const mr_big *q, int take_sqrt)
 {
     if (!p->count)
         return 0;
-    int above, below, order;
-    double guess = upper_of(p, &above) / upper_of(q, &below);
-    int exponent = above - below;
-    if (root) {
+    /* Estimate the result in floating point from the top bits of p and q. */
+    int p_exponent, q_exponent, order;
+    double guess = top_64_bits(p, &p_exponent) / top_64_bits(q, &q_exponent);
+    int exponent = p_exponent - q_exponent;
+    if (take_sqrt) {
         guess = sqrt(exponent & 1 ? 2 * guess : guess);
         exponent = (exponent - (exponent & 1)) / 2;
     }
-    guess = ldexp(guess, exponent); /* a few doubles away at most */
+    guess = ldexp(guess, exponent); /* off by a few ulps at most */
     uint64_t bits;
     memcpy(&bits, &guess, sizeof bits);
-    while (bits < INFINITE && (order = against_middle(p, q, root, bits)) >= 0 && (order || bits & 1))
+    /* Step up or down until the exact result lies between the two adjacent midpoints. Ties go to even. */
+    while (bits < INFINITY_BITS && (order = compare_to_midpoint(p, q, take_sqrt, bits)) >= 0 && (order || bits & 1))
         bits++;
-    while (bits && (order = against_middle(p, q, root, bits - 1)) <= 0 && (order || bits & 1))
+    while (bits && (order = compare_to_midpoint(p, q, take_sqrt, bits - 1)) <= 0 && (order || bits & 1))
         bits--;
     return bits;
 }

@@ -3,8 +3,8 @@
 #include <math.h>
 #include <string.h>
 
-/* Copies bytes and folds A-Z. Compilers vectorise this loop. */
-static void fold(uint8_t *to, const uint8_t *from, size_t len)
+/* Copies bytes and lowercases A-Z. Compilers vectorize this loop. */
+static void copy_lowercase(uint8_t *to, const uint8_t *from, size_t len)
 {
     for (size_t i = 0; i < len; i++)
         to[i] = from[i] | ((uint8_t)(from[i] - 'A') < 26 ? 0x20 : 0);
@@ -27,20 +27,22 @@ static void add_tokens(const mr_hyperloglog *sketch, const uint8_t *text, const 
         mr_hyperloglog_add(registers, precision, mr_hash_xxh3(text + start[i], (size_t)end[i] - start[i], 0));
 }
 
-/* Adds one token of any length. XXH3 takes the whole length into account, so a folded token is hashed as one piece:
- * it is copied to `shorts`, which has the size of a block, or to the sketch's room if it is longer. */
-static mr_status add_one(mr_hyperloglog *sketch, uint8_t *shorts, const uint8_t *token, size_t len, int lower)
+/* Adds a token that may span several blocks. XXH3 needs the token in one piece, so with `lower` it is first copied to
+ * `block_buffer` (MR_TOKEN_BLOCK bytes), or to sketch->room if it is longer. Returns MR_NEED_ROOM if it fits in
+ * neither. */
+static mr_status add_spanning_token(mr_hyperloglog *sketch, uint8_t *block_buffer, const uint8_t *token, size_t len,
+                                    int lower)
 {
     if (!lower) {
         add_token(sketch, token, len);
         return MR_OK;
     }
-    uint8_t *copy = len <= MR_TOKEN_BLOCK ? shorts : sketch->room;
+    uint8_t *copy = len <= MR_TOKEN_BLOCK ? block_buffer : sketch->room;
     if (len > MR_TOKEN_BLOCK && len > sketch->room_size) {
         sketch->want = len;
         return MR_NEED_ROOM;
     }
-    fold(copy, token, len);
+    copy_lowercase(copy, token, len);
     add_token(sketch, copy, len);
     return MR_OK;
 }
@@ -49,41 +51,42 @@ mr_status mr_hyperloglog_feed(mr_hyperloglog *sketch, mr_tokenize_fn tokenize, c
                               int final, int lower, size_t *consumed)
 {
     mr_token_block block;
-    uint8_t folded[MR_TOKEN_BLOCK];
-    const uint8_t *open = 0; /* first byte of the token that the last block left open */
+    uint8_t lowered[MR_TOKEN_BLOCK];
+    const uint8_t *open_token = 0; /* start of a token that continues from an earlier block, or NULL */
     block.inside = 0;
 
-    for (size_t at = 0; at < len;) {
-        size_t size = len - at < MR_TOKEN_BLOCK ? len - at : MR_TOKEN_BLOCK;
-        const uint8_t *base = text + at;
+    for (size_t offset = 0; offset < len;) {
+        size_t size = len - offset < MR_TOKEN_BLOCK ? len - offset : MR_TOKEN_BLOCK;
+        const uint8_t *base = text + offset;
         tokenize(base, size, &block);
 
         const uint16_t *end = block.end;
-        size_t ends = block.ends;
-        if (open && ends) {
-            if (add_one(sketch, folded, open, (size_t)(base + *end - open), lower)) {
-                *consumed = (size_t)(open - text);
+        size_t end_count = block.ends;
+        /* The first token end in this block completes the open token. */
+        if (open_token && end_count) {
+            if (add_spanning_token(sketch, lowered, open_token, (size_t)(base + *end - open_token), lower)) {
+                *consumed = (size_t)(open_token - text);
                 return MR_NEED_ROOM;
             }
-            open = 0;
+            open_token = 0;
             end++;
-            ends--;
+            end_count--;
             sketch->tokens++;
         }
-        if (lower && ends) { /* one loop folds the whole block, not one loop per token */
-            fold(folded, base, size);
-            add_tokens(sketch, folded, block.start, end, ends);
+        if (lower && end_count) { /* lowercase the whole block in one loop rather than token by token */
+            copy_lowercase(lowered, base, size);
+            add_tokens(sketch, lowered, block.start, end, end_count);
         } else {
-            add_tokens(sketch, base, block.start, end, ends);
+            add_tokens(sketch, base, block.start, end, end_count);
         }
-        sketch->tokens += ends;
-        if (block.starts > ends && !open)
-            open = base + block.start[ends];
-        at += size;
+        sketch->tokens += end_count;
+        if (block.starts > end_count && !open_token)
+            open_token = base + block.start[end_count];
+        offset += size;
     }
-    *consumed = open ? (size_t)(open - text) : len;
-    if (open && final) {
-        if (add_one(sketch, folded, open, (size_t)(text + len - open), lower))
+    *consumed = open_token ? (size_t)(open_token - text) : len;
+    if (open_token && final) {
+        if (add_spanning_token(sketch, lowered, open_token, (size_t)(text + len - open_token), lower))
             return MR_NEED_ROOM;
         sketch->tokens++;
         *consumed = len;
@@ -114,28 +117,28 @@ void mr_hyperloglog_count(const uint8_t *registers, unsigned precision, uint32_t
 
 /* ---- estimates ------------------------------------------------------------------------- */
 
-#define ALPHA 0.7213475204444817 /* 1 / (2 ln 2), as a number, because machines may compute logarithms differently */
+#define ALPHA 0.7213475204444817 /* 1 / (2 ln 2); a literal, because log() may differ between machines */
 
-/* Returns x + the sum of x^(2^k) 2^(k - 1) over k >= 1, until a term changes nothing. */
+/* Returns x + the sum of x^(2^k) 2^(k - 1) over k >= 1, iterating until the total stops changing. */
 static double sigma(double x)
 {
-    double weight = 1, total = x, before = -1;
-    while (total != before) {
+    double weight = 1, total = x, previous = -1;
+    while (total != previous) {
         x *= x;
-        before = total;
+        previous = total;
         total += x * weight;
         weight *= 2;
     }
     return total;
 }
 
-/* Returns (1 - x - the sum of (1 - x^(2^-k))^2 2^-k over k >= 1) / 3, until a term changes nothing. */
+/* Returns (1 - x - the sum of (1 - x^(2^-k))^2 2^-k over k >= 1) / 3, iterating until the total stops changing. */
 static double tau(double x)
 {
-    double weight = 1, total = 1 - x, before = -1;
-    while (total != before) {
+    double weight = 1, total = 1 - x, previous = -1;
+    while (total != previous) {
         x = sqrt(x);
-        before = total;
+        previous = total;
         weight /= 2;
         total -= (1 - x) * (1 - x) * weight;
     }
@@ -145,12 +148,13 @@ static double tau(double x)
 double mr_hyperloglog_estimate(const uint32_t counts[MR_HYPERLOGLOG_RANKS], unsigned precision)
 {
     unsigned q = 64 - precision;
-    double m = (double)((uint64_t)1 << precision), empty = counts[0] / m, unfilled = 1 - counts[q + 1] / m;
-    if (empty == 1)
+    double m = (double)((uint64_t)1 << precision), empty_share = counts[0] / m,
+           unsaturated_share = 1 - counts[q + 1] / m;
+    if (empty_share == 1)
         return 0;
-    double total = unfilled > 0 && unfilled < 1 ? m * tau(unfilled) : 0;
+    double total = unsaturated_share > 0 && unsaturated_share < 1 ? m * tau(unsaturated_share) : 0;
     for (unsigned k = q; k; k--) /* Horner's method: each step halves the sum so far */
         total = (total + counts[k]) / 2;
-    total += m * sigma(empty);
+    total += m * sigma(empty_share);
     return total > 0 ? ALPHA * m * m / total : INFINITY;
 }

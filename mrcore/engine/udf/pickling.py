@@ -1,8 +1,8 @@
-"""Pickles users' code and values, and finds the part to blame when something cannot be pickled.
+"""Pickles user code and values, and reports which part of an object cannot be pickled.
 
-Functions travel by name if another process can import them, and by value if it cannot (lambdas, closures,
-``__main__``). Python's own pickler pickles values. :mod:`mrcore.engine.udf.by_value` does it only if that fails,
-because it is slower and loads cloudpickle.
+A function is pickled by name if another process can import it, and otherwise by value (lambdas, closures, functions of
+``__main__``). Values go through the standard pickler first. :mod:`mrcore.engine.udf.by_value` is only the fallback,
+because it is slower and imports cloudpickle.
 """
 
 from __future__ import annotations
@@ -25,21 +25,21 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
 
-PARTS_MAX = 1000  # parts that are tried in search of the one to blame
+PARTS_MAX = 1000  # how many parts of an object are tested in the search for an unpicklable part
 DEPTH_MAX = 12
 
-repair_flag_pickles()  # a program may hold flags too
+repair_flag_pickles()  # a program may also contain enum.Flag members
 
 
 class ProgramPickler:
-    """Pickles the programs of one job, each with all that a worker needs to load it.
+    """Pickles the programs of one job. Each pickle contains everything that a worker needs to load it.
 
     Args:
-        programs: the functions of all stages, which share their definitions (:mod:`mrcore.engine.udf.definitions`).
-        named: classes and functions of ``__main__`` that the job's items use.
+        programs: the programs of all stages, which share their definitions (:mod:`mrcore.engine.udf.definitions`).
+        named: the classes and functions of ``__main__`` that the job's input items refer to by name.
 
     Attributes:
-        files: the paths of the user's modules and jobs' files that this process has loaded.
+        files: the paths of the user modules and job files that this process has loaded.
 
     Raises:
         SerializationError: an attribute or a global cannot be pickled; the error names it.
@@ -51,14 +51,14 @@ class ProgramPickler:
         from mrcore.engine.udf.module_files import checks_of_modules
 
         job_files = [(job_file_of(module), _changes(module)) for module in job_modules()]
-        checks = checks_of_modules()
-        self.files = [*checks, *[file.path for file, _ in job_files]]
+        module_checksums = checks_of_modules()
+        self.files = [*module_checksums, *[file.path for file, _ in job_files]]
         try:
             self._definitions = Definitions(programs, named)
         except Exception as error:
             faulty = next((program for program in programs if not _can(program)), list(named))
             raise _unpicklable(faulty, "the job", error) from error
-        self._shared = pickle.dumps((interpreter_settings(), job_files, checks, self._definitions.pickled), 5)
+        self._shared = pickle.dumps((interpreter_settings(), job_files, module_checksums, self._definitions.pickled), 5)
         self._digest = xxh3_128_digest(self._shared)
 
     def dump(self, program: object) -> bytes:
@@ -80,23 +80,26 @@ def dump_program(program: object) -> bytes:
 
 
 def _changes(module: types.ModuleType) -> bytes:
+    """Pickles the changes that the driver made to a job module after running it; returns ``b""`` if there are none."""
     from mrcore.engine.udf.job_file import changes
 
-    found = changes(module)
-    for holder, name, value in found:
+    assignments = changes(module)
+    for owner, name, value in assignments:
         if not _can(value):
-            dump_with_code(value, f"the global {holder + '.' if holder else ''}{name} of {module.__file__}")
-    return dump_with_code(found, "the job") if found else b""
+            # Pickle this value alone, to raise an error that names the global.
+            dump_with_code(value, f"the global {owner + '.' if owner else ''}{name} of {module.__file__}")
+    return dump_with_code(assignments, "the job") if assignments else b""
 
 
 def load_program(data: bytes, definitions: LoadedDefinitions | None = None) -> Any:
-    """Returns a fresh copy of a program, and gives this thread the program's decimal context and recursion limit.
+    """Returns a fresh copy of a program, and applies the driver's decimal context and recursion limit to this thread.
 
     Args:
-        definitions: what this process has loaded for earlier tasks of the job; None: globals are fresh copies too.
+        definitions: the definitions that this process loaded for earlier tasks of the job. If None, the program also
+            gets fresh copies of its globals.
 
     Raises:
-        SerializationError: a module of the user's is missing here, has changed, or fails when it is imported.
+        SerializationError: a user module is missing in this process, has changed, or raises on import.
     """
     definitions = definitions or LoadedDefinitions()
     try:
@@ -119,36 +122,36 @@ def load_program(data: bytes, definitions: LoadedDefinitions | None = None) -> A
 
 
 def _load_shared(shared: bytes, definitions: LoadedDefinitions) -> None:
-    """Loads what all programs of a job have in common."""
+    """Loads the state that a job's programs share: interpreter settings, job files and definitions."""
     from mrcore.engine.udf.job_file import apply, load_job_file
     from mrcore.engine.udf.module_files import expect
 
     definitions.forget()
-    settings, job_files, checks, pickled = pickle.loads(shared)
+    settings, job_files, module_checksums, pickled_definitions = pickle.loads(shared)
     settings.adopt()
-    expect(checks)
-    for file, changed in job_files:
+    expect(module_checksums)
+    for file, pickled_changes in job_files:
         module = load_job_file(file)
-        if changed:
-            apply(module, pickle.loads(changed))
-    definitions.load(pickled)
-    settings.adopt()  # again, because a module may set what the program changed after importing it
+        if pickled_changes:
+            apply(module, pickle.loads(pickled_changes))
+    definitions.load(pickled_definitions)
+    settings.adopt()  # again, because importing a module may overwrite a setting that the driver changed later
 
 
 def dump_item(value: object, sent: dict[str, Any]) -> bytes:
-    """Returns the pickle of a value from the program, which workers load after a stage's functions.
+    """Pickles a value in the driver, for workers that load it after they have loaded the stage's functions.
 
     Args:
-        value: anything.
-        sent: the classes and functions of ``__main__`` that the value uses are added, because the pickle has only their
-            names.
+        value: any object.
+        sent: collects the classes and functions of ``__main__`` that the value uses. The pickle contains only their
+            names, so the caller must send them separately.
 
     Raises:
         SerializationError: a part cannot be pickled; the error names it.
     """
     try:
         data = pickle.dumps(value, 5)
-        # Mere text may match too, which only costs time.
+        # A string that contains a module's name also matches, but such a false positive only costs time.
         if not any(module in data for module in _unimportable_modules()):
             return data
         from mrcore.engine.udf.by_value import dump_with_names
@@ -160,13 +163,13 @@ def dump_item(value: object, sent: dict[str, Any]) -> bytes:
 
 def _unimportable_modules() -> list[bytes]:
     """Returns the names of modules that other processes cannot import."""
-    known = sys.modules.get("cloudpickle")  # a program may register modules there
-    registered = known.list_registry_pickle_by_value() if known is not None else ()
+    cloudpickle = sys.modules.get("cloudpickle")  # the user may have registered modules for pickling by value
+    registered = cloudpickle.list_registry_pickle_by_value() if cloudpickle is not None else ()
     return [b"__main__", *(name.encode() for name in registered)]
 
 
 def dump_with_code(value: object, name: str, sent: dict[str, Any] | None = None) -> bytes:
-    """Returns a pickle that has the code of the value's functions and classes. An error calls the value ``name``."""
+    """Pickles a value with the code of its functions and classes. ``name`` describes the value in error messages."""
     from mrcore.engine.udf.by_value import dump_by_value
 
     try:
@@ -176,29 +179,31 @@ def dump_with_code(value: object, name: str, sent: dict[str, Any] | None = None)
 
 
 def _unpicklable(value: object, name: str, error: Exception) -> SerializationError:
+    """Returns the error for a value that failed to pickle, with the path to the part that caused the failure."""
     from mrcore.kernels.python.groups import ValuesReadError
 
-    where, kind = _culprit(value)
-    if isinstance(error, ValuesReadError):  # it has a remedy of its own
-        return SerializationError(f"cannot be pickled: {name}{where}: {error}")
+    path, type_name = _culprit(value)
+    if isinstance(error, ValuesReadError):  # its message already gives a remedy
+        return SerializationError(f"cannot be pickled: {name}{path}: {error}")
     return SerializationError(
-        f"cannot be pickled: {name}{where}, of type {kind}: {type(error).__name__}: {shown(str(error))}: create it "
+        f"cannot be pickled: {name}{path}, of type {type_name}: {type(error).__name__}: {shown(str(error))}: create it "
         "inside setup() or the function that uses it"
     )
 
 
 def _culprit(value: object) -> tuple[str, str]:
-    """Returns path and type of the innermost part that cannot be pickled."""
-    left = [PARTS_MAX]
+    """Returns the path and the type name of the innermost part of a value that cannot be pickled."""
+    tests_left = [PARTS_MAX]
     path = ""
     current = value
+    # Descend into the first unpicklable part, until all parts of the current object can be pickled.
     for _ in range(DEPTH_MAX):
-        for name, part in _found_parts(current):
-            left[0] -= 1
-            if left[0] < 0:
+        for path_step, part in _found_parts(current):
+            tests_left[0] -= 1
+            if tests_left[0] < 0:
                 break
             if not _can(part):
-                path = path + name
+                path = path + path_step
                 current = part
                 break
         else:
@@ -217,18 +222,18 @@ def _can(value: object) -> bool:
 
 
 def _found_parts(value: object) -> list[tuple[str, object]]:
-    """Returns the parts that can be read, and ignores errors that a user's class raises when it is asked for them."""
-    found = []
+    """Returns up to ``PARTS_MAX`` (path step, part) pairs of a value, stopping early if reading a part raises."""
+    parts = []
     with contextlib.suppress(Exception):
         for part in _parts(value):
-            found.append(part)  # keeps the parts before one that fails
-            if len(found) == PARTS_MAX:
+            parts.append(part)  # a loop, so that the parts read before an exception are kept
+            if len(parts) == PARTS_MAX:
                 break
-    return found
+    return parts
 
 
 def _parts(value: object) -> Iterator[tuple[str, object]]:
-    """Yields the parts of a value, each with the text that leads to it in an error."""
+    """Yields the objects that a value refers to, each after its path step for errors, such as ``.name`` or ``[0]``."""
     if isinstance(value, dict):
         yield from ((f"[{key!r}]", part) for key, part in value.items())
     elif isinstance(value, tuple) and hasattr(value, "_fields"):
@@ -244,18 +249,19 @@ def _parts(value: object) -> Iterator[tuple[str, object]]:
         yield from _held_by_function(value)
     elif not isinstance(value, type):
         yield from ((f".{name}", part) for name, part in getattr(value, "__dict__", {}).items())
-        for kind in type(value).__mro__:
-            slots = kind.__dict__.get("__slots__", ())
+        for cls in type(value).__mro__:
+            slots = cls.__dict__.get("__slots__", ())
             names = (slots,) if isinstance(slots, str) else tuple(slots)
             yield from ((f".{name}", getattr(value, name)) for name in names if hasattr(value, name))
 
 
 def _held_by_function(function: types.FunctionType) -> Iterator[tuple[str, object]]:
+    """Yields (path step, value) for each closure variable, global and default argument that a function uses."""
     code = function.__code__
     for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
         with contextlib.suppress(ValueError):  # an empty cell
             yield f" -> {function.__qualname__}'s {name}", cell.cell_contents
-    known = function.__globals__
-    yield from ((f" -> global {name}", known[name]) for name in code.co_names if name in known)
-    yield from ((f" -> default {part!r}", part) for part in function.__defaults__ or ())
-    yield from ((f" -> default of {name}", part) for name, part in (function.__kwdefaults__ or {}).items())
+    module_globals = function.__globals__
+    yield from ((f" -> global {name}", module_globals[name]) for name in code.co_names if name in module_globals)
+    yield from ((f" -> default {default!r}", default) for default in function.__defaults__ or ())
+    yield from ((f" -> default of {name}", default) for name, default in (function.__kwdefaults__ or {}).items())

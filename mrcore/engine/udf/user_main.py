@@ -1,10 +1,10 @@
-"""Stands in for the program's ``__main__`` in a worker, and has the program's classes and functions under their names.
+"""Replaces ``__main__`` in a worker with a module that holds the classes and functions of the driver's script.
 
-A worker never runs the program's file. The classes and functions of ``__main__`` that a job's functions and items use
-travel by value as the job's definitions (:mod:`mrcore.engine.udf.definitions`), and the worker's ``__main__`` gets them
-as they load. So pickled values can refer to their classes by name, in each worker and in the program itself. In the
-program the name means its own class: values that come back are of that class, a member of an enum is the same member,
-and loading does not change the class.
+A worker never runs the script. The classes and functions of ``__main__`` that a job's functions and items use are
+pickled by value as the job's definitions (:mod:`mrcore.engine.udf.definitions`), and loading them adds them to the
+worker's ``__main__``. Pickled values can therefore refer to their classes by name, both in workers and in the driver.
+In the driver, the name resolves to the original class: returned values are instances of that class, enum members keep
+their identity, and unpickling does not modify the class.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
 _OWN: WeakKeyDictionary[type, str] = WeakKeyDictionary()
-"""Tokens of classes that this process defined and sent by value. A class that is defined anew gets a new token."""
+"""Tokens of classes that this process defined and sent by value. A redefined class gets a new token."""
 _MADE: WeakKeyDictionary[type, str] = WeakKeyDictionary()
 """Tokens of classes that this process received by value."""
 _CLASSES: WeakValueDictionary[str, type] = WeakValueDictionary()
-"""The classes of both tables, by their tokens."""
+"""All defined and received classes, by token."""
 _BARE: WeakKeyDictionary[type, frozenset[str]] = WeakKeyDictionary()
-"""The names of the attributes that each received class had before it was filled."""
+"""The attribute names that each received class had before :func:`fill_class` ran."""
 
 
 class WorkerMain(types.ModuleType):
@@ -40,11 +40,11 @@ class WorkerMain(types.ModuleType):
         super().__init__("__main__")
         self.__spec__ = own.__spec__
         self.__file__ = getattr(own, "__file__", None)
-        self.mrcore_own = own  # kept, because a module is cleared with the last reference to it
-        self.mrcore_names: set[str] = set()  # of what the job has put here
-        self.mrcore_classes: set[type] = set()  # that were filled for the job
+        self.mrcore_own = own  # keeps the module alive: it would be cleared when its last reference is dropped
+        self.mrcore_names: set[str] = set()  # the names that the current job has added to this module
+        self.mrcore_classes: set[type] = set()  # the classes that fill_class() has filled for the current job
         self.mrcore_is_kept = False  # whether the job's definitions are loaded
-        self.mrcore_spare = dict(spare)  # see stand_in()
+        self.mrcore_spare = dict(spare)  # pickled classes by name, loaded on first access
 
     def __getattr__(self, name: str) -> Any:
         if name not in self.mrcore_spare:
@@ -53,25 +53,25 @@ class WorkerMain(types.ModuleType):
         return getattr(self, name)
 
 
-def stand_in(spare: Mapping[str, bytes] | None = None) -> None:
+def stand_in(lazy_classes: Mapping[str, bytes] | None = None) -> None:
     """Replaces this worker's ``__main__`` with a :class:`WorkerMain`; a second call does nothing.
 
     Args:
-        spare: pickles of further classes by their names, which are loaded if they are asked for.
+        lazy_classes: additional pickled classes by name, each of which is loaded on first access.
     """
-    own = sys.modules["__main__"]
-    if not isinstance(own, WorkerMain):
-        sys.modules["__main__"] = WorkerMain(own, spare or {})
+    main = sys.modules["__main__"]
+    if not isinstance(main, WorkerMain):
+        sys.modules["__main__"] = WorkerMain(main, lazy_classes or {})
 
 
 def keep_main() -> None:
-    """Keeps the classes and functions that a worker has now, although values bring further copies of them."""
+    """Freezes the classes and functions in a worker's ``__main__``, so that later pickles do not overwrite them."""
     if isinstance(main := sys.modules["__main__"], WorkerMain):
         main.mrcore_is_kept = True
 
 
 def forget_main() -> None:
-    """Removes from a worker's ``__main__`` what a job has put there."""
+    """Removes the current job's classes and functions from a worker's ``__main__``."""
     if isinstance(main := sys.modules["__main__"], WorkerMain):
         for name in main.mrcore_names:
             vars(main).pop(name, None)
@@ -81,92 +81,96 @@ def forget_main() -> None:
 
 
 def found(module: str | None, name: str) -> Any:
-    """Returns what a loaded module has under a qualified name, or None."""
-    at: Any = sys.modules.get(module or "")
+    """Returns the object with a qualified name in an already imported module, or None if there is no such object."""
+    value: Any = sys.modules.get(module or "")
     for part in name.split("."):
         try:
-            at = getattr(at, part, None)
+            value = getattr(value, part, None)
         except Exception:  # a property of a metaclass may raise anything
             return None
-    return at
+    return value
 
 
 def is_of_main(value: Any) -> bool:
-    """Whether ``__main__`` has this class or function under its own name."""
+    """Returns whether a class or function belongs to ``__main__`` and can be found there by its qualified name."""
     return getattr(value, "__module__", None) == "__main__" and found("__main__", value.__qualname__) is value
 
 
-def token_of(kind: type) -> str:
-    """Returns the token that identifies a class sent by value, in this process and in those that receive it."""
-    token = _MADE.get(kind)
+def token_of(cls: type) -> str:
+    """Returns the token that identifies a class pickled by value, in both the sending and the receiving processes."""
+    token = _MADE.get(cls)
     if token is None:
-        token = _OWN.setdefault(kind, secrets.token_hex(16))
-        _CLASSES[token] = kind
+        token = _OWN.setdefault(cls, secrets.token_hex(16))
+        _CLASSES[token] = cls
     return token
 
 
-def define_class(token: str, make: Callable[..., type], arguments: tuple[Any, ...], qualname: str = "") -> type:
-    """Returns the class of a token, and makes it if this process does not have it yet."""
-    known = _CLASSES.get(token)
-    if not qualname and RUNNING.code is not None:  # a state of 0.11.0 has a copy where it means the program's class
-        known = RUNNING.code.find_class(arguments[1]) or known
-    if known is None:
-        known = make(*arguments)
-        if known not in _OWN:  # cloudpickle, which has tokens of its own, may return one of these
-            known.__qualname__ = qualname or known.__qualname__  # which cloudpickle loses
-            _MADE[known] = token
-            _BARE.setdefault(known, frozenset(vars(known)))
-            _CLASSES[token] = known
-    return known
+def define_class(token: str, create_class: Callable[..., type], arguments: tuple[Any, ...], qualname: str = "") -> type:
+    """Returns the class with a token, creating it with ``create_class(*arguments)`` if this process lacks it."""
+    cls = _CLASSES.get(token)
+    # Stream state written by 0.11.0 contains a copy of the class, but needs the running code's class.
+    if not qualname and RUNNING.code is not None:
+        cls = RUNNING.code.find_class(arguments[1]) or cls
+    if cls is None:
+        cls = create_class(*arguments)
+        if cls not in _OWN:  # cloudpickle tracks classes too, and may return one that this process defined
+            cls.__qualname__ = qualname or cls.__qualname__  # cloudpickle loses the qualified name
+            _MADE[cls] = token
+            _BARE.setdefault(cls, frozenset(vars(cls)))
+            _CLASSES[token] = cls
+    return cls
 
 
-def fill_class(kind: type, state: tuple[str, Callable[[type, Any], None], Any, type]) -> None:
+def fill_class(cls: type, state: tuple[str, Callable[[type, Any], None], Any, type]) -> None:
     """Sets the attributes of a class from :func:`define_class`, unless this process defined the class.
 
     Args:
-        kind: the class.
-        state: its name in ``__main__``, or an empty one; a function that sets the attributes; the attributes; the
-            outermost class in which it is defined.
+        cls: the class.
+        state: a tuple of the class's name in ``__main__`` (or ``""``), a function that sets the attributes, the
+            attributes, and the outermost class that encloses its definition.
     """
-    name, fill, inside, _ = state
-    if kind not in _MADE:
+    name, set_attributes, attributes, _ = state
+    if cls not in _MADE:
         return
     if isinstance(main := sys.modules["__main__"], WorkerMain):
         if not main.mrcore_is_kept:
-            main.mrcore_classes.add(kind)
-            for added in vars(kind).keys() - _BARE[kind]:  # by an earlier job, or by its functions
-                type.__delattr__(kind, added)
-        elif kind in main.mrcore_classes:
+            main.mrcore_classes.add(cls)
+            for stale_name in vars(cls).keys() - _BARE[cls]:  # added by an earlier job or its functions
+                type.__delattr__(cls, stale_name)
+        elif cls in main.mrcore_classes:
             return
-    fill(kind, inside)
-    _put(name, kind)
+    set_attributes(cls, attributes)
+    _put(name, cls)
 
 
 def fill_function(function: Any, state: tuple[str, Callable[[Any, Any], None] | None, Any]) -> None:
-    """Sets what a function has in addition to its code; a worker also adds a function of ``__main__`` to its own."""
-    name, fill, inside = state
-    if fill is not None:
-        fill(function, inside)
-    elif inside:
-        vars(function).update(inside)
+    """Restores the attributes of an unpickled function. In a worker, also adds a script's function to ``__main__``."""
+    name, set_attributes, attributes = state
+    if set_attributes is not None:
+        set_attributes(function, attributes)
+    elif attributes:
+        vars(function).update(attributes)
     _put(name, function)
 
 
 def define_sentinel(name: str) -> object:
-    """Returns the ``sentinel(name)`` of ``__main__`` (Python 3.15), and makes it in a worker that has none yet."""
-    known = found("__main__", name)
-    if known is None:
-        known = vars(builtins)["sentinel"](name)
-        known.__module__ = "__main__"
-        _put(name, known)
-    return known
+    """Returns the ``sentinel(name)`` of ``__main__`` (Python 3.15), creating it if this worker does not have it yet."""
+    marker = found("__main__", name)
+    if marker is None:
+        marker = vars(builtins)["sentinel"](name)
+        marker.__module__ = "__main__"
+        _put(name, marker)
+    return marker
 
 
 def _put(name: str, value: object) -> None:
+    """Binds a name in a worker's ``__main__``, unless it is already bound to a frozen definition of the job."""
     main = sys.modules["__main__"]
-    if not isinstance(main, WorkerMain) or not name or "." in name:  # with a dot, its class has it, which came with it
+    # A dotted name is an attribute of its enclosing class, which was pickled with it.
+    if not isinstance(main, WorkerMain) or not name or "." in name:
         return
-    if RUNNING.code is not None:  # a copy in a state gets no name, because the next worker would not find it by that
+    # A copy loaded from stream state gets no name, because the next worker could not resolve that name.
+    if RUNNING.code is not None:
         return
     if not (main.mrcore_is_kept and name in main.mrcore_names):
         setattr(main, name, value)
