@@ -79,8 +79,10 @@ typedef struct {
 static const uint8_t *null_flags(const row_range *rows, const mr_state *state, uint8_t *restrict scratch)
 {
     const mr_column *a = &rows->columns[state->column], *b = &rows->columns[state->other];
-    if (a == b || !a->nulls || !b->nulls)
-        return a->nulls ? a->null + rows->from : b->nulls ? b->null + rows->from : 0;
+    if (!a->nulls)
+        return b->nulls ? b->null + rows->from : 0;
+    if (a == b || !b->nulls)
+        return a->null + rows->from;
     for (size_t i = 0; i < rows->count; i++)
         scratch[i] = a->null[rows->from + i] | b->null[rows->from + i];
     return scratch;
@@ -150,7 +152,11 @@ static uint32_t choose_anchor(const uint64_t *numbers, size_t count)
         max_exponent = exponent > max_exponent && exponent != 0x7FF ? exponent : max_exponent;
     }
     int anchor = max_exponent + MR_SUM_FRACTION_BITS + HEADROOM - 2 * ADDEND_BITS;
-    return !max_exponent ? 0 : anchor < ANCHOR_MIN ? ANCHOR_MIN : anchor > ANCHOR_MAX ? ANCHOR_MAX : (uint32_t)anchor;
+    if (!max_exponent)
+        return 0;
+    if (anchor < ANCHOR_MIN)
+        return ANCHOR_MIN;
+    return anchor > ANCHOR_MAX ? ANCHOR_MAX : (uint32_t)anchor;
 }
 
 /* Converts each double to the fixed-point number high * 2^48 + low, in units of 2^(anchor - 1074). Returns whether all

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
 
 PARTS_MAX = 1000  # how many parts of an object are tested in the search for an unpicklable part
-DEPTH_MAX = 12
+DEPTH_MAX = 12  # how many levels of nesting that search descends
 
 repair_flag_pickles()  # a program may also contain enum.Flag members
 
