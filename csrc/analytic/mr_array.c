@@ -1,5 +1,6 @@
 #include "analytic/mr_array.h"
 
+/* The maximum number of blocks in mr_array_factor(), and the prefetch distance of gather and scatter. */
 enum { BLOCKS = 256, PREFETCH_ROWS = 32 };
 
 size_t mr_array_text_size(const mr_column *column, size_t rows)
@@ -15,10 +16,10 @@ void mr_array_put(mr_array *array, const mr_column *column, size_t rows, size_t 
     uint64_t offsets[MR_BATCH];
     const uint64_t *words = column->numbers;
     if (mr_type_is_text(column->type)) {
-        mr_array held = *array; /* a copy, which the bytes that are written cannot alias */
+        mr_array local = *array; /* a local copy, which the stores below cannot alias */
         for (size_t row = 0; row < rows; row++)
-            offsets[row] = column->strings[row].size ? mr_array_add_string(&held, column->strings[row]) : 0;
-        array->text_size = held.text_size;
+            offsets[row] = column->strings[row].size ? mr_array_add_string(&local, column->strings[row]) : 0;
+        array->text_size = local.text_size;
         words = offsets;
     }
     if (!positions) {
@@ -87,7 +88,7 @@ void mr_array_scatter(const mr_array *from, const uint64_t *order, size_t rows, 
     uint8_t *restrict target_flags = to->nulls;
     if (!source_flags)
         return;
-    memset(target_flags, 0, rows); /* most rows have a value, and need no random access then */
+    memset(target_flags, 0, rows); /* nulls are rare, so clearing first avoids most random writes */
     for (size_t row = 0; row < rows; row++)
         if (source_flags[row])
             target_flags[order[row]] = 1;

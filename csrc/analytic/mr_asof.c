@@ -4,36 +4,38 @@
 
 #define INLINE static inline __attribute__((always_inline))
 
-enum { NEARBY_ROWS = 16 }; /* behind a hint, which are searched before the whole partition */
+enum { NEARBY_ROWS = 16 }; /* rows after a hint that are tried before the whole partition is searched */
 
 typedef enum { INTEGERS, FLOATS, STRINGS } time_kind;
 
-/* A time, of which the kind says which field is valid. */
+/* A time value: `string` is valid for the kind STRINGS, and `word` otherwise. */
 typedef struct {
     uint64_t word;
     mr_string string;
 } instant;
 
+/* Returns the time of the sorted right row at `index`. */
 INLINE instant right_time(const mr_asof *asof, time_kind kind, size_t index)
 {
     const uint64_t word = asof->times.values[index];
     return (instant){word, kind == STRINGS ? mr_array_string(&asof->times, word) : (mr_string){0}};
 }
 
-/* Whether a right row is before a time, or with `or_equal` not after it. */
+/* Returns whether the time of right row `index` is < `time`, or <= `time` if `or_equal` is 1. */
 INLINE int precedes(const mr_asof *asof, time_kind kind, size_t index, instant time, int or_equal)
 {
     const instant right = right_time(asof, kind, index);
     if (kind == STRINGS)
         return mr_array_compare_strings(right.string, time.string) < or_equal;
-    const uint64_t own = kind == FLOATS ? mr_ordered_of_float(right.word) : right.word ^ MR_ORDERED_SIGN;
-    const uint64_t other = kind == FLOATS ? mr_ordered_of_float(time.word) : time.word ^ MR_ORDERED_SIGN;
-    return (own < other) | (or_equal & (own == other));
+    const uint64_t right_key = kind == FLOATS ? mr_ordered_of_float(right.word) : right.word ^ MR_ORDERED_SIGN;
+    const uint64_t time_key = kind == FLOATS ? mr_ordered_of_float(time.word) : time.word ^ MR_ORDERED_SIGN;
+    return (right_key < time_key) | (or_equal & (right_key == time_key));
 }
 
-/* Returns the first row of [start, stop] that does not precede a time. It is likely to be at `hint`, or just behind. */
-INLINE size_t search(const mr_asof *asof, time_kind kind, size_t start, size_t stop, size_t hint, instant time,
-                     int or_equal)
+/* Returns the first right row in [start, stop) whose time is >= `time` (> `time` with `or_equal`), or `stop` if there
+ * is none. Tries `hint` and the rows just after it first. */
+INLINE size_t find_boundary(const mr_asof *asof, time_kind kind, size_t start, size_t stop, size_t hint, instant time,
+                            int or_equal)
 {
     if (hint == start || precedes(asof, kind, hint - 1, time, or_equal)) {
         if (hint == stop || !precedes(asof, kind, hint, time, or_equal))
@@ -43,7 +45,8 @@ INLINE size_t search(const mr_asof *asof, time_kind kind, size_t start, size_t s
             stop = hint + NEARBY_ROWS;
         }
     }
-    size_t count = stop - start; /* which is not 0 */
+    /* Branch-free binary search that prefetches both possible next probes. */
+    size_t count = stop - start; /* at least 1 */
     for (; count > 1; count -= count / 2) {
         __builtin_prefetch(asof->times.values + start + count / 4);
         __builtin_prefetch(asof->times.values + start + count / 2 + count / 4);
@@ -52,12 +55,12 @@ INLINE size_t search(const mr_asof *asof, time_kind kind, size_t start, size_t s
     return start + (size_t)precedes(asof, kind, start, time, or_equal);
 }
 
-/* Returns the distance between two times, as an integer that compares as the distance does. */
+/* Returns later - earlier as an unsigned integer that preserves the order of distances. */
 INLINE uint64_t distance(time_kind kind, uint64_t earlier, uint64_t later)
 {
     if (kind != FLOATS)
         return later - earlier;
-    if (mr_ordered_of_float(earlier) == mr_ordered_of_float(later)) /* also two infinities */
+    if (mr_ordered_of_float(earlier) == mr_ordered_of_float(later)) /* avoids inf - inf, which is NaN */
         return 0;
     double times[2];
     memcpy(&times[0], &earlier, sizeof earlier);
@@ -68,41 +71,47 @@ INLINE uint64_t distance(time_kind kind, uint64_t earlier, uint64_t later)
     return bits & ~MR_ORDERED_SIGN;
 }
 
-INLINE uint64_t match(const mr_asof *asof, time_kind kind, uint64_t number, instant time)
+/* Returns the input position of the right row in `partition` that matches a left row's time, or MR_ARRAY_NO_ROW. */
+INLINE uint64_t find_match(const mr_asof *asof, time_kind kind, uint64_t partition, instant time)
 {
-    const size_t start = asof->offsets[number];
-    const size_t stop = asof->offsets[number + 1];
+    const size_t start = asof->offsets[partition];
+    const size_t stop = asof->offsets[partition + 1];
     const int is_forward = asof->strategy == MR_ASOF_FORWARD;
-    /* An equal time is the last one before the boundary in a backward search, and the first behind it otherwise. */
+    /* Find the boundary between earlier and later rows. Rows with an equal time go on the side that is searched if they
+     * may match, and on the other side if not. */
     const int is_equal_before = is_forward != asof->allows_equal;
-    const size_t boundary = search(asof, kind, start, stop, start + asof->hints[number], time, is_equal_before);
-    asof->hints[number] = boundary - start;
+    const size_t boundary =
+        find_boundary(asof, kind, start, stop, start + asof->hints[partition], time, is_equal_before);
+    asof->hints[partition] = boundary - start;
+    /* The candidates are the rows boundary - 1 and `later`; later == stop means no later candidate. */
     const int has_earlier = !is_forward && boundary > start;
     size_t later = asof->strategy == MR_ASOF_BACKWARD ? stop : boundary;
     if (asof->strategy == MR_ASOF_NEAREST && !asof->allows_equal)
-        later = search(asof, kind, boundary, stop, boundary, time, 1);
+        later = find_boundary(asof, kind, boundary, stop, boundary, time, 1);
     if (!has_earlier && later == stop)
         return MR_ARRAY_NO_ROW;
-    const uint64_t backward = has_earlier ? distance(kind, asof->times.values[boundary - 1], time.word) : 0;
-    const uint64_t forward = later < stop ? distance(kind, time.word, asof->times.values[later]) : 0;
-    const int takes_later = later < stop && (!has_earlier || forward <= backward);
-    if (asof->has_tolerance && (takes_later ? forward : backward) > asof->tolerance)
+    const uint64_t backward_distance = has_earlier ? distance(kind, asof->times.values[boundary - 1], time.word) : 0;
+    const uint64_t forward_distance = later < stop ? distance(kind, time.word, asof->times.values[later]) : 0;
+    const int takes_later = later < stop && (!has_earlier || forward_distance <= backward_distance);
+    if (asof->has_tolerance && (takes_later ? forward_distance : backward_distance) > asof->tolerance)
         return MR_ARRAY_NO_ROW;
+    /* The nearest strategy picks the last of several rows with the same time. */
     if (takes_later && !is_forward)
-        later = search(asof, kind, later, stop, later + 1, right_time(asof, kind, later), 1) - 1;
+        later = find_boundary(asof, kind, later, stop, later + 1, right_time(asof, kind, later), 1) - 1;
     return asof->order[takes_later ? later : boundary - 1];
 }
 
+/* Replaces each left row's partition number with the position of its matching right row, or with MR_ARRAY_NO_ROW. */
 INLINE void match_all(const mr_asof *asof, time_kind kind, const mr_column *times, size_t rows, uint64_t *numbers)
 {
-    const mr_asof held = *asof; /* a copy, which the words that are written cannot alias */
+    const mr_asof local = *asof; /* a local copy, which the stores below cannot alias */
     for (size_t row = 0; row < rows; row++) {
-        if (numbers[row] == held.count || (times->nulls && times->null[row])) {
+        if (numbers[row] == local.count || (times->nulls && times->null[row])) {
             numbers[row] = MR_ARRAY_NO_ROW;
             continue;
         }
         const instant time = kind == STRINGS ? (instant){0, times->strings[row]} : (instant){times->numbers[row], {0}};
-        numbers[row] = match(&held, kind, numbers[row], time);
+        numbers[row] = find_match(&local, kind, numbers[row], time);
     }
 }
 
@@ -110,9 +119,9 @@ void mr_asof_match(const mr_asof *asof, const mr_column *times, size_t rows, uin
 {
     if (!asof->times.values) {
         for (size_t row = 0; row < rows; row++) {
-            const uint64_t number = numbers[row];
-            const int has_rows = number < asof->count && asof->offsets[number] < asof->offsets[number + 1];
-            numbers[row] = has_rows ? asof->order[asof->offsets[number]] : MR_ARRAY_NO_ROW;
+            const uint64_t partition = numbers[row];
+            const int has_rows = partition < asof->count && asof->offsets[partition] < asof->offsets[partition + 1];
+            numbers[row] = has_rows ? asof->order[asof->offsets[partition]] : MR_ARRAY_NO_ROW;
         }
     } else if (mr_type_is_text(times->type)) {
         match_all(asof, STRINGS, times, rows, numbers);

@@ -1,11 +1,11 @@
-/* The as-of join: finds for each left row the right row of its partition that is closest in time.
+/* The as-of join: finds, for each left row, the right row in the same partition that is closest in time.
  *
- * The times of the right rows are sorted by partition, and within each by time and then by position. None is null. A
- * search begins where the last one in its partition ended, so left rows in the order of time take constant time each.
- * Others take a binary search.
+ * The right rows are sorted by partition, then by time, then by input position, and have no null times. Each search
+ * starts where the previous search in that partition ended, so left rows that arrive in time order take constant time
+ * each. Other rows need a binary search.
  *
- * Of right rows with equal times, a forward search takes the first, and the others take the last. The nearest of two
- * times at the same distance is the later one. NaN is the largest float.
+ * Among right rows with equal times, the forward strategy picks the first, and the other strategies pick the last. If
+ * two times are equally near, the later wins. NaN is the largest float.
  */
 #ifndef MR_ASOF_H
 #define MR_ASOF_H
@@ -15,19 +15,20 @@
 typedef enum { MR_ASOF_BACKWARD, MR_ASOF_FORWARD, MR_ASOF_NEAREST } mr_asof_strategy;
 
 typedef struct {
-    const uint64_t *offsets;   /* of the partitions, and of their end */
-    size_t count;              /* of partitions */
-    const uint64_t *order;     /* the position of each sorted row */
-    mr_array times;            /* without values: the first row of a partition is the match */
-    uint64_t *hints;           /* for each partition, an index within it; zero at first */
-    mr_asof_strategy strategy; /* of strings, not the nearest */
+    const uint64_t *offsets;   /* start of each partition in the sorted rows, then the end of the last */
+    size_t count;              /* number of partitions */
+    const uint64_t *order;     /* input position of each sorted row */
+    mr_array times;            /* sorted times; if times.values is NULL, a partition's first row matches */
+    uint64_t *hints;           /* per partition, the index within it at which the last search ended; initially 0 */
+    mr_asof_strategy strategy; /* string times do not support MR_ASOF_NEAREST */
     int allows_equal;
-    int has_tolerance;  /* not for strings */
-    uint64_t tolerance; /* the largest distance; of floats, a float's bits */
+    int has_tolerance;  /* not supported for string times */
+    uint64_t tolerance; /* maximum distance; for float times, the bits of a double */
 } mr_asof;
 
-/* Replaces the partition number of each left row by the position of its match, or by MR_ARRAY_NO_ROW. A number of
- * `count` stands for a key without right rows. `times` are of the type of the right ones, if there are any. */
+/* Replaces each left row's partition number in `numbers` with the position of the matching right row, or with
+ * MR_ARRAY_NO_ROW. The partition number asof->count means that the key has no right rows. `times` must have the same
+ * type as asof->times, if the join has times. */
 void mr_asof_match(const mr_asof *asof, const mr_column *times, size_t rows, uint64_t *numbers);
 
 #endif

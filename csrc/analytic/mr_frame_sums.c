@@ -2,7 +2,8 @@
 
 #include <string.h>
 
-/* The additions of one frame depend on each other, so neighbouring frames fill the lanes of eight registers. */
+/* The additions within a frame depend on each other, so this vectorizes across frames: each lane of eight registers
+ * sums a different, adjacent frame. */
 #define DEFINE_FRAME_SUMS(level, target, lanes)                                                             \
     target void mr_frame_sums_##level(uint64_t *sums, const uint64_t *addends, size_t width, size_t frames) \
     {                                                                                                       \
@@ -18,15 +19,17 @@
             for (size_t index = 0; index < 8; index++)                                                      \
                 ((vector *)(sums + first))[index] = totals[index];                                          \
         }                                                                                                   \
-        add_few_frames(sums + first, addends + first, width, frames - first);                               \
+        sum_tail_frames(sums + first, addends + first, width, frames - first);                              \
     }
 
-enum { FEW_FRAMES_MAX = 64 };
+/* The frames in one iteration of the widest vector loop: 8 registers of 8 lanes. */
+enum { TAIL_FRAMES_MAX = 64 };
 
-static inline __attribute__((always_inline)) void add_few_frames(uint64_t *sums, const uint64_t *addends, size_t width,
-                                                                 size_t frames)
+/* Sets sums[i] to the sum of the doubles addends[i, i + width), for the frames left over by the vector loop. */
+static inline __attribute__((always_inline)) void sum_tail_frames(uint64_t *sums, const uint64_t *addends, size_t width,
+                                                                  size_t frames)
 {
-    double totals[FEW_FRAMES_MAX];
+    double totals[TAIL_FRAMES_MAX];
     if (!frames)
         return;
     memcpy(totals, addends, frames * sizeof *totals);

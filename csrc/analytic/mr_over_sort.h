@@ -1,13 +1,13 @@
-/* Sorts the rows of each partition of a window, one key column after the other.
+/* Sorts the rows within each window partition, one key column at a time.
  *
- * `order` lists the rows, and `starts` divides it into runs of rows that tie so far: at first the partitions. A pass
- * sorts each run by one more column, and marks where its values change. All passes are stable, so the position in the
- * input breaks the remaining ties.
+ * `order` lists the row indices, and `starts` divides it into runs of rows that are tied so far. Initially the runs are
+ * the partitions. A pass sorts each run by one more column and splits it wherever the value changes. All passes are
+ * stable, so input order breaks the remaining ties.
  *
- * A pass is a radix sort of words, most significant digit first. Each digit begins at the highest bit in which the
- * words of a run differ, and a run that is in order already costs one scan. Strings are sorted by their prefix words
- * (mr_key.h), seven bytes deeper wherever these tie. Words move with their rows, so all access is sequential within a
- * bounded number of streams, except that to the strings.
+ * A pass is an MSD radix sort of 64-bit normalized keys ("words"). Each digit starts at the highest bit of the run's
+ * range of words, and an already sorted run costs one scan. Strings are sorted by their prefix words (mr_key.h), and
+ * ties are resolved with the next seven bytes. Words move together with their row indices, so all memory access, except
+ * to string bytes, is sequential in a bounded number of streams.
  */
 #ifndef MR_OVER_SORT_H
 #define MR_OVER_SORT_H
@@ -18,17 +18,18 @@ typedef struct {
     size_t rows;
     uint64_t *order;
     uint8_t *starts;                       /* for each entry of `order`, whether a run begins there */
-    uint64_t *spare_words, *spare_entries; /* each as long as the longest run */
+    uint64_t *spare_words, *spare_entries; /* scratch arrays, each as long as the longest run */
 } mr_over_sorter;
 
-/* Marks the starts of partitions, given `count` + 1 offsets. */
+/* Starts a sort with one run per partition. `offsets` has count + 1 entries. */
 void mr_over_sort_begin(const mr_over_sorter *sorter, const uint64_t *offsets, size_t count);
 
-/* Sorts by whether rows are null. `flags` are in the present order, and `words` has room for all rows. */
+/* Sorts each run by null flag. `flags` must be arranged like sorter->order. `words` is scratch space, one word per row.
+ */
 void mr_over_sort_nulls(const mr_over_sorter *sorter, const uint8_t *flags, int nulls_last, uint64_t *words);
 
-/* Sorts by the values of a key. `words` are these in the present order, and are overwritten. NaN is the largest
- * float. */
+/* Sorts each run by a key column. `words` holds the key's values arranged like sorter->order, and is overwritten. NaN
+ * is the largest float. */
 void mr_over_sort_values(const mr_over_sorter *sorter, const mr_array *key, int descends, uint64_t *words);
 
 #endif

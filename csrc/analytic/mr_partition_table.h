@@ -1,10 +1,12 @@
-/* Numbers the partitions of a window: rows with equal keys get equal numbers.
+/* A hash table that numbers the partitions of a window: rows with equal keys get the same number.
  *
- * Null equals null, NaN equals NaN, and -0.0 equals 0.0. The key of one column of numbers is a word. Any other key is a
- * string: that of its one column, or the values of several in the form of mr_ordered.h. Its word is its hash.
+ * Null equals null, NaN equals NaN, and -0.0 equals 0.0. Each key has a 64-bit word. For a single numeric column, the
+ * word is the key itself. Any other key is a string, and the word is its hash. That string is the value of a single
+ * text column, or the normalized key (mr_ordered.h) of several columns.
  *
- * The table has linear probing. Partition 0 is that of the null key of one column, and may be empty. The others are
- * numbered in the order in which they appear. A slot has a key's word, and its number or its offset in `text`:
+ * The table uses linear probing. Partition 0 is reserved for a null single-column key, and may be empty. The other
+ * partitions are numbered in order of first appearance. A slot holds a key's word and a reference: the partition number
+ * of a numeric key, or the offset of a string key's entry in `text`:
  *
  *     text  = unused:u64 entry*
  *     entry = number:u64 size:u64 bytes
@@ -23,7 +25,7 @@ typedef struct {
     mr_string encoded[MR_BATCH];
     const mr_string *strings; /* NULL: the words are the keys */
     const uint8_t *nulls;     /* NULL: no key is null */
-    size_t text_size;         /* that they add to a table's text at most */
+    size_t text_size;         /* upper bound on the bytes that these keys add to a table's text */
 } mr_partition_keys;
 
 typedef struct {
@@ -34,35 +36,37 @@ typedef struct {
 typedef struct {
     mr_partition_slot *slots;
     unsigned slot_bits; /* there are 2^slot_bits slots, at least 2 */
-    uint64_t count;     /* of partitions; 1 at first */
+    uint64_t count;     /* number of partitions; initially 1 */
     uint8_t *text;
-    size_t text_size; /* MR_PARTITION_TEXT_START at first */
+    size_t text_size; /* initially MR_PARTITION_TEXT_START */
 } mr_partition_table;
 
 /* Returns the bytes that mr_partition_encode() needs in `scratch`. */
 size_t mr_partition_scratch_size(const mr_column *columns, const uint32_t *by, uint32_t count, size_t rows);
 
-/* Makes the keys of the columns with the indices `by`. They are valid as long as the batch and `scratch` are. */
+/* Builds the keys of a batch from the columns with the indices by[0, count). The keys point into the batch and
+ * `scratch`. */
 void mr_partition_encode(const mr_column *columns, const uint32_t *by, uint32_t count, size_t rows, uint8_t *scratch,
                          mr_partition_keys *keys);
 
-/* Assigns each key to one of at most 256 tasks, independently of its slot in a table. */
+/* Assigns each key by hash to one of `tasks` tasks (at most 256). The choice is independent of the key's table slot. */
 void mr_partition_spread(const mr_partition_keys *keys, uint32_t tasks, uint8_t *assigned);
 
-/* Writes the number of each key, and adds the new ones. There must be room for all, with a slot to spare. */
+/* Writes each key's partition number to `numbers`, inserting new keys. The table must have capacity for all the keys,
+ * plus one empty slot. */
 void mr_partition_insert(mr_partition_table *table, const mr_partition_keys *keys, uint64_t *numbers);
 
-/* Writes the number of each key; the table's count if it does not have the key. */
+/* Writes each key's partition number to `numbers`, or table->count for a key that is not in the table. */
 void mr_partition_find(const mr_partition_table *table, const mr_partition_keys *keys, uint64_t *numbers);
 
 /* Moves the keys into 2^slot_bits zeroed slots. */
 void mr_partition_rehash(mr_partition_table *table, mr_partition_slot *slots, unsigned slot_bits);
 
-/* Writes where each partition begins if the rows are sorted by their numbers: `count` + 1 zeroed offsets. Returns the
- * rows of the largest one. */
+/* Computes the offset at which each partition starts when rows are sorted by partition number. `offsets` must have
+ * count + 1 zeroed entries. Returns the row count of the largest partition. */
 size_t mr_partition_offsets(const uint64_t *numbers, size_t rows, size_t count, uint64_t *offsets);
 
-/* Lists the rows by partition, and in their own order within each. The offsets are the same afterwards. */
+/* Writes the row indices to `order`, stably sorted by partition number. `offsets` is modified and then restored. */
 void mr_partition_order(const uint64_t *numbers, size_t rows, size_t count, uint64_t *offsets, uint64_t *order);
 
 #endif

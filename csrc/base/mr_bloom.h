@@ -1,8 +1,8 @@
-/* Which keys may be in a set: a Bloom filter whose bits of one key are in one block of 32 bytes, so that a question
- * costs one cache miss at most (Putze, Sanders and Singler, "Cache-, Hash- and Space-Efficient Bloom Filters", 2007,
- * section 3). The upper half of a hash chooses the block, and the lower half one bit in each of its 8 words.
+/* A blocked Bloom filter. All bits of a key are in one 32-byte block, so a lookup costs at most one cache miss (Putze,
+ * Sanders and Singler, "Cache-, Hash- and Space-Efficient Bloom Filters", 2007, section 3). The upper half of the hash
+ * selects the block, and the lower half selects one bit in each of its 8 words.
  *
- * With 16 bits a key, it takes about 1 of 400 other keys to be in the set.
+ * At 16 bits per key, the false positive rate is about 1 in 400.
  */
 #ifndef MR_BLOOM_H
 #define MR_BLOOM_H
@@ -10,14 +10,15 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define MR_BLOOM_WORDS 8 /* of a block */
-#define MR_BLOOM_KEYS 16 /* for which a block is large enough */
+#define MR_BLOOM_WORDS 8 /* 32-bit words per block */
+#define MR_BLOOM_KEYS 16 /* keys per block, which gives 16 bits per key */
 
 typedef struct {
-    uint32_t *words; /* of all blocks; the caller has zeroed them */
+    uint32_t *words; /* all blocks, zeroed by the caller */
     uint64_t blocks; /* 1 to 2^32 */
 } mr_bloom;
 
+/* Returns the block that holds the bits for `hash`. */
 static inline uint32_t *mr_bloom_block(const mr_bloom *set, uint64_t hash)
 {
     return set->words + MR_BLOOM_WORDS * ((hash >> 32) * set->blocks >> 32);
@@ -28,13 +29,13 @@ static inline void mr_bloom_prefetch(const mr_bloom *set, uint64_t hash)
     __builtin_prefetch(mr_bloom_block(set, hash));
 }
 
-/* Returns the bit of a word: odd numbers that have nothing to do with each other spread the hash differently. */
+/* Returns the bit that `hash` sets in one word of its block. Each word uses an unrelated odd multiplier. */
 static inline uint32_t mr_bloom_bit(uint64_t hash, unsigned word)
 {
-    static const uint32_t odd[MR_BLOOM_WORDS] = {
+    static const uint32_t multipliers[MR_BLOOM_WORDS] = {
         0x9E3779B1u, 0x85EBCA77u, 0xC2B2AE3Du, 0x27D4EB2Fu, 0x165667B1u, 0xD3A2646Du, 0xFD7046C5u, 0xB55A4F09u,
     };
-    return 1u << ((uint32_t)hash * odd[word] >> 27);
+    return 1u << ((uint32_t)hash * multipliers[word] >> 27);
 }
 
 static inline void mr_bloom_add(const mr_bloom *set, uint64_t hash)
@@ -44,7 +45,7 @@ static inline void mr_bloom_add(const mr_bloom *set, uint64_t hash)
         block[word] |= mr_bloom_bit(hash, word);
 }
 
-/* Returns 0 only if nobody has added the key. */
+/* Returns whether the key may be in the set. False positives are possible; false negatives are not. */
 static inline int mr_bloom_has(const mr_bloom *set, uint64_t hash)
 {
     const uint32_t *block = mr_bloom_block(set, hash);

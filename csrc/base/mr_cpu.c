@@ -6,8 +6,8 @@ uint32_t mr_cpu_available(void)
 #if defined(__aarch64__)
     levels |= 1u << MR_CPU_NEON;
 #elif defined(__x86_64__)
-    /* The builtin also asks the operating system (XGETBV). So the system saves the registers of every reported level
-     * on a context switch. */
+    /* The builtin also checks (with XGETBV) that the operating system saves each reported level's registers on a
+     * context switch. */
     __builtin_cpu_init();
     if (__builtin_cpu_supports("avx2") && __builtin_cpu_supports("bmi") && __builtin_cpu_supports("bmi2") &&
         __builtin_cpu_supports("popcnt")) {

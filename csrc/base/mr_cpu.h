@@ -1,8 +1,8 @@
-/* Finds out which instruction sets a kernel may use.
+/* Detects which instruction sets a kernel may use.
  *
- * Detection has no state: mr_cpu_available() asks the processor each time, and the caller keeps the level that it
- * chose (mr_dispatch.h turns a level into function pointers). So one process can test every path that the machine
- * has.
+ * Detection is stateless: mr_cpu_available() queries the CPU on each call, and the caller stores the level that it
+ * chooses (mr_dispatch.h maps a level to function pointers). One process can therefore test every path that the machine
+ * supports.
  */
 #ifndef MR_CPU_H
 #define MR_CPU_H
@@ -20,7 +20,7 @@ typedef enum {
 /* Returns a mask in which bit L is set if level L can run here. Bit MR_CPU_SCALAR is always set. */
 uint32_t mr_cpu_available(void);
 
-/* Function attributes that let one translation unit use more than the baseline. */
+/* Attributes that let a function use instructions beyond the baseline of its translation unit. */
 #if defined(__x86_64__)
 #define MR_TARGET_AVX2 __attribute__((target("avx2,bmi,bmi2,popcnt")))
 #define MR_TARGET_AVX512 \

@@ -1,8 +1,6 @@
-/* Chooses a CPU path; no other file does.
+/* Selects the CPU path: the kernel implementations for one instruction set. No other file makes this choice.
  *
- * mr_dispatch_at(level) returns the function pointers of one level. The caller keeps the pointer and hands it to the
- * kernels. For a level that this build or machine lacks it returns NULL, so that forcing such a path is an error and
- * not a crash.
+ * The caller keeps the result of mr_dispatch_at() and passes it to the kernels.
  */
 #ifndef MR_DISPATCH_H
 #define MR_DISPATCH_H
@@ -29,6 +27,8 @@ typedef struct {
     const struct mr_quality_path *quality;
 } mr_dispatch;
 
+/* Returns the function table for a level. Returns NULL if this build or machine does not support the level, so that
+ * forcing it gives an error instead of a crash. */
 const mr_dispatch *mr_dispatch_at(mr_cpu_level level);
 
 #endif
