@@ -78,10 +78,12 @@ INLINE void add_exactly(exact_sum *sum, const mr_array *array, value_kind kind, 
             mr_sum_widen(&sum->finite, limbs);
             mr_sum_add(&sum->finite, signed_word);
         }
+    } else if (is_nan(kind, word)) {
+        sum->nans += sign;
+    } else if (word & MR_SUM_SIGN) {
+        sum->minus_infinities += sign;
     } else {
-        *(is_nan(kind, word)   ? &sum->nans
-          : word & MR_SUM_SIGN ? &sum->minus_infinities
-                               : &sum->plus_infinities) += sign;
+        sum->plus_infinities += sign;
     }
 }
 
@@ -236,8 +238,12 @@ INLINE void rank(const mr_over *over, size_t start, size_t stop, value_kind kind
         const uint64_t lowest = tie_start - start + 1;
         const uint64_t highest = tie_stop - start;
         distinct++;
-        uint64_t word = over->kind == MR_OVER_RANK_DENSE ? distinct : over->kind == MR_OVER_RANK_MAX ? highest : lowest;
-        if (over->kind == MR_OVER_RANK_AVERAGE)
+        uint64_t word = lowest;
+        if (over->kind == MR_OVER_RANK_DENSE)
+            word = distinct;
+        else if (over->kind == MR_OVER_RANK_MAX)
+            word = highest;
+        else if (over->kind == MR_OVER_RANK_AVERAGE)
             word = mr_bits_of((double)(int64_t)(lowest + highest) / 2);
         set_result_range(over, tie_start, tie_stop, word, 0);
     }

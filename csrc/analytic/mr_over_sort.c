@@ -3,8 +3,8 @@
 #include "values/mr_ordered.h"
 
 enum {
-    INSERTION_ROWS_MAX = 24,
-    DIGIT_BITS_MAX = 11, /* the histogram and one cache line per bucket stay in the cache */
+    INSERTION_ROWS_MAX = 24, /* runs and buckets up to this size use insertion sort */
+    DIGIT_BITS_MAX = 11,     /* the histogram and one cache line per bucket stay in the cache */
 };
 
 /* Parallel arrays of sort keys (`words`) and row indices (`entries`). */
