@@ -1,4 +1,4 @@
-/* Columns keep a double as the 64 bits of its representation. These convert between the two. */
+/* Bit casts between a double and the uint64_t in which columns store it. */
 #ifndef MR_FLOAT_BITS_H
 #define MR_FLOAT_BITS_H
 

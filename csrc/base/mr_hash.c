@@ -1,9 +1,9 @@
 /* XXH3-64 and XXH3-128; the contract is in mr_hash.h.
  *
- * Every formula is that of the specification, and a name such as "4 to 8 bytes" is the name of its section. The
- * method depends on the length: up to 16 bytes one expression, up to 240 bytes a sum of independent products, above
- * that eight accumulators that take 64 bytes at a time. If the length is not a multiple of the word size, the first
- * and the last word overlap. So no byte outside the data is read, and there is no loop for the last bytes.
+ * All formulas come from the specification, and headings such as "4 to 8 bytes" match its sections. The method depends
+ * on the length: one expression up to 16 bytes, a sum of independent products up to 240 bytes, and above that eight
+ * accumulators that consume 64 bytes at a time. If the length is not a multiple of the word size, loads overlap, so no
+ * byte outside the data is read and no tail loop is needed.
  *
  * All words of the data and of the secret are little-endian. They are loaded with memcpy, which allows any alignment
  * and compiles to one machine instruction where the machine has it.
@@ -21,10 +21,10 @@
 enum {
     SECRET_SIZE = 192,
     WORD = 8,
-    CHUNK = 16,                                    /* bytes that one product folds */
-    STRIPE = 64,                                   /* bytes that the accumulators take at once */
+    CHUNK = 16,                                    /* bytes mixed by one multiplication */
+    STRIPE = 64,                                   /* bytes accumulated in one step */
     LANES = STRIPE / WORD,                         /* accumulators */
-    BLOCK_STRIPES = (SECRET_SIZE - STRIPE) / WORD, /* the secret moves on by a word for each */
+    BLOCK_STRIPES = (SECRET_SIZE - STRIPE) / WORD, /* each stripe advances one word in the secret */
     BLOCK = BLOCK_STRIPES * STRIPE
 };
 
@@ -77,24 +77,24 @@ static inline uint64_t swap64(uint64_t word)
 #define FROM_LITTLE64(word) (word)
 #endif
 
-static inline uint32_t load32(const uint8_t *at)
+static inline uint32_t load32(const uint8_t *bytes)
 {
     uint32_t word;
-    memcpy(&word, at, sizeof word);
+    memcpy(&word, bytes, sizeof word);
     return FROM_LITTLE32(word);
 }
 
-static inline uint64_t load64(const uint8_t *at)
+static inline uint64_t load64(const uint8_t *bytes)
 {
     uint64_t word;
-    memcpy(&word, at, sizeof word);
+    memcpy(&word, bytes, sizeof word);
     return FROM_LITTLE64(word);
 }
 
-static inline void store64(uint8_t *at, uint64_t word)
+static inline void store64(uint8_t *bytes, uint64_t word)
 {
     word = FROM_LITTLE64(word);
-    memcpy(at, &word, sizeof word);
+    memcpy(bytes, &word, sizeof word);
 }
 
 static inline uint64_t rotate64(uint64_t word, int bits)
@@ -102,6 +102,7 @@ static inline uint64_t rotate64(uint64_t word, int bits)
     return word << bits | word >> (64 - bits);
 }
 
+/* Returns the full 128-bit product a * b. */
 static inline mr_hash128 multiply(uint64_t a, uint64_t b)
 {
 #if defined(__SIZEOF_INT128__)
@@ -118,19 +119,20 @@ static inline mr_hash128 multiply(uint64_t a, uint64_t b)
 }
 
 /* Returns the high half of the 128-bit product XOR its low half. */
-static inline uint64_t fold(uint64_t a, uint64_t b)
+static inline uint64_t multiply_fold(uint64_t a, uint64_t b)
 {
     mr_hash128 product = multiply(a, b);
     return product.low ^ product.high;
 }
 
-/* The two final mixes: that of XXH3, and that of the older XXH64, which XXH3 keeps for 0 to 3 bytes. */
+/* The final mixing step of XXH3. */
 static inline uint64_t avalanche(uint64_t hash)
 {
     hash = (hash ^ hash >> 37) * PRIME_MX1;
     return hash ^ hash >> 32;
 }
 
+/* The final mixing step of the older XXH64, which XXH3 uses for 0 to 3 bytes. */
 static inline uint64_t avalanche_xxh64(uint64_t hash)
 {
     hash = (hash ^ hash >> 33) * PRIME64_2;
@@ -168,23 +170,25 @@ static inline uint64_t hash_9_to_16(const uint8_t *data, size_t len, uint64_t se
     uint64_t first = ((load64(SECRET + 24) ^ load64(SECRET + 32)) + seed) ^ load64(data);
     uint64_t last = ((load64(SECRET + 40) ^ load64(SECRET + 48)) - seed) ^ load64(data + len - WORD);
 
-    return avalanche(len + swap64(first) + last + fold(first, last));
+    return avalanche(len + swap64(first) + last + multiply_fold(first, last));
 }
 
-/* The longer paths are calls. If they were inlined, the short paths would also save their registers and stack
- * (measured: 2.6 instead of 2.3 ns for a key of 5 bytes on a Zen 4). */
-#define APART __attribute__((noinline))
+/* The paths for longer inputs are not inlined, or short inputs would also pay for their register saves and stack frames
+ * (measured: 2.6 instead of 2.3 ns for a 5-byte key on Zen 4). */
+#define NOINLINE __attribute__((noinline))
 
 /* ---- 17 to 240 bytes: a sum of products ---------------------------------------------- */
 
+/* Mixes 16 input bytes with 16 bytes of the secret into one word. */
 static inline uint64_t mix_chunk(const uint8_t *chunk, const uint8_t *secret, uint64_t seed)
 {
-    return fold(load64(chunk) ^ (load64(secret) + seed), load64(chunk + WORD) ^ (load64(secret + WORD) - seed));
+    return multiply_fold(load64(chunk) ^ (load64(secret) + seed),
+                         load64(chunk + WORD) ^ (load64(secret + WORD) - seed));
 }
 
-/* Takes chunks from both ends inward until they meet or overlap. The specification goes from the inside out; the
- * result is the same, because the order of a sum does not matter. */
-APART static uint64_t hash_17_to_128(const uint8_t *data, size_t len, uint64_t seed)
+/* Hashes 17 to 128 bytes, taking chunks from both ends inward until they meet or overlap. The specification goes
+ * outward, which gives the same sum. */
+NOINLINE static uint64_t hash_17_to_128(const uint8_t *data, size_t len, uint64_t seed)
 {
     uint64_t sum = len * PRIME64_1;
     const uint8_t *front = data, *back = data + len - CHUNK, *secret = SECRET;
@@ -197,9 +201,9 @@ APART static uint64_t hash_17_to_128(const uint8_t *data, size_t len, uint64_t s
     return avalanche(sum);
 }
 
-/* Takes eight chunks and mixes. Then it takes the other whole chunks, with the secret from an odd offset on, and the
- * last 16 bytes as one more chunk. */
-APART static uint64_t hash_129_to_240(const uint8_t *data, size_t len, uint64_t seed)
+/* Hashes 129 to 240 bytes. Sums the first eight chunks and mixes the sum, then adds the remaining whole chunks (with
+ * the secret offset by 3 bytes) and the last 16 bytes. */
+NOINLINE static uint64_t hash_129_to_240(const uint8_t *data, size_t len, uint64_t seed)
 {
     uint64_t sum = len * PRIME64_1;
     size_t chunks = len / CHUNK;
@@ -214,7 +218,8 @@ APART static uint64_t hash_129_to_240(const uint8_t *data, size_t len, uint64_t 
 
 /* ---- above 240 bytes: eight accumulators ----------------------------------------------- */
 
-static inline void eat_stripe(uint64_t lane[LANES], const uint8_t *stripe, const uint8_t *secret)
+/* Adds one 64-byte stripe of input to the eight XXH3 accumulators. */
+static inline void accumulate_stripe(uint64_t lane[LANES], const uint8_t *stripe, const uint8_t *secret)
 {
     for (int i = 0; i < LANES; i++) {
         uint64_t word = load64(stripe + i * WORD), key = word ^ load64(secret + i * WORD);
@@ -226,26 +231,29 @@ static inline void eat_stripe(uint64_t lane[LANES], const uint8_t *stripe, const
 
 typedef void stripes_fn(uint64_t lane[LANES], const uint8_t *data, size_t stripes, const uint8_t *secret);
 
-/* Stripe n of a block is combined with the secret from its n-th word on. */
-static inline void eat_stripes(uint64_t lane[LANES], const uint8_t *data, size_t stripes, const uint8_t *secret)
+/* Accumulates consecutive stripes of one block. Stripe n uses the secret starting at word n. */
+static inline void accumulate_stripes(uint64_t lane[LANES], const uint8_t *data, size_t stripes, const uint8_t *secret)
 {
     for (size_t n = 0; n < stripes; n++)
-        eat_stripe(lane, data + n * STRIPE, secret + n * WORD);
+        accumulate_stripe(lane, data + n * STRIPE, secret + n * WORD);
 }
 
+/* Scrambles the accumulators at the end of a block. */
 static inline void scramble(uint64_t lane[LANES], const uint8_t *secret)
 {
     for (int i = 0; i < LANES; i++)
         lane[i] = (lane[i] ^ lane[i] >> 47 ^ load64(secret + i * WORD)) * PRIME32_1;
 }
 
-static inline uint64_t merge(const uint64_t lane[LANES], const uint8_t *secret, uint64_t sum)
+/* Combines the accumulators into a 64-bit hash, starting from `sum`. */
+static inline uint64_t merge_accumulators(const uint64_t lane[LANES], const uint8_t *secret, uint64_t sum)
 {
     for (int i = 0; i < LANES; i += 2)
-        sum += fold(lane[i] ^ load64(secret + i * WORD), lane[i + 1] ^ load64(secret + (i + 1) * WORD));
+        sum += multiply_fold(lane[i] ^ load64(secret + i * WORD), lane[i + 1] ^ load64(secret + (i + 1) * WORD));
     return avalanche(sum);
 }
 
+/* Derives the secret for a seeded hash from the default secret. */
 static void derive_secret(uint8_t secret[SECRET_SIZE], uint64_t seed)
 {
     for (int i = 0; i < SECRET_SIZE; i += 2 * WORD) {
@@ -254,33 +262,35 @@ static void derive_secret(uint8_t secret[SECRET_SIZE], uint64_t seed)
     }
 }
 
-/* The last block is not scrambled, even if it is whole. The last stripe is always the last 64 bytes, which may
- * overlap the stripe before. */
-static inline void eat_all(uint64_t lane[LANES], const uint8_t *data, size_t len, const uint8_t *secret, stripes_fn eat)
+/* Initializes the accumulators and adds the whole input to them. The last block is not scrambled, even if it is full.
+ * The last stripe is always the last 64 bytes, and may overlap the previous stripe. */
+static inline void accumulate_input(uint64_t lane[LANES], const uint8_t *data, size_t len, const uint8_t *secret,
+                                    stripes_fn accumulate)
 {
-    const uint64_t first[LANES] = {PRIME32_3, PRIME64_1, PRIME64_2, PRIME64_3,
-                                   PRIME64_4, PRIME32_2, PRIME64_5, PRIME32_1};
+    const uint64_t initial[LANES] = {PRIME32_3, PRIME64_1, PRIME64_2, PRIME64_3,
+                                     PRIME64_4, PRIME32_2, PRIME64_5, PRIME32_1};
     const uint8_t *last_stripe = data + len - STRIPE;
-    size_t left = len;
+    size_t remaining = len;
 
-    memcpy(lane, first, sizeof first);
-    for (; left > BLOCK; left -= BLOCK, data += BLOCK) {
-        eat(lane, data, BLOCK_STRIPES, secret);
+    memcpy(lane, initial, sizeof initial);
+    for (; remaining > BLOCK; remaining -= BLOCK, data += BLOCK) {
+        accumulate(lane, data, BLOCK_STRIPES, secret);
         scramble(lane, secret + SECRET_SIZE - STRIPE);
     }
-    eat(lane, data, (left - 1) / STRIPE, secret);
-    eat(lane, last_stripe, 1, secret + SECRET_SIZE - STRIPE - 7);
+    accumulate(lane, data, (remaining - 1) / STRIPE, secret);
+    accumulate(lane, last_stripe, 1, secret + SECRET_SIZE - STRIPE - 7);
 }
 
+/* Returns the 64-bit hash of more than 240 bytes with the given secret. */
 static uint64_t hash_stripes(const uint8_t *data, size_t len, const uint8_t *secret)
 {
     uint64_t lane[LANES];
 
-    eat_all(lane, data, len, secret, eat_stripes);
-    return merge(lane, secret + 11, len * PRIME64_1);
+    accumulate_input(lane, data, len, secret, accumulate_stripes);
+    return merge_accumulators(lane, secret + 11, len * PRIME64_1);
 }
 
-APART static uint64_t hash_from_241(const uint8_t *data, size_t len, uint64_t seed)
+NOINLINE static uint64_t hash_from_241(const uint8_t *data, size_t len, uint64_t seed)
 {
     uint8_t secret[SECRET_SIZE];
 
@@ -290,7 +300,7 @@ APART static uint64_t hash_from_241(const uint8_t *data, size_t len, uint64_t se
     return hash_stripes(data, len, secret);
 }
 
-/* The shortest lengths are tested first, because most keys are words. */
+/* The shortest lengths are tested first, because most keys are short words of text. */
 uint64_t mr_hash_xxh3(const uint8_t *data, size_t len, uint64_t seed)
 {
     if (len <= 16) {
@@ -307,7 +317,7 @@ uint64_t mr_hash_xxh3(const uint8_t *data, size_t len, uint64_t seed)
     return hash_from_241(data, len, seed);
 }
 
-/* Returns a mask of the up to 32 lengths that are from 4 to 8, and 32 bits higher one of those from 9 to 16. */
+/* Classifies up to 32 lengths. Sets bit i of the result if lens[i] is 4 to 8, and bit 32 + i if it is 9 to 16. */
 static inline uint64_t classify_lengths(const size_t *lens, size_t n)
 {
 #define MIDDLE ((uint64_t)1 << 32)
@@ -324,42 +334,43 @@ static inline uint64_t classify_lengths(const size_t *lens, size_t n)
 
 void mr_hash_xxh3_all(const uint8_t *const *keys, const size_t *lens, size_t n, uint64_t *hashes)
 {
+    /* For each group of 64 keys, build one bit mask per length class, then hash each class in its own loop. */
     for (size_t first = 0; first < n; first += 64) {
         const size_t count = n - first < 64 ? n - first : 64;
         const uint64_t front = classify_lengths(lens + first, count < 32 ? count : 32);
         const uint64_t back = count > 32 ? classify_lengths(lens + first + 32, count - 32) : 0;
-        uint64_t small = (front & UINT32_MAX) | back << 32;
-        uint64_t middle = front >> 32 | (back & ~(uint64_t)UINT32_MAX);
-        uint64_t others = UINT64_MAX >> (64 - count);
-        for (others ^= small | middle; small; small &= small - 1) {
-            size_t i = first + (size_t)__builtin_ctzll(small);
+        uint64_t keys_4_to_8 = (front & UINT32_MAX) | back << 32;
+        uint64_t keys_9_to_16 = front >> 32 | (back & ~(uint64_t)UINT32_MAX);
+        uint64_t other_keys = UINT64_MAX >> (64 - count);
+        for (other_keys ^= keys_4_to_8 | keys_9_to_16; keys_4_to_8; keys_4_to_8 &= keys_4_to_8 - 1) {
+            size_t i = first + (size_t)__builtin_ctzll(keys_4_to_8);
             hashes[i] = hash_4_to_8(keys[i], lens[i], 0);
         }
-        for (; middle; middle &= middle - 1) {
-            size_t i = first + (size_t)__builtin_ctzll(middle);
+        for (; keys_9_to_16; keys_9_to_16 &= keys_9_to_16 - 1) {
+            size_t i = first + (size_t)__builtin_ctzll(keys_9_to_16);
             hashes[i] = hash_9_to_16(keys[i], lens[i], 0);
         }
-        for (; others; others &= others - 1) {
-            size_t i = first + (size_t)__builtin_ctzll(others);
+        for (; other_keys; other_keys &= other_keys - 1) {
+            size_t i = first + (size_t)__builtin_ctzll(other_keys);
             hashes[i] = mr_hash_xxh3(keys[i], lens[i], 0);
         }
     }
 }
 
-/* ---- 128 bits: the same words, mixed twice ------------------------------------------------- */
+/* ---- XXH3-128 ------------------------------------------------------------------------------ */
 
-static inline mr_hash128 wide_1_to_3(const uint8_t *data, size_t len)
+static inline mr_hash128 hash128_1_to_3(const uint8_t *data, size_t len)
 {
     uint32_t bytes =
         (uint32_t)data[len - 1] | (uint32_t)len << 8 | (uint32_t)data[0] << 16 | (uint32_t)data[len >> 1] << 24;
-    uint32_t turned = swap32(bytes);
+    uint32_t rotated = swap32(bytes);
 
-    turned = turned << 13 | turned >> 19;
+    rotated = rotated << 13 | rotated >> 19;
     return (mr_hash128){avalanche_xxh64(load32(SECRET) ^ load32(SECRET + 4) ^ bytes),
-                        avalanche_xxh64(load32(SECRET + 8) ^ load32(SECRET + 12) ^ turned)};
+                        avalanche_xxh64(load32(SECRET + 8) ^ load32(SECRET + 12) ^ rotated)};
 }
 
-static inline mr_hash128 wide_4_to_8(const uint8_t *data, size_t len)
+static inline mr_hash128 hash128_4_to_8(const uint8_t *data, size_t len)
 {
     uint64_t bytes = load32(data) | (uint64_t)load32(data + len - 4) << 32;
     mr_hash128 hash = multiply(bytes ^ load64(SECRET + 16) ^ load64(SECRET + 24), PRIME64_1 + (len << 2));
@@ -372,7 +383,7 @@ static inline mr_hash128 wide_4_to_8(const uint8_t *data, size_t len)
     return hash;
 }
 
-static inline mr_hash128 wide_9_to_16(const uint8_t *data, size_t len)
+static inline mr_hash128 hash128_9_to_16(const uint8_t *data, size_t len)
 {
     uint64_t first = load64(data), last = load64(data + len - WORD);
     mr_hash128 sum = multiply(first ^ last ^ load64(SECRET + 32) ^ load64(SECRET + 40), PRIME64_1);
@@ -386,30 +397,30 @@ static inline mr_hash128 wide_9_to_16(const uint8_t *data, size_t len)
     return (mr_hash128){avalanche(hash.low), avalanche(hash.high + sum.high * PRIME64_2)};
 }
 
-/* Each half takes the product of one chunk and the words of the other. */
+/* Mixes two 16-byte chunks into a 128-bit sum. Each half gets the product of one chunk and the words of the other. */
 static inline void mix_pair(mr_hash128 *sum, const uint8_t *a, const uint8_t *b, const uint8_t *secret, uint64_t seed)
 {
     sum->low = (sum->low + mix_chunk(a, secret, seed)) ^ (load64(b) + load64(b + WORD));
     sum->high = (sum->high + mix_chunk(b, secret + CHUNK, seed)) ^ (load64(a) + load64(a + WORD));
 }
 
-static inline mr_hash128 wide_end(mr_hash128 sum, size_t len)
+static inline mr_hash128 hash128_finalize(mr_hash128 sum, size_t len)
 {
     uint64_t high = sum.low * PRIME64_1 + sum.high * PRIME64_4 + len * PRIME64_2;
     return (mr_hash128){avalanche(sum.low + sum.high), 0 - avalanche(high)};
 }
 
-/* Here the order matters: the chunks in the middle come first. */
-APART static mr_hash128 wide_17_to_128(const uint8_t *data, size_t len)
+/* Hashes 17 to 128 bytes, from the middle chunks outward. Unlike in the 64-bit hash, the order matters. */
+NOINLINE static mr_hash128 hash128_17_to_128(const uint8_t *data, size_t len)
 {
     mr_hash128 sum = {len * PRIME64_1, 0};
 
     for (size_t pair = (len - 1) / (2 * CHUNK) + 1; pair-- > 0;)
         mix_pair(&sum, data + pair * CHUNK, data + len - (pair + 1) * CHUNK, SECRET + 2 * pair * CHUNK, 0);
-    return wide_end(sum, len);
+    return hash128_finalize(sum, len);
 }
 
-APART static mr_hash128 wide_129_to_240(const uint8_t *data, size_t len)
+NOINLINE static mr_hash128 hash128_129_to_240(const uint8_t *data, size_t len)
 {
     mr_hash128 sum = {len * PRIME64_1, 0};
     size_t pairs = len / (2 * CHUNK);
@@ -420,37 +431,37 @@ APART static mr_hash128 wide_129_to_240(const uint8_t *data, size_t len)
     for (size_t i = 4; i < pairs; i++)
         mix_pair(&sum, data + 2 * i * CHUNK, data + (2 * i + 1) * CHUNK, SECRET + 3 + 2 * (i - 4) * CHUNK, 0);
     mix_pair(&sum, data + len - CHUNK, data + len - 2 * CHUNK, SECRET + 103, 0);
-    return wide_end(sum, len);
+    return hash128_finalize(sum, len);
 }
 
-APART static mr_hash128 wide_from_241(const uint8_t *data, size_t len, stripes_fn eat)
+NOINLINE static mr_hash128 hash128_from_241(const uint8_t *data, size_t len, stripes_fn accumulate)
 {
     uint64_t lane[LANES];
 
-    eat_all(lane, data, len, SECRET, eat);
-    return (mr_hash128){merge(lane, SECRET + 11, len * PRIME64_1),
-                        merge(lane, SECRET + SECRET_SIZE - STRIPE - 11, ~(len * PRIME64_2))};
+    accumulate_input(lane, data, len, SECRET, accumulate);
+    return (mr_hash128){merge_accumulators(lane, SECRET + 11, len * PRIME64_1),
+                        merge_accumulators(lane, SECRET + SECRET_SIZE - STRIPE - 11, ~(len * PRIME64_2))};
 }
 
 mr_hash128 mr_hash_xxh3_128(const uint8_t *data, size_t len)
 {
     if (len > 240)
-        return wide_from_241(data, len, eat_stripes);
+        return hash128_from_241(data, len, accumulate_stripes);
     if (len > 16)
-        return len <= 128 ? wide_17_to_128(data, len) : wide_129_to_240(data, len);
+        return len <= 128 ? hash128_17_to_128(data, len) : hash128_129_to_240(data, len);
     if (len > 8)
-        return wide_9_to_16(data, len);
+        return hash128_9_to_16(data, len);
     if (len >= 4)
-        return wide_4_to_8(data, len);
+        return hash128_4_to_8(data, len);
     if (len)
-        return wide_1_to_3(data, len);
+        return hash128_1_to_3(data, len);
     return (mr_hash128){avalanche_xxh64(load64(SECRET + 64) ^ load64(SECRET + 72)),
                         avalanche_xxh64(load64(SECRET + 80) ^ load64(SECRET + 88))};
 }
 
 #if defined(__x86_64__)
-MR_TARGET_AVX2 static void eat_stripes_avx2(uint64_t lane[LANES], const uint8_t *data, size_t stripes,
-                                            const uint8_t *secret)
+MR_TARGET_AVX2 static void accumulate_stripes_avx2(uint64_t lane[LANES], const uint8_t *data, size_t stripes,
+                                                   const uint8_t *secret)
 {
     for (int first = 0; first < LANES; first += 4) {
         __m256i sums = _mm256_loadu_si256((const __m256i *)(lane + first)), words = _mm256_setzero_si256();
@@ -461,12 +472,13 @@ MR_TARGET_AVX2 static void eat_stripes_avx2(uint64_t lane[LANES], const uint8_t 
             sums = _mm256_add_epi64(sums, _mm256_mul_epu32(key, _mm256_srli_epi64(key, 32)));
             words = _mm256_add_epi64(words, word);
         }
+        /* Each lane also gets the sum of its neighbor's input words; 0x4E swaps adjacent lanes. */
         _mm256_storeu_si256((__m256i *)(lane + first), _mm256_add_epi64(sums, _mm256_shuffle_epi32(words, 0x4E)));
     }
 }
 
 mr_hash128 mr_hash_xxh3_128_avx2(const uint8_t *data, size_t len)
 {
-    return len > 240 ? wide_from_241(data, len, eat_stripes_avx2) : mr_hash_xxh3_128(data, len);
+    return len > 240 ? hash128_from_241(data, len, accumulate_stripes_avx2) : mr_hash_xxh3_128(data, len);
 }
 #endif

@@ -1,4 +1,4 @@
-/* Keys: how a kernel holds a byte string so that most comparisons take one instruction.
+/* Keys: a representation of byte strings in which most comparisons take one instruction.
  *
  * The prefix word of a key has the key's first seven bytes, big-endian and zero-padded, in the upper 56 bits, and
  * min(length, 8) + 1 in the lowest byte. Therefore:
@@ -7,12 +7,12 @@
  *   - A word whose lowest byte is less than MR_WORD_MORE holds the whole key, and equal words mean equal keys.
  *     If two words that end in MR_WORD_MORE are equal, only the first seven bytes are known to agree.
  *   - No key has the word 0, which marks an empty slot.
- * The word at depth d holds the bytes from d on and continues a comparison there: the super-alphabet of Andersson and
- * Nilsson, "A new efficient radix sort", FOCS 1994.
+ * The word at depth d encodes the bytes from offset d in the same way, and continues a tied comparison. This is the
+ * super-alphabet of Andersson and Nilsson, "A new efficient radix sort", FOCS 1994.
  *
- * A reference (mr_ref) points to the bytes of a key that is longer than seven bytes. It has the address in the lower
- * 48 bits and the length above. For a key of 0xFFFF bytes or more it has 0xFFFF there, and the length is in the
- * eight bytes before the key.
+ * A reference (mr_ref) points to a key that is longer than seven bytes. The lower 48 bits are the address, and the
+ * upper 16 bits the length. For a key of 0xFFFF bytes or more, the length field is 0xFFFF and the real length is stored
+ * in the eight bytes before the key.
  */
 #ifndef MR_KEY_H
 #define MR_KEY_H
@@ -22,14 +22,14 @@
 #include <string.h>
 
 #define MR_WORD_BYTES 7 /* key bytes that a prefix word holds */
-#define MR_WORD_MORE 9  /* lowest byte of the word of a key of 8 bytes or more */
+#define MR_WORD_MORE 9  /* lowest byte of a prefix word if the key has 8 bytes or more */
 #define MR_REF_LONG 0xFFFFu
 
 typedef uint64_t mr_ref;
 
-/* One record on its way from a table into a run. `next`, the word at depth 7, and `ref` are valid only if `word` ends
- * in MR_WORD_MORE. The two words decide most comparisons, so the key itself, which would miss the cache, is seldom
- * read. */
+/* A key-value record that is being sorted from a hash table into a run. `word` is the key's prefix word. `next` (the
+ * word at depth 7) and `ref` are valid only if `word` ends in MR_WORD_MORE. The two words decide most comparisons,
+ * which avoids a cache miss on the key itself. */
 typedef struct {
     uint64_t word, next;
     mr_ref ref;
@@ -52,26 +52,29 @@ static inline uint64_t mr_load64_be(const uint8_t *p)
     return word;
 }
 
-/* Returns the word of a short key (len <= 7), of which eight bytes were loaded big-endian. */
+/* Returns the prefix word of a key of at most 7 bytes: the key, zero-padded, with len + 1 in the lowest byte. `loaded`
+ * is a big-endian load of eight bytes from the start of the key. */
 static inline uint64_t mr_word_short(uint64_t loaded, size_t len)
 {
     /* Two shifts, because one shift by 64 - 8 * len would be undefined for an empty key. */
     return ((loaded >> 8 >> (8 * (MR_WORD_BYTES - len))) << (8 * (MR_WORD_BYTES - len)) << 8) | (len + 1);
 }
 
-/* Returns the word of key[depth, len). Reads only those bytes. */
+/* Returns the prefix word of key[depth, len): its first seven bytes, big-endian, followed by min(length, 8) + 1. Reads
+ * nothing outside that range. */
 static inline uint64_t mr_word_at(const uint8_t *key, size_t len, size_t depth)
 {
-    size_t left = len - depth;
-    if (left >= 8)
+    size_t remaining = len - depth;
+    if (remaining >= 8)
         return (mr_load64_be(key + depth) & ~(uint64_t)0xFF) | MR_WORD_MORE;
     uint8_t padded[8] = {0};
-    for (size_t i = 0; i < left; i++)
+    for (size_t i = 0; i < remaining; i++)
         padded[i] = key[depth + i];
-    return mr_load64_be(padded) | (left + 1);
+    return mr_load64_be(padded) | (remaining + 1);
 }
 
-/* The bytes of a word that belong to a key of 0 to 8 bytes. A lookup takes fewer instructions than a variable shift. */
+/* Masks for the key bytes of a prefix word, indexed by min(length, 8). A lookup takes fewer instructions than a
+ * variable shift. */
 static const uint64_t mr_word_masks[9] = {
     0,
     ~(UINT64_MAX >> 8),
@@ -84,24 +87,27 @@ static const uint64_t mr_word_masks[9] = {
     ~(UINT64_MAX >> 56),
 };
 
-/* Returns the word of a key at whose start eight bytes are readable, without a branch. */
+/* Returns the prefix word of a key (seven bytes and a length tag) without branching. Eight bytes must be readable at
+ * `key`, even if it is shorter. */
 static inline uint64_t mr_word_padded(const uint8_t *key, size_t len)
 {
-    size_t most = len < 8 ? len : 8;
-    return (mr_load64_be(key) & mr_word_masks[most]) + most + 1;
+    size_t capped_len = len < 8 ? len : 8;
+    return (mr_load64_be(key) & mr_word_masks[capped_len]) + capped_len + 1;
 }
 
+/* Returns whether a prefix word contains its entire key, that is, the key has at most seven bytes. */
 static inline int mr_word_is_whole(uint64_t word)
 {
     return (word & 0xFF) < MR_WORD_MORE;
 }
 
+/* Returns the length of a key that fits entirely in its prefix word. */
 static inline size_t mr_word_length(uint64_t word)
 {
     return (word & 0xFF) - 1;
 }
 
-/* Writes the bytes of a word that holds its whole key. Stores eight bytes; the first mr_word_length() count. */
+/* Extracts a key that fits entirely in its prefix word. Writes eight bytes; the first mr_word_length() are the key. */
 static inline void mr_word_store(uint64_t word, uint8_t out[8])
 {
 #if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
@@ -110,6 +116,7 @@ static inline void mr_word_store(uint64_t word, uint8_t out[8])
     memcpy(out, &word, 8);
 }
 
+/* Returns the address of the key that `ref` points to, and sets *len to its length. */
 static inline const uint8_t *mr_ref_key(mr_ref ref, size_t *len)
 {
     const uint8_t *key = (const uint8_t *)(uintptr_t)(ref & 0xFFFFFFFFFFFFull);
@@ -120,7 +127,8 @@ static inline const uint8_t *mr_ref_key(mr_ref ref, size_t *len)
     return key;
 }
 
-/* Returns the key bytes of an entry; those of a short key are written to `scratch`. */
+/* Returns the key of an entry and sets *len. A key of up to seven bytes is stored inline, and is copied to `scratch`.
+ */
 static inline const uint8_t *mr_entry_key(const mr_entry *entry, uint8_t scratch[8], size_t *len)
 {
     if (mr_word_is_whole(entry->word)) {
@@ -131,8 +139,8 @@ static inline const uint8_t *mr_entry_key(const mr_entry *entry, uint8_t scratch
     return mr_ref_key(entry->ref, len);
 }
 
-/* Returns the entry of a key whose bytes stay where they are. A key of MR_REF_LONG bytes or more must have its length
- * in the eight bytes before it. */
+/* Builds a sort entry that refers to `key` without copying it. A key of MR_REF_LONG bytes or more must have its length
+ * stored in the eight bytes before it. */
 static inline mr_entry mr_entry_of(const uint8_t *key, size_t len, int64_t value)
 {
     mr_entry entry = {mr_word_at(key, len, 0), 0, 0, value};
@@ -143,7 +151,7 @@ static inline mr_entry mr_entry_of(const uint8_t *key, size_t len, int64_t value
     return entry;
 }
 
-/* Whether two entries have the same key. */
+/* Returns whether two entries have equal keys. */
 static inline int mr_entry_same(const mr_entry *a, const mr_entry *b)
 {
     if (a->word != b->word)
@@ -159,8 +167,8 @@ static inline int mr_entry_same(const mr_entry *a, const mr_entry *b)
     return a_len == b_len && !memcmp(a_key, b_key, a_len);
 }
 
-/* Copies a key; always copies eight bytes if the key is shorter. Most keys are short, and for these two copies of a
- * fixed size, which may overlap, cost less than a call. */
+/* Copies a key, reading and writing at least eight bytes even if it is shorter. Most keys are short, and two
+ * fixed-size, possibly overlapping copies are cheaper than a call. */
 static inline void mr_key_copy(uint8_t *to, const uint8_t *key, size_t len)
 {
     if (len < 8) {
@@ -174,7 +182,7 @@ static inline void mr_key_copy(uint8_t *to, const uint8_t *key, size_t len)
     }
 }
 
-/* Whether two keys of the same length, 16 bytes or more, are equal. */
+/* Returns whether two keys of `len` bytes are equal. `len` must be at least 16. */
 static inline int mr_long_key_same(const uint8_t *a, const uint8_t *b, size_t len)
 {
     if (len > 32)
@@ -183,20 +191,20 @@ static inline int mr_long_key_same(const uint8_t *a, const uint8_t *b, size_t le
              (mr_load64(a + len - 16) ^ mr_load64(b + len - 16)) | (mr_load64(a + len - 8) ^ mr_load64(b + len - 8)));
 }
 
-/* Compares two byte strings as memcmp does; if one begins with the other, the shorter comes first. */
+/* Compares two byte strings like memcmp(). If one is a prefix of the other, the shorter sorts first. */
 static inline int mr_bytes_compare(const uint8_t *a, size_t a_len, const uint8_t *b, size_t b_len)
 {
-    size_t both = a_len < b_len ? a_len : b_len;
-    if (both >= 8) { /* this decides most comparisons without a call */
+    size_t common_len = a_len < b_len ? a_len : b_len;
+    if (common_len >= 8) { /* the first eight bytes decide most comparisons without a call */
         uint64_t left = mr_load64_be(a), right = mr_load64_be(b);
         if (left != right)
             return left < right ? -1 : 1;
     }
-    if (both >= 8 && both <= 16) { /* and this all others of keys that are a few numbers */
-        uint64_t left = mr_load64_be(a + both - 8), right = mr_load64_be(b + both - 8);
+    if (common_len >= 8 && common_len <= 16) { /* one more load covers short keys, such as a few encoded numbers */
+        uint64_t left = mr_load64_be(a + common_len - 8), right = mr_load64_be(b + common_len - 8);
         return left != right ? (left < right ? -1 : 1) : (a_len > b_len) - (a_len < b_len);
     }
-    int order = memcmp(a, b, both);
+    int order = memcmp(a, b, common_len);
     return order ? order : (a_len > b_len) - (a_len < b_len);
 }
 

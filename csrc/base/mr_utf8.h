@@ -1,4 +1,4 @@
-/* Checks and writes UTF-8 (Unicode 16.0, section 3.9, table 3-7). */
+/* Validates, decodes and encodes UTF-8 (Unicode 16.0, section 3.9, table 3-7). */
 #ifndef MR_UTF8_H
 #define MR_UTF8_H
 
@@ -8,12 +8,13 @@
 
 #include "base/mr_bytes.h"
 
+/* Returns the number of bytes in the UTF-8 encoding of a code point. */
 static inline unsigned mr_utf8_point_size(uint32_t point)
 {
     return 1u + (point >= 0x80) + (point >= 0x800) + (point >= 0x10000);
 }
 
-/* Writes a code point, whose size is that of mr_utf8_point_size(). */
+/* Encodes a code point as UTF-8. `size` must be mr_utf8_point_size(point). */
 static inline void mr_utf8_put(uint8_t *out, uint32_t point, unsigned size)
 {
     static const uint8_t lead[] = {0, 0, 0xC0, 0xE0, 0xF0};
@@ -22,26 +23,27 @@ static inline void mr_utf8_put(uint8_t *out, uint32_t point, unsigned size)
     out[0] = (uint8_t)(lead[size] | point);
 }
 
-/* Returns the code point at *at, which must be valid UTF-8, and advances *at. */
-static inline uint32_t mr_utf8_next(const uint8_t **at)
+/* Decodes the code point at *cursor, which must be valid UTF-8, and advances *cursor past it. */
+static inline uint32_t mr_utf8_next(const uint8_t **cursor)
 {
-    const uint8_t *from = *at;
-    if (from[0] < 0x80)
-        return *at += 1, from[0];
-    if (from[0] < 0xE0)
-        return *at += 2, (from[0] & 31u) << 6 | (from[1] & 63u);
-    uint32_t first = (from[0] & 15u) << 12 | (from[1] & 63u) << 6 | (from[2] & 63u);
-    return from[0] < 0xF0 ? (*at += 3, first) : (*at += 4, first << 6 | (from[3] & 63u));
+    const uint8_t *bytes = *cursor;
+    if (bytes[0] < 0x80)
+        return *cursor += 1, bytes[0];
+    if (bytes[0] < 0xE0)
+        return *cursor += 2, (bytes[0] & 31u) << 6 | (bytes[1] & 63u);
+    uint32_t first_three = (bytes[0] & 15u) << 12 | (bytes[1] & 63u) << 6 | (bytes[2] & 63u);
+    return bytes[0] < 0xF0 ? (*cursor += 3, first_three) : (*cursor += 4, first_three << 6 | (bytes[3] & 63u));
 }
 
-/* Whether this byte may follow the lead byte. The third and fourth byte of a sequence have no further limits. */
+/* Returns whether `second` may follow the lead byte of a UTF-8 sequence. The third and fourth bytes only need to be
+ * continuation bytes. */
 static inline int mr_utf8_second_fits(uint8_t lead, uint8_t second)
 {
     if ((second & 0xC0) != 0x80)
         return 0;
     switch (lead) {
     case 0xE0:
-        return second >= 0xA0; /* otherwise a shorter sequence exists */
+        return second >= 0xA0; /* otherwise the encoding is overlong */
     case 0xED:
         return second < 0xA0; /* otherwise it is a surrogate */
     case 0xF0:
@@ -53,37 +55,37 @@ static inline int mr_utf8_second_fits(uint8_t lead, uint8_t second)
     }
 }
 
-/* Returns the size of the character at `at`, which is not ASCII, or 0 if it is none. */
-static inline size_t mr_utf8_size(const uint8_t *at, size_t left)
+/* Returns the size of the multi-byte UTF-8 sequence at `bytes`, or 0 if it is invalid or longer than `available`. */
+static inline size_t mr_utf8_size(const uint8_t *bytes, size_t available)
 {
-    size_t size = 2u + (at[0] >= 0xE0) + (at[0] >= 0xF0);
-    if (at[0] < 0xC2 || at[0] > 0xF4 || left < size || !mr_utf8_second_fits(at[0], at[1]))
+    size_t size = 2u + (bytes[0] >= 0xE0) + (bytes[0] >= 0xF0);
+    if (bytes[0] < 0xC2 || bytes[0] > 0xF4 || available < size || !mr_utf8_second_fits(bytes[0], bytes[1]))
         return 0;
     for (size_t i = 2; i < size; i++)
-        if ((at[i] & 0xC0) != 0x80)
+        if ((bytes[i] & 0xC0) != 0x80)
             return 0;
     return size;
 }
 
-/* Returns how many bytes at the begin of the text are whole characters. */
+/* Returns the length of the longest prefix of the text that is valid UTF-8. */
 static inline size_t mr_utf8_valid(const uint8_t *text, size_t len)
 {
-    size_t at = mr_bytes_are_plain(text, len) ? len : 0;
-    while (at < len) {
+    size_t offset = mr_bytes_are_plain(text, len) ? len : 0;
+    while (offset < len) {
         uint64_t word;
-        if (len - at >= 8) {
-            memcpy(&word, text + at, 8);
+        if (len - offset >= 8) {
+            memcpy(&word, text + offset, 8);
             if (!(word & 0x8080808080808080ull)) {
-                at += 8;
+                offset += 8;
                 continue;
             }
         }
-        size_t size = text[at] < 0x80 ? 1 : mr_utf8_size(text + at, len - at);
+        size_t size = text[offset] < 0x80 ? 1 : mr_utf8_size(text + offset, len - offset);
         if (!size)
             break;
-        at += size;
+        offset += size;
     }
-    return at;
+    return offset;
 }
 
 #endif

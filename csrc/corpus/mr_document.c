@@ -11,134 +11,155 @@
 typedef struct {
     mr_document *document;
     const mr_vector *vector;
-    unsigned high; /* the text needs a check for UTF-8 */
-} walk;
+    unsigned has_non_ascii; /* the text field needs UTF-8 validation */
+} parser;
 
-/* Decodes the string behind a quote to *to, which advances. Returns the byte behind it, or NULL. */
-INLINE const uint8_t *decode(const walk *walk, const uint8_t *at, uint8_t **to, int is_strict, unsigned *high)
+/* Decodes the JSON string whose contents start at `cursor` to *to, and advances *to. Returns a pointer past the closing
+ * quote, or NULL if the string is invalid. Unless `is_strict`, bad escapes and control characters other than LF are
+ * copied as they are. */
+INLINE const uint8_t *decode_string(const parser *parser, const uint8_t *cursor, uint8_t **to, int is_strict,
+                                    unsigned *has_non_ascii)
 {
-    *high = 0;
+    *has_non_ascii = 0;
     for (uint8_t *out = *to;;) {
-        const mr_json_decoded decoded = mr_json_decode(walk->vector, at, SIZE_MAX, out);
-        at += decoded.read;
+        const mr_json_decoded decoded = mr_json_decode(parser->vector, cursor, SIZE_MAX, out);
+        cursor += decoded.read;
         out += decoded.written;
-        *high |= !decoded.is_ascii;
-        if (*at == '"') {
+        *has_non_ascii |= !decoded.is_ascii;
+        if (*cursor == '"') {
             *to = out;
-            return at + 1;
+            return cursor + 1;
         }
-        if (mr_json_code_unit(at) >= 0) { /* half of a surrogate pair */
+        if (mr_json_code_unit(cursor) >= 0) { /* an unpaired surrogate */
             mr_utf8_put(out, 0xFFFD, 3);
-            at += 6;
+            cursor += 6;
             out += 3;
-        } else if (is_strict || *at == '\n') {
+        } else if (is_strict || *cursor == '\n') {
             return 0;
         } else {
-            *out++ = *at++;
+            *out++ = *cursor++;
         }
     }
 }
 
-INLINE const uint8_t *after_blanks(const uint8_t *at)
+INLINE const uint8_t *skip_whitespace(const uint8_t *cursor)
 {
-    while (*at <= ' ' && (*at == ' ' || *at == '\t' || *at == '\r'))
-        at++;
-    return at;
+    while (*cursor <= ' ' && (*cursor == ' ' || *cursor == '\t' || *cursor == '\r'))
+        cursor++;
+    return cursor;
 }
 
-static const uint8_t *after_word(const uint8_t *at)
+/* Skips a JSON number or keyword, including NaN and the infinities. Returns a pointer past it, or NULL if it is
+ * invalid. */
+static const uint8_t *skip_literal(const uint8_t *cursor)
 {
-    static const char *const words[] = {"null", "true", "false", "NaN", "Infinity", "-Infinity"};
+    static const char *const keywords[] = {"null", "true", "false", "NaN", "Infinity", "-Infinity"};
     size_t size = 0;
-    while (at[size] > ' ' && at[size] != ',' && at[size] != '}' && at[size] != ']')
+    while (cursor[size] > ' ' && cursor[size] != ',' && cursor[size] != '}' && cursor[size] != ']')
         size++;
-    int is_known = mr_json_is_number((mr_string){at, size});
-    for (size_t i = 0; !is_known && i < sizeof words / sizeof *words; i++)
-        is_known = strlen(words[i]) == size && !memcmp(words[i], at, size);
-    return is_known ? at + size : 0;
+    int is_valid = mr_json_is_number((mr_string){cursor, size});
+    for (size_t i = 0; !is_valid && i < sizeof keywords / sizeof *keywords; i++)
+        is_valid = strlen(keywords[i]) == size && !memcmp(keywords[i], cursor, size);
+    return is_valid ? cursor + size : 0;
 }
 
-static const uint8_t *fail(walk *walk, mr_document_fault fault)
+/* Records a parse error and returns NULL. */
+static const uint8_t *fail(parser *parser, mr_document_fault fault)
 {
-    walk->document->fault = fault;
+    parser->document->fault = fault;
     return 0;
 }
 
-/* `fields` has a bit for each name whose first `known` bytes lead to this place. */
-static const uint8_t *after_value(walk *walk, const uint8_t *at, uint32_t fields, size_t known, unsigned depth);
+static const uint8_t *parse_value(parser *parser, const uint8_t *cursor, uint32_t fields, size_t prefix_size,
+                                  unsigned depth);
 
-INLINE const uint8_t *after_member(walk *walk, const uint8_t *at, uint32_t fields, size_t known, unsigned depth)
+/* Parses one "key": value pair, and records the value if it is a selected field. `fields` has a bit for each selected
+ * name whose first `prefix_size` bytes are the dotted path of the enclosing object. Returns a pointer past the value,
+ * or NULL on error. */
+INLINE const uint8_t *parse_member(parser *parser, const uint8_t *cursor, uint32_t fields, size_t prefix_size,
+                                   unsigned depth)
 {
-    mr_document *document = walk->document;
+    mr_document *document = parser->document;
+    /* Decode the key into the unused part of the output buffer. */
     uint8_t *key = document->out + document->size, *out = key;
-    unsigned high;
-    if (*at != '"' || !(at = decode(walk, at + 1, &out, 0, &high)) || *(at = after_blanks(at)) != ':')
+    unsigned has_non_ascii;
+    if (*cursor != '"' || !(cursor = decode_string(parser, cursor + 1, &out, 0, &has_non_ascii)) ||
+        *(cursor = skip_whitespace(cursor)) != ':')
         return 0;
-    size_t size = (size_t)(out - key);
-    uint32_t here = 0, inside = 0;
+    size_t key_size = (size_t)(out - key);
+    /* Find the selected names that end with this key, and the names that continue inside its value. */
+    uint32_t exact_matches = 0, nested_matches = 0;
     for (; fields; fields &= fields - 1) {
         mr_string name = document->names[__builtin_ctz(fields)];
-        int is_whole = name.size == known + size;
-        if ((is_whole || (name.size > known + size && name.at[known + size] == '.')) &&
-            mr_bytes_same(name.at + known, key, size))
-            *(is_whole ? &here : &inside) |= fields & -fields;
+        int is_whole = name.size == prefix_size + key_size;
+        if ((is_whole || (name.size > prefix_size + key_size && name.at[prefix_size + key_size] == '.')) &&
+            mr_bytes_same(name.at + prefix_size, key, key_size))
+            *(is_whole ? &exact_matches : &nested_matches) |= fields & -fields;
     }
-    const uint8_t *value = after_blanks(at + 1);
-    int is_text = document->text >= 0 && here >> document->text & 1;
+    const uint8_t *value = skip_whitespace(cursor + 1);
+    int is_text = document->text >= 0 && exact_matches >> document->text & 1;
     if (is_text && document->values[document->text].size && !document->keeps_last)
-        return fail(walk, MR_DOCUMENT_DUPLICATE);
+        return fail(parser, MR_DOCUMENT_DUPLICATE);
     if (is_text && *value == '"') {
         out = document->out;
-        if (!(at = decode(walk, value + 1, &out, 1, &walk->high)))
-            return decode(walk, value + 1, &out, 0, &high) ? fail(walk, MR_DOCUMENT_BAD_STRING) : 0;
+        /* If strict decoding fails, decode leniently to distinguish a bad escape from an unterminated string. */
+        if (!(cursor = decode_string(parser, value + 1, &out, 1, &parser->has_non_ascii)))
+            return decode_string(parser, value + 1, &out, 0, &has_non_ascii) ? fail(parser, MR_DOCUMENT_BAD_STRING) : 0;
         document->size = (size_t)(out - document->out);
     } else {
-        at = after_value(walk, value, inside, known + size + 1, depth);
+        cursor = parse_value(parser, value, nested_matches, prefix_size + key_size + 1, depth);
     }
-    for (; at && here; here &= here - 1)
-        document->values[__builtin_ctz(here)] = (mr_string){value, (size_t)(at - value)};
-    return at;
+    for (; cursor && exact_matches; exact_matches &= exact_matches - 1)
+        document->values[__builtin_ctz(exact_matches)] = (mr_string){value, (size_t)(cursor - value)};
+    return cursor;
 }
 
-static const uint8_t *after_value(walk *walk, const uint8_t *at, uint32_t fields, size_t known, unsigned depth)
+/* Parses one JSON value, and records the selected fields inside it. `fields` has a bit for each selected name whose
+ * first `prefix_size` bytes are the dotted path of this value. Returns a pointer past the value, or NULL on error. */
+static const uint8_t *parse_value(parser *parser, const uint8_t *cursor, uint32_t fields, size_t prefix_size,
+                                  unsigned depth)
 {
-    if (*at == '"') {
-        uint8_t *out = walk->document->out + walk->document->size;
-        unsigned high;
-        return decode(walk, at + 1, &out, 0, &high);
+    if (*cursor == '"') {
+        uint8_t *out = parser->document->out + parser->document->size;
+        unsigned has_non_ascii;
+        return decode_string(parser, cursor + 1, &out, 0, &has_non_ascii);
     }
-    if (*at != '{' && *at != '[')
-        return after_word(at);
+    if (*cursor != '{' && *cursor != '[')
+        return skip_literal(cursor);
     if (depth++ == MR_DOCUMENT_DEPTH)
-        return fail(walk, MR_DOCUMENT_TOO_DEEP);
-    const uint8_t closing = *at == '{' ? '}' : ']';
-    if (*(at = after_blanks(at + 1)) == closing)
-        return at + 1;
-    for (;; at = after_blanks(at + 1)) {
-        at = closing == '}' ? after_member(walk, at, fields, known, depth) : after_value(walk, at, 0, 0, depth);
-        if (!at)
+        return fail(parser, MR_DOCUMENT_TOO_DEEP);
+    const uint8_t closing = *cursor == '{' ? '}' : ']';
+    if (*(cursor = skip_whitespace(cursor + 1)) == closing)
+        return cursor + 1;
+    for (;; cursor = skip_whitespace(cursor + 1)) {
+        cursor = closing == '}' ? parse_member(parser, cursor, fields, prefix_size, depth)
+                                : parse_value(parser, cursor, 0, 0, depth);
+        if (!cursor)
             return 0;
-        if (*(at = after_blanks(at)) != ',')
-            return *at == closing ? at + 1 : 0;
+        if (*(cursor = skip_whitespace(cursor)) != ',')
+            return *cursor == closing ? cursor + 1 : 0;
     }
 }
 
-static mr_document_fault parse(mr_document *document, const uint8_t *at, const mr_vector *vector)
+/* Parses one line as a JSON object, and fills in the document's values and text. Returns the error, or
+ * MR_DOCUMENT_SOUND if there is none. */
+static mr_document_fault parse(mr_document *document, const uint8_t *cursor, const mr_vector *vector)
 {
-    walk walk = {document, vector, 0};
+    parser parser = {document, vector, 0};
     for (uint32_t i = 0; i < document->count; i++)
         document->values[i].size = 0;
     document->size = 0, document->fault = MR_DOCUMENT_STRUCTURE;
-    uint32_t all = (uint32_t)((UINT64_C(1) << document->count) - 1);
-    if (*(at = after_blanks(at)) != '{' || !(at = after_value(&walk, at, all, 0, 0)) || *after_blanks(at) != '\n')
+    uint32_t all_fields = (uint32_t)((UINT64_C(1) << document->count) - 1);
+    if (*(cursor = skip_whitespace(cursor)) != '{' || !(cursor = parse_value(&parser, cursor, all_fields, 0, 0)) ||
+        *skip_whitespace(cursor) != '\n')
         return document->fault;
     if (document->text >= 0 && !(document->values[document->text].size && *document->values[document->text].at == '"'))
         return MR_DOCUMENT_NO_TEXT;
-    return walk.high && !mr_utf8_is_valid(vector, document->out, document->size) ? MR_DOCUMENT_NOT_UTF8
-                                                                                 : MR_DOCUMENT_SOUND;
+    return parser.has_non_ascii && !mr_utf8_is_valid(vector, document->out, document->size) ? MR_DOCUMENT_NOT_UTF8
+                                                                                            : MR_DOCUMENT_SOUND;
 }
 
-#define PATH(level)                                                                    \
+#define DEFINE_CPU_PATH(level)                                                         \
     static mr_document_fault parse_##level(mr_document *document, const uint8_t *line) \
     {                                                                                  \
         return parse(document, line, &mr_vector_##level);                              \
@@ -153,18 +174,18 @@ static mr_document_fault parse(mr_document *document, const uint8_t *at, const m
     }                                                                                  \
     const mr_document_path mr_document_##level = {parse_##level, is_utf8_##level, escape_##level}
 
-PATH(scalar);
+DEFINE_CPU_PATH(scalar);
 #if defined(__x86_64__)
-PATH(avx2);
+DEFINE_CPU_PATH(avx2);
 #endif
 
-/* Whether UTF-8 has only characters with the property White_Space. */
-static int is_blank(const uint8_t *at, const uint8_t *end)
+/* Returns whether UTF-8 text consists only of characters with the Unicode property White_Space. */
+static int is_blank(const uint8_t *cursor, const uint8_t *end)
 {
-    if (at < end && (int8_t)end[-1] > ' ')
+    if (cursor < end && (int8_t)end[-1] > ' ')
         return 0;
-    while (at < end) {
-        uint32_t point = mr_utf8_next(&at);
+    while (cursor < end) {
+        uint32_t point = mr_utf8_next(&cursor);
         if (point != ' ' && point - '\t' > 4 && point != 0x85 && point != 0xA0 && point != 0x1680 &&
             point - 0x2000 > 10 && point - 0x2028 > 1 && point != 0x202F && point != 0x205F && point != 0x3000)
             return 0;
@@ -176,14 +197,14 @@ mr_string mr_document_unit(const uint8_t **next, const uint8_t *end, int paragra
 {
     mr_string unit = {0, 0};
     while (*next < end) {
-        const uint8_t *line = *next, *stop = memchr(line, '\n', (size_t)(end - line));
-        *next = stop ? stop + 1 : (stop = end);
-        int is_filled = !is_blank(line, stop);
-        if (is_filled) {
+        const uint8_t *line = *next, *line_end = memchr(line, '\n', (size_t)(end - line));
+        *next = line_end ? line_end + 1 : (line_end = end);
+        int has_content = !is_blank(line, line_end);
+        if (has_content) {
             unit.at = unit.at ? unit.at : line;
-            unit.size = (size_t)(stop - unit.at);
+            unit.size = (size_t)(line_end - unit.at);
         }
-        if (unit.at && !(is_filled && paragraphs))
+        if (unit.at && !(has_content && paragraphs))
             break;
     }
     return unit;

@@ -1,7 +1,9 @@
-/* Finds some values in a line of JSON, and decodes one string, in a single pass and without memory for the others.
+/* Parses a JSON Lines document in one pass: locates selected fields and decodes one of them, the text field. Other
+ * values are not stored.
  *
- * The line must end with LF. Of values that are not decoded, only the structure is checked. Half of a surrogate pair
- * is decoded as U+FFFD. MR_DOCUMENT_SLACK bytes after every buffer may be read, and those after an output written.
+ * The line must end with LF. Values that are not decoded are checked only for structure. An unpaired surrogate is
+ * decoded as U+FFFD. The kernels may read MR_DOCUMENT_SLACK bytes past the end of any buffer, and write that far past
+ * the end of an output.
  */
 #ifndef MR_DOCUMENT_H
 #define MR_DOCUMENT_H
@@ -18,32 +20,32 @@ typedef enum {
     MR_DOCUMENT_TOO_DEEP = 2,
     MR_DOCUMENT_BAD_STRING = 3, /* an invalid escape, or a control character */
     MR_DOCUMENT_NOT_UTF8 = 4,
-    MR_DOCUMENT_DUPLICATE = 5, /* of the text's key */
-    MR_DOCUMENT_NO_TEXT = 6    /* it is missing, or no string */
+    MR_DOCUMENT_DUPLICATE = 5, /* the text field occurs more than once */
+    MR_DOCUMENT_NO_TEXT = 6    /* the text field is missing or is not a string */
 } mr_document_fault;
 
 typedef struct {
-    mr_string names[MR_DOCUMENT_FIELDS]; /* a point may stand between the keys of nested objects */
+    mr_string names[MR_DOCUMENT_FIELDS]; /* the selected fields; a dot separates the keys of nested objects */
     uint32_t count;
-    int text;          /* the field to decode, or -1 */
-    int keeps_last;    /* its key may occur twice */
-    mr_string *values; /* as they are written; of size 0 if absent */
-    uint8_t *out;      /* for the text, with room for the line */
-    size_t size;       /* of the text */
+    int text;          /* index of the text field in `names`, or -1 */
+    int keeps_last;    /* if the text field is repeated, keep the last instead of failing */
+    mr_string *values; /* output: the raw JSON of each field, with size 0 if it is absent */
+    uint8_t *out;      /* output: the decoded text; must be as large as the line */
+    size_t size;       /* output: the size of the decoded text */
     mr_document_fault fault;
 } mr_document;
 
 typedef struct mr_document_path {
     mr_document_fault (*parse)(mr_document *document, const uint8_t *line);
     int (*is_utf8)(const uint8_t *text, size_t size);
-    /* Writes a text as the content of a JSON string, in at most 6 * size bytes, and returns their number. */
+    /* Escapes text for use inside a JSON string. Returns the number of bytes written, at most 6 * size. */
     size_t (*escape)(const uint8_t *text, size_t size, uint8_t *out);
 } mr_document_path;
 
 extern const mr_document_path mr_document_scalar, mr_document_avx2;
 
-/* Returns the next line of [*at, end) that is not blank, without its LF, and advances *at. With `paragraphs`, all lines
- * up to the next blank one. The size is 0 if there is none. */
-mr_string mr_document_unit(const uint8_t **at, const uint8_t *end, int paragraphs);
+/* Returns the next non-blank line of [*next, end), without its LF, and advances *next. With `paragraphs`, returns all
+ * lines up to the next blank line. Returns a string of size 0 at the end of the input. */
+mr_string mr_document_unit(const uint8_t **next, const uint8_t *end, int paragraphs);
 
 #endif
