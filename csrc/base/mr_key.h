@@ -202,7 +202,9 @@ static inline int mr_bytes_compare(const uint8_t *a, size_t a_len, const uint8_t
     }
     if (common_len >= 8 && common_len <= 16) { /* one more load covers short keys, such as a few encoded numbers */
         uint64_t left = mr_load64_be(a + common_len - 8), right = mr_load64_be(b + common_len - 8);
-        return left != right ? (left < right ? -1 : 1) : (a_len > b_len) - (a_len < b_len);
+        if (left != right)
+            return left < right ? -1 : 1;
+        return (a_len > b_len) - (a_len < b_len);
     }
     int order = memcmp(a, b, common_len);
     return order ? order : (a_len > b_len) - (a_len < b_len);

@@ -11,12 +11,12 @@
 #include "base/mr_column.h"
 
 #define MR_DOCUMENT_SLACK 128
-#define MR_DOCUMENT_FIELDS 32
-#define MR_DOCUMENT_DEPTH 1000
+#define MR_DOCUMENT_FIELDS 32  /* maximum number of selected fields: one bit each in a uint32_t */
+#define MR_DOCUMENT_DEPTH 1000 /* maximum nesting of objects and arrays */
 
 typedef enum {
-    MR_DOCUMENT_SOUND = 0,
-    MR_DOCUMENT_STRUCTURE = 1,
+    MR_DOCUMENT_SOUND = 0,     /* no error */
+    MR_DOCUMENT_STRUCTURE = 1, /* the line is not a well-formed JSON object */
     MR_DOCUMENT_TOO_DEEP = 2,
     MR_DOCUMENT_BAD_STRING = 3, /* an invalid escape, or a control character */
     MR_DOCUMENT_NOT_UTF8 = 4,
