@@ -1,13 +1,14 @@
-"""The driver's side of a corpus stage: the order of its passes over the input and of the shuffles between them.
+"""The driver side of a corpus stage: runs its passes over the input, and the shuffles between them.
 
-A *pass* reads the whole input. All passes have the same tasks, so a document is identified by its *position*: the
-number of its task and its row there. A *verdict* is a record that tells a later pass to remove a document or a line.
+A *pass* reads the whole input. All passes have the same tasks, so a document is identified by its *position*: its task
+number and its row within that task. A *verdict* is a record that instructs a later pass to remove a document or a line.
+Each pass logs the removals so far, and the next pass replays that log.
 
-Every run of a job asks for the same steps, so each can be resumed. ``docs/internals/design/corpus.md`` gives the
+Every run of a job submits the same steps, so any step can be resumed. ``docs/internals/design/corpus.md`` gives the
 reasons for this design.
 
-Records travel in runs of buckets, whose sort is stable, so the position breaks ties without being in the key. Numbers
-in keys are big-endian::
+Records are shuffled in buckets. The bucket sort is stable, so the position breaks ties without being part of the key.
+Numbers in keys are big-endian. Each step writes these records::
 
     step                            key                             value
     hash                            hash, rank                      position, number of the line, id
@@ -20,7 +21,7 @@ in keys are big-endian::
                                     or of equal hashes
     scatter                         hash of seed, file and offset   the record, in pieces of 32 KiB
 
-Rows of tables are scattered as Arrow messages of one row, which is slow for short ones.
+Rows of columnar files are scattered as single-row Arrow messages, which is slow for short rows.
 """
 
 from __future__ import annotations
@@ -94,28 +95,36 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Code, Span, TaskResult
     from mrcore.runtime.stages.runner import StageRunner
 
-NODE_BYTES = 16  # the memory of a document in union-find
-TABLE_SHARE = 4  # union-find or an index may take a quarter of a task's memory
-TABLE_MAX = 16 * config.GIB  # the most bytes for either, however much memory there is
+NODE_BYTES = 16  # memory per document in the union-find forest
+TABLE_SHARE = 4  # the union-find forest or an n-gram index may use a quarter of a task's memory
+TABLE_MAX = 16 * config.GIB  # upper limit on the forest or the index, however much memory there is
 PARTITION_BYTES = config.GIB  # input bytes for each partition of a shuffle
-PARTITIONS_MAX = 4096  # the most partitions of a shuffle
-FEW_PARTITIONS = 4  # even a tiny input gets this many, if there are as many slots
-PARTITION_LEAST = 256 * config.KIB  # the least input for each partition, if there are more than a few
+PARTITIONS_MAX = 4096  # maximum number of partitions in a shuffle
+FEW_PARTITIONS = 4  # even a tiny input gets this many partitions, if there are enough slots
+PARTITION_LEAST = 256 * config.KIB  # minimum input bytes per partition, beyond FEW_PARTITIONS
 RUN_LEAST = 8 * config.MIB  # the lower bound for the size of a sorted run
-RUNS_AIM = 16  # a small job sorts small runs, because fresh memory costs more than a merge
-FILES_MAX = 256  # the most input files that a task of a shuffle keeps open
-REMOVALS_HERE_BYTES = 2 * config.MIB  # the driver copies local lists of this size faster than it runs a step
+# Target number of sorted runs. A small job sorts small runs, because touching fresh memory costs more than a merge.
+RUNS_AIM = 16
+FILES_MAX = 256  # maximum number of input files that a shuffle task keeps open
+# Up to this size, the driver concatenates local lists of removed documents itself, which is faster than a task.
+REMOVALS_HERE_BYTES = 2 * config.MIB
 _NO_SOURCE = ElementSource(())
 
 
 def _partitions_of(name: str, results: Results, partitions: range) -> list[list[Read]]:
-    """Returns the inputs of a task for each partition. All share one tuple of file names, which may be long."""
+    """Returns one list of task inputs per partition, for reading that partition from all files of ``results``.
+
+    The lists share one tuple of file names, because it may be long.
+    """
     _, files, _ = read_of(name, results, WHOLE)
     return [[(name, files, partition)] for partition in partitions]
 
 
 class Passes(StageTasks):
-    """The tasks of a stage whose reducer is a :class:`CorpusStage`. Mixes and token shards run theirs through it."""
+    """Runs the passes over the input, and the shuffles, of a stage whose reducer is a :class:`CorpusStage`.
+
+    The code for source mixing and token shards also runs its tasks through this class.
+    """
 
     last_phase = "commit"
 
@@ -135,17 +144,19 @@ class Passes(StageTasks):
         slots = min(slots, max(FEW_PARTITIONS, self._input_bytes // PARTITION_LEAST))  # a task has a fixed cost
         self._partitions = min(PARTITIONS_MAX, slots * (1 + self._input_bytes // PARTITION_BYTES // slots))
         self._compress = steps.sizing.compresses_buckets(steps.options)
-        self._spans: list[tuple[int, int, bytes]] = []  # for Places: first position, rows before, file name in JSON
+        # Entries for Places: (first position, preceding rows in the file, file name as JSON).
+        self._spans: list[tuple[int, int, bytes]] = []
         self._rows: dict[tuple[int, int], int] = {}  # rows counted so far, by source and input file
         self._places: Read = "places", (), WHOLE  # the file with _spans, which maps positions to files and rows
         self._step = 0  # the index of the current filter; the number of filters once all have run
         self._logged = -1  # how many filters the last pass has applied; -1 before the first pass
         self._reference = 0  # the last source of reference documents that was scanned; source 0 is the corpus
         self._log: Results = ()  # the results of the last pass, whose outputs list the removals so far
-        self._verdicts: dict[int, Callable[[int], list[Read]]] = {}  # by filter: gives the files of a task's verdicts
-        self._tokenizer: list[Read] = []  # the file with its definition, if the job has one
+        # For each filter index, a function that returns the inputs with that filter's results for a given task.
+        self._verdicts: dict[int, Callable[[int], list[Read]]] = {}
+        self._tokenizer: list[Read] = []  # the file with the tokenizer's definition, if the job has one
         self._counts: Results = ()  # the tokenizer's results, while later passes need the lengths of the documents
-        self._epochs: tuple[int, ...] = ()  # the epochs of a mix, as Arguments has them
+        self._epochs: tuple[int, ...] = ()  # the epochs of a mix, in the format of Arguments.epochs
         self._scanned: list[TaskResult] = []  # the results of all passes
         self._unread: list[bytes] = []  # outputs that only this stage reads
         self.report = Report(self.job)
@@ -181,7 +192,7 @@ class Passes(StageTasks):
         return files
 
     def _prepare(self, step: Filter) -> None:
-        """Runs what a filter needs before passes can apply it."""
+        """Runs the passes and shuffles that must precede a filter, and registers their results for later passes."""
         match step:
             case Dedup():
                 self._deduplicate(step)
@@ -246,18 +257,20 @@ class Passes(StageTasks):
             raise BudgetError(
                 "intermediate files would take about {}, but the limit is {}: raise --tmp-limit".format(*sizes)
             )
+        # The output size is predictable only if every document is written once, in the input's compression.
         keeps_all = type(job.end) is Write and (job.mark or not job.filters) and job.end.compression is None
         keeps_all = keeps_all and not isinstance(job.shuffle, Mix)
         output_bytes = sum(file.size or 0 for file in splits.inputs) if keeps_all and not options.uploads else 0
         disk = os.statvfs(self._work.path)
         if disk.f_blocks and tmp_bytes_min + output_bytes > (free_bytes := disk.f_bavail * disk.f_frsize):
-            needed = tmp_bytes(job, splits, job.steps) + output_bytes
-            problem = f"the job needs about {config.show_size(needed)}, and {config.show_size(free_bytes)}"
+            needed_bytes = tmp_bytes(job, splits, job.steps) + output_bytes
+            problem = f"the job needs about {config.show_size(needed_bytes)}, and {config.show_size(free_bytes)}"
             raise DiskFullError(
                 f"not enough space: {shown(self._work.path)}: {problem} are free: write to another disk"
             )
 
     def _show_paths(self, source: int) -> str:
+        """Returns the input paths of a source, formatted for an error message."""
         files = self._sources[source]
         if not source and self.job.extracted and not self.job.extracts:  # the stage reads intermediate files
             return shown(files.names[0]) + (", ..." if len(files.names) > 1 else "")
@@ -268,17 +281,24 @@ class Passes(StageTasks):
         return f"data-{name}-of-{self.index}" if self.index else f"data-{name}"
 
     def _persist_decision(self, name: str, number: int) -> int:
-        """Stores a number that decides which steps run, and returns it. A resumed run gets the first run's number."""
+        """Stores a number that determines which steps run, and returns it.
+
+        A resumed run gets the number that the first run stored, so that it runs the same steps.
+        """
         path = self._work.file(self._file_name(name))
         if (data := read_sealed(path)) is None:
             write_sealed(path, data := b"%d" % number)
         return int(data)
 
     def _table_bytes(self) -> int:
+        """Returns the memory limit of a union-find forest or an n-gram index. It stays fixed if the job resumes."""
         return self._persist_decision("table", min(TABLE_MAX, self.steps.grant.memory // TABLE_SHARE))
 
     def _can_read_again(self) -> bool:
-        """Whether the input is a few plain files that stay in the page cache, so that any line is cheap to read."""
+        """Returns whether tasks can cheaply reread any input line, so that a shuffle needs only references to lines.
+
+        This requires a few uncompressed local text files that stay in the page cache.
+        """
         inputs = self.corpus.splits.inputs
         if self.corpus.splits.places is not None:  # a task gets only the intermediate files that it scans
             return False
@@ -288,7 +308,7 @@ class Passes(StageTasks):
         return is_plain and not self._compress and len(inputs) <= min(FILES_MAX, resources.descriptors() // 4)
 
     def share(self, name: str, data: bytes | memoryview) -> Read:
-        """Writes a file to the job's folder, and returns the input by which tasks read it."""
+        """Writes ``data`` to a file in the job's work directory, and returns the task input that reads it."""
         write_sealed(path := self._work.file(self._file_name(f"{name}-{self._step}")), bytes(data))
         return name, (os.path.basename(path),), WHOLE
 
@@ -299,7 +319,7 @@ class Passes(StageTasks):
         return ShuffleWrite(max(1, partitions), compress=self._compress)
 
     def arguments(self, **more: Any) -> bytes:
-        """Returns the encoded :class:`Arguments` for the present step, with further fields."""
+        """Returns the encoded :class:`Arguments` for the current filter, with the given additional fields."""
         run_bytes = max(RUN_LEAST, self._input_bytes // RUNS_AIM)
         # The user's models and lists reach the tasks in files, so here they become empty strings.
         arguments = Arguments(self.job, self._step, run_bytes=run_bytes, **more)
@@ -308,18 +328,21 @@ class Passes(StageTasks):
     def _own_arguments(self, name: str, task: int) -> dict[str, Any]:
         """Returns the fields of :class:`Arguments` that differ between the tasks of a pass over the corpus."""
         corpus = self.corpus
-        own: dict[str, Any] = {}
+        fields: dict[str, Any] = {}
         if corpus.ids:
-            own["names"] = tuple(map(os.fsencode, corpus.ids[task]))
+            fields["names"] = tuple(map(os.fsencode, corpus.ids[task]))
         if isinstance(self.job.shuffle, Mix):
-            own |= {"source": corpus.source_of[task], "epochs": self._epochs}
+            fields |= {"source": corpus.source_of[task], "epochs": self._epochs}
         if self.job.html and name in ("write", "report"):
-            numbers = [span.document for span in corpus.splits.tasks[task]]
-            own["origins"] = {number: plain_text(corpus.names[number].partition("/")[0]) for number in numbers}
-        return own
+            file_numbers = [span.document for span in corpus.splits.tasks[task]]
+            fields["origins"] = {number: plain_text(corpus.names[number].partition("/")[0]) for number in file_numbers}
+        return fields
 
     def _outputs_of(self, task: int, source: int = 0) -> Sequence[Span]:
-        """Returns a span for each file that a task reads. Whole files together count as one."""
+        """Returns one span for each file that a task reads.
+
+        If each file is a single document, the task's files count as one, and only the first span is returned.
+        """
         files = self._sources[source]
         return files.splits.tasks[task][:1] if files.ids else files.splits.tasks[task]
 
@@ -333,8 +356,9 @@ class Passes(StageTasks):
         arguments: bytes,
         code: Code | None = None,
     ) -> TaskSpec:
+        """Builds the spec of a task that runs the corpus function ``name``."""
         operator = CorpusTask(name, arguments, tuple(reads), code)
-        # Only final output is synced. A resumed run verifies intermediate files, and rewrites damaged ones.
+        # Only final output is synced. A resumed run verifies intermediate files, and rewrites any that are corrupt.
         is_synced = getattr(target, "is_result", False)
         return TaskSpec(task, source, (operator,), target, self.steps.grant.memory, is_synced)
 
@@ -346,10 +370,16 @@ class Passes(StageTasks):
         is_partial: bool = False,
         **step_options: Any,
     ) -> Results:
+        """Runs ``specs`` as one step, and returns their results.
+
+        Args:
+            take: called with the result of each task.
+            is_partial: the step is only part of a pass, so the limit on skipped rows is not checked yet.
+        """
         if not specs:
             return []
         operator = specs[0].operator
-        # The driver reads lists of files; the rest is for tasks.
+        # The driver reads outputs that list files. All other outputs are read by tasks, and can stay on the workers.
         stays = not any(getattr(spec.target, "is_list", False) for spec in specs)
         assert isinstance(operator, CorpusTask)
         step = Step(operator.function, specs, stays=stays, **step_options)
@@ -366,10 +396,17 @@ class Passes(StageTasks):
         *,
         is_interim: bool = False,
         take: Callable[[TaskResult], None] | None = None,
-        **more: Any,
+        **fields: Any,
     ) -> Results:
-        """Runs a task for each list of inputs."""
-        arguments = self.arguments(**more)  # shared by all tasks, because they may list every input file
+        """Runs the corpus function ``name`` in one task per entry of ``reads``, and returns the results.
+
+        Args:
+            is_interim: only the next step reads the output.
+            take: called with the result of each task.
+            fields: fields of :class:`Arguments`.
+        """
+        # Encoded once for all tasks, because the arguments may list every input file.
+        arguments = self.arguments(**fields)
         specs = [
             self._spec(name, task, _NO_SOURCE, task_reads, target, arguments) for task, task_reads in enumerate(reads)
         ]
@@ -378,7 +415,7 @@ class Passes(StageTasks):
         return results
 
     def write_named(self, name: str, reads: Sequence[list[Read]], arguments_of: Callable[[int], bytes]) -> None:
-        """Runs a task for each list of inputs, which writes output files under names of its own choice."""
+        """Runs the corpus function ``name`` in one task per entry of ``reads``. Each task names its output files."""
         output = self._output
         target = self._files_target(are_results=not output.is_single)
         specs = [
@@ -402,37 +439,39 @@ class Passes(StageTasks):
         source: int = 0,
         take: Callable[[TaskResult], None] | None = None,
         code: Code | None = None,
-        **more: Any,
+        **fields: Any,
     ) -> Results:
-        """Runs a pass: one task for each split of a source.
+        """Runs a pass over a source, with one task per split, and returns the results in task order.
 
         Args:
             name: the name of the function that the tasks run.
-            target: what the tasks write; None for the output files.
-            columns: each of these must occur in at least one document.
-            reads: further inputs of every task.
+            target: the output of each task, or None to write the job's output files.
+            columns: columns that must each occur in at least one document.
+            reads: additional inputs of every task.
             source: 0 for the corpus; later sources are reference documents, which are scanned only once.
             take: called with the result of each task.
             code: the user's model that the tasks call.
-            more: fields of :class:`Arguments`.
+            fields: fields of :class:`Arguments`.
         """
         steps = self.steps
         files = self._sources[source]
         is_first = bool(source) or self._logged < 0
-        more |= {"first_task": self._first_task(source), "logged": -1 if source else self._logged}
-        shared_arguments = self.arguments(**more)
+        fields |= {"first_task": self._first_task(source), "logged": -1 if source else self._logged}
+        shared_arguments = self.arguments(**fields)
 
         def spec_of(number: int, task: int) -> TaskSpec:
+            """Builds the spec that reads split ``task``. ``number`` is the task's index within its step."""
             rows = RowSource(files.splits.tasks[task], files.form_of(task), (), skips=steps.options.retries.skip_bad)
-            own_arguments = {} if source else self._own_arguments(name, task)
+            task_fields = {} if source else self._own_arguments(name, task)
             if target is None:
-                own_arguments |= self._write_arguments(task) | {"first_task": task - number}
-            arguments = self.arguments(**more | own_arguments) if own_arguments else shared_arguments
+                task_fields |= self._write_arguments(task) | {"first_task": task - number}
+            arguments = self.arguments(**fields | task_fields) if task_fields else shared_arguments
             task_target = target or self._records_target(is_piece=self._piece_of(task) is not None)
-            earlier = [] if source else self._replay_inputs(task)
-            return self._spec(name, number, rows, [*reads, *earlier], task_target, arguments, code)
+            replay_inputs = [] if source else self._replay_inputs(task)
+            return self._spec(name, number, rows, [*reads, *replay_inputs], task_target, arguments, code)
 
         def take_result(tasks: Sequence[int], result: TaskResult) -> None:
+            """Records a task's result, renumbered from its index within the step to the index of its split."""
             result = msgspec.structs.replace(result, task=tasks[result.task])
             results.append(result)
             if is_first:
@@ -447,6 +486,7 @@ class Passes(StageTasks):
             specs = [spec_of(number, task) for number, task in enumerate(tasks)]
             self._run(specs, functools.partial(take_result, tasks), is_partial=len(groups) > 1, reads_input=reads_input)
         results.sort(key=lambda result: result.task)
+        # Only the first pass over the corpus counts as reading the job's input.
         if source or not is_first:
             steps.counters.add_reduces(results, native=False)
         else:
@@ -460,7 +500,10 @@ class Passes(StageTasks):
         return results
 
     def _columns_first_read(self, results: Results) -> list[str]:
-        """Returns columns of which each document may lack some, so that a misspelled one shows only after a pass."""
+        """Returns the optional columns that this pass was the first to read, so that their names can be checked.
+
+        Any document may lack such a column, so a misspelled name can be detected only after a whole pass.
+        """
         columns = []
         for number, step in enumerate(self.job.steps[max(0, self._logged) : self._step + 1], max(0, self._logged)):
             parts = parts_of(getattr(step, "field", ""))
@@ -471,7 +514,7 @@ class Passes(StageTasks):
         return columns
 
     def _check_scanned(self, source: int, results: Results, columns: Sequence[str], *, is_first: bool) -> None:
-        """Raises if a pass has skipped too many rows, has found no text, or has never seen one of the columns."""
+        """Raises an error if a pass skipped too many rows, found no text, or never saw one of ``columns``."""
         # check_skipped() takes records_in + skipped as the rows read, to which a repeated pass must add nothing.
         self._scanned += [
             result if is_first else msgspec.structs.replace(result, records_in=-result.skipped) for result in results
@@ -493,14 +536,14 @@ class Passes(StageTasks):
                 subject = "--against-field (against_field=)" if is_text else "the name"
                 remedy = f"correct {subject}; mrcore schema lists the columns"
                 if self.job.extracted and not source:
-                    added = [column for step in self.job.filters for column, _ in step.new_columns]
-                    remedy = f"correct {subject}; the columns are {', '.join(added)}"
+                    added_columns = [column for step in self.job.filters for column, _ in step.new_columns]
+                    remedy = f"correct {subject}; the columns are {', '.join(added_columns)}"
                 if any(isinstance(step, Classify | Score) and not step.column for step in self.job.filters):
-                    remedy += "; --column (column=) adds that of a model"
+                    remedy += "; to add a model's result as a column, pass --column (column=)"
                 raise InputError(f"no document has the column {name!r}: {self._show_paths(source)}: {remedy}")
 
     def _refuse_all_skipped(self, source: int, results: Results, option: str) -> None:
-        """Raises the error for input that has only malformed records, with their most common reason."""
+        """Raises an InputError for input whose records were all skipped as malformed, with the most common reason."""
         options = self.steps.options
         skipped = skipped_of(self.steps.counters.left_out, sum(result.skipped for result in results))
         problem = f"no document has a text, because all records were skipped ({skipped.total:,})"
@@ -512,9 +555,10 @@ class Passes(StageTasks):
         raise InputError(f"{problem}: {self._show_paths(source)}: {remedy}") from AllSkipped(skipped)
 
     def _replay_inputs(self, task: int) -> list[Read]:
-        """Returns the inputs with which a task replays earlier filters: the last pass's log, and newer verdicts.
+        """Returns the inputs with which a task reapplies the earlier filters.
 
-        Some filters run again in every pass, so their verdicts are always included.
+        These are the last pass's log of removals, and the results of the filters since then. Some filters run again in
+        every pass, so their results are always included.
         """
         reads = [
             read
@@ -522,7 +566,7 @@ class Passes(StageTasks):
             for read in reads_of(task)
             if number >= self._logged or self.job.repeats(number)
         ]
-        if reads:  # a verdict names its cause by position, which the places translate to a file and a row
+        if reads:  # a verdict identifies its cause by position, which the places file maps to a file and a row
             reads.append(self._places)
         may_have_removed = self._logged or self.job.tokenizer or self.steps.options.retries.skip_bad
         if self._log and may_have_removed:
@@ -532,23 +576,26 @@ class Passes(StageTasks):
         return reads
 
     def _first_task(self, source: int) -> int:
-        """Returns the number of a source's first task in positions, which count the tasks of all sources."""
+        """Returns the global number of a source's first task. Document positions number tasks across all sources."""
         return sum(len(files.splits.tasks) for files in self._sources[:source])
 
     def _spans_of(self, source: int, result: TaskResult) -> list[tuple[int, int, bytes]]:
-        """Returns the entries of :class:`Places` for a task of a first pass. The tasks of a file come in order."""
+        """Returns the :class:`Places` entries that map a first-pass task's document positions to files and rows.
+
+        The results of the tasks that share a file must arrive in order.
+        """
         position = (self._first_task(source) + result.task) << POSITION_BITS
         spans = []
-        for span, count in zip(self._outputs_of(result.task, source), result.sizes, strict=True):
+        for span, row_count in zip(self._outputs_of(result.task, source), result.sizes, strict=True):
             rows_before = self._rows.get((source, span.document), 0)
             name = self._sources[source].names[span.document]
-            head = json.dumps(name).encode()
+            name_json = json.dumps(name).encode()
             if source > 0 and isinstance(self.job.steps[self._step], Dedup):
-                head += b',"against":true'
-            if count > 0:
-                spans.append((position, rows_before, head))
-            self._rows[source, span.document] = rows_before + count
-            position += count
+                name_json += b',"against":true'
+            if row_count > 0:
+                spans.append((position, rows_before, name_json))
+            self._rows[source, span.document] = rows_before + row_count
+            position += row_count
         return spans
 
     def _scan_references(self, step: Dedup | Decontaminate, partitions: int, columns: Sequence[str] = ()) -> Results:
@@ -556,16 +603,17 @@ class Passes(StageTasks):
         self._reference += 1
         fields = step.against_field
         if len(fields) > 1 and not isinstance(self._sources[self._reference].reads[0].form, TextLines):
-            columns = [*fields, *columns]  # a document may lack some of them, so a misspelled one shows only here
+            # A document may lack some of the fields, so only a whole pass can reveal a misspelled name.
+            columns = [*fields, *columns]
         if len(fields) > SELECTED_FIELDS_MAX:
             note(
-                f"of {len(fields)} fields of reference documents, only adjacent ones are joined: name at most "
-                f"{SELECTED_FIELDS_MAX} to compare every selection of them"
+                f"with {len(fields)} fields of reference documents, only adjacent ones are joined: name at most "
+                f"{SELECTED_FIELDS_MAX} to compare every combination of them"
             )
         return self.scan("against", self.runs(FIRST + partitions), columns, source=self._reference)
 
     def share_places(self) -> Read:
-        """Returns the input by which tasks find the file and the row of each position so far."""
+        """Writes the table that maps document positions to files and rows, and returns it as a task input."""
         self._spans.sort()
         self._places = self.share("places", msgspec.msgpack.encode(self._spans))
         return self._places
@@ -605,25 +653,31 @@ class Passes(StageTasks):
         self._verdicts[self._step] = lambda task: [read_of(name, [results[task]], OWN)]
 
     def _deduplicate(self, step: Dedup) -> None:
-        """Finds exact or near duplicates, and registers the verdicts for later passes."""
+        """Finds exact or near duplicates, and registers the removals for later passes.
+
+        A pass shuffles the documents' hashes, or their MinHash bands. For exact duplicates, reduce tasks keep the first
+        of each set of equal hashes. For near duplicates, documents that share a band are grouped into connected
+        components, and compared within each component. The verdicts are shuffled back to the tasks that read the
+        documents.
+        """
         reference_runs = self._scan_references(step, self._partitions, [step.within]) if step.against_field else []
         corpus_runs = self.scan("minhash" if step.near else "hash", self.runs(FIRST + self._partitions), step.columns)
-        keys = self.each_partition([*corpus_runs, *reference_runs], FIRST)
+        hash_reads = self.each_partition([*corpus_runs, *reference_runs], FIRST)
         name = f"verdicts {self._step}"
         to_tasks = self.runs(self._tasks)
         self.share_places()
         if step.near:
-            labels = self._components(keys, sum(result.records_in for result in (*corpus_runs, *reference_runs)))
+            labels = self._components(hash_reads, sum(result.records_in for result in (*corpus_runs, *reference_runs)))
             # Join each document's root with its signature, shuffle by root, and compare within each component.
-            signed = [*enumerate(corpus_runs), *enumerate(reference_runs, self._first_task(self._reference))]
+            signature_runs = [*enumerate(corpus_runs), *enumerate(reference_runs, self._first_task(self._reference))]
             roots = _partitions_of("runs", labels, range(self._first_task(self._reference + 1)))
-            reads = [[*roots[task], read_of("signatures", [result], OWN)] for task, result in signed]
+            reads = [[*roots[task], read_of("signatures", [result], OWN)] for task, result in signature_runs]
             members = self.reduce("gather", reads, self.runs(self._partitions), is_interim=True)
             verdicts = self.reduce("check", self.each_partition(members), to_tasks)
-            counts, largest = zip(*[result.sizes for result in verdicts], strict=True)
-            self.report.add_components(sum(counts), max(largest), is_checked=bool(step.least))
+            counts, largest_sizes = zip(*[result.sizes for result in verdicts], strict=True)
+            self.report.add_components(sum(counts), max(largest_sizes), is_checked=bool(step.least))
         else:
-            verdicts = self.reduce("compare", keys, to_tasks)
+            verdicts = self.reduce("compare", hash_reads, to_tasks)
         repeats = [[read_of(f"repeats {self._step}", [result], OWN)] if step.rewrites else [] for result in corpus_runs]
         removals = _partitions_of(name, verdicts, range(self._tasks))
         self._verdicts[self._step] = lambda task: [*removals[task], *repeats[task]]
@@ -637,7 +691,8 @@ class Passes(StageTasks):
         to_tasks = self.runs(self._first_task(self._reference + 1))
         edges = self.reduce("link", bands, to_nodes, is_interim=True)
         nodes_max = self._table_bytes() // NODE_BYTES
-        # Union-find runs in one task. While the graph is too large for that, parallel rounds turn it into stars.
+        # Union-find runs in one task. While the graph is too large for that, parallel rounds of small-star and
+        # large-star (Kiveris et al., SoCC 2014) reshape each component toward a star.
         while (nodes := min(documents, sum(result.sizes[0] for result in edges))) > nodes_max:
             small_stars = self.reduce("small-star", self.each_partition(edges), to_nodes, is_interim=True)
             edges = self.reduce("large-star", self.each_partition(small_stars), to_nodes, is_interim=True)
@@ -648,7 +703,7 @@ class Passes(StageTasks):
         return self.reduce("union-find", reads, to_tasks, is_interim=True, numbers=(nodes, self._partitions))
 
     def _decontaminate(self, step: Decontaminate) -> None:
-        """Finds the documents that share an n-gram with an example, and registers the verdicts for later passes."""
+        """Finds the documents that share an n-gram with a reference example, and registers them for removal."""
         examples = self._scan_references(step, 1)
         index_bytes_max = self._table_bytes()
         name = f"verdicts {self._step}"
@@ -665,6 +720,7 @@ class Passes(StageTasks):
         ):
             reads: list[Read] = [("index", (os.path.basename(index.output),), WHOLE)]
             if step.ignore_common:
+                # An extra pass counts the matches, so that the search can ignore common n-grams.
                 counts = self.scan("count", self.runs(FIRST + 1), reads=reads)
                 reads.append(
                     read_of("common", self.reduce("common", [[read_of("runs", counts, FIRST)]], self.runs(1)), 0)
@@ -672,6 +728,7 @@ class Passes(StageTasks):
             passes.append(self.scan("search", self.runs(FIRST + 1), reads=reads))
         self.share_places()
         self._verdicts[self._step] = lambda task: [read_of(name, [results[task] for results in passes], OWN)]
+        # List the examples that were found in the corpus, and the examples that could not be checked.
         searches = [result for results in passes for result in results]
         lists = [[read_of("runs", results, FIRST), self._places] for results in (searches, examples)]
         contaminated, unchecked = self.reduce("list", lists, PartWrite())
@@ -682,25 +739,29 @@ class Passes(StageTasks):
             self.steps.executor.fetch([contaminated.output, unchecked.output])
             self._output.list_examples(contaminated, unchecked)
 
-    # ---- ends
+    # ---- final steps, which write the output
 
     def _files_target(self, *, are_results: bool) -> PartWrite:
-        """Returns the target of a task that writes records: a list of files, or one intermediate file with all."""
+        """Returns the target of a task that writes documents: a list of output files, or one intermediate file."""
         return PartWrite() if self.delivery is None else PartWrite("files", are_results)
 
     def _records_target(self, *, is_piece: bool) -> PartWrite:
-        """Returns the target of a task that writes whole outputs, or a piece of one."""
+        """Returns the target of a task that writes whole output files or, if ``is_piece``, part of one file."""
         if is_piece and not self._output.is_single:
             return PartWrite()
         return self._files_target(are_results=not is_piece)
 
     def _piece_of(self, task: int) -> int | None:
-        """Returns the input of which a task writes only a piece; None if it writes whole files."""
+        """Returns the index of the input file whose output a task writes only in part, or None for whole files."""
         span = self.corpus.splits.tasks[task][0]
         return span.document if self._form_of(span)[1] else None
 
     def _writing_groups(self) -> Sequence[Sequence[int]]:
-        """Divides the tasks that write among steps. On a cluster, either all outputs of a step stay there, or none."""
+        """Divides the tasks of the output pass into groups, each of which runs as one step.
+
+        On a cluster, either all outputs of a step stay on the workers or none do. So tasks that write pieces of files
+        run separately from tasks that write whole files.
+        """
         tasks = range(self._tasks)
         if self.steps.options.cluster is None or self.delivery is None:
             return [tasks]
@@ -709,12 +770,13 @@ class Passes(StageTasks):
         return [group for group in (pieces, whole_files) if group]
 
     def _write_arguments(self, task: int) -> dict[str, Any]:
-        """Returns the fields of :class:`Arguments` for a task that writes its records, and for the join of its file."""
+        """Returns the :class:`Arguments` fields for a task that writes documents, or that concatenates their pieces."""
         spans = self._outputs_of(task)
         outputs = tuple(map(self._form_of, spans))
         span = spans[0]
         form = self.corpus.form_of(task)
-        # Unchanged lines of a plain local file are copied once, by the join. Its pieces only say where they are.
+        # Unchanged lines of a plain local file are copied only once, at concatenation. The pieces hold only their
+        # ranges.
         is_local = self.steps.options.cluster is None and not (span.copy or span.left or is_remote(span.path))
         is_plain = not (isinstance(form, Columnar) or form.encoding or span.packing or self.job.mark)
         if is_local and is_plain and outputs == (("", True),):
@@ -722,15 +784,19 @@ class Passes(StageTasks):
         return {"outputs": outputs}
 
     def _form_of(self, span: Span) -> tuple[str, bool]:
-        """Returns the compression of what a task writes for a span, and whether that is only a piece of a file."""
+        """Returns the compression of a span's output, and whether that output is only a piece of a file."""
         is_whole = not span.piece and span.stop - span.start >= span.size
         return self._output.compressions[span.document], self._output.is_single or not is_whole
 
     def _common_layout(self) -> bytes:
-        """Returns the encoded layout that all inputs must have if their rows are mixed; no bytes for lines."""
+        """Returns the encoded schema and codec that columnar inputs must share if their rows are mixed.
+
+        Returns empty bytes if the input is not columnar.
+        """
         return msgspec.msgpack.encode(self._layout_of(0)) if isinstance(self.job.form, Columnar) else b""
 
     def _layout_of(self, number: int) -> Layout:
+        """Returns the schema and codec of the columnar input file with index ``number``."""
         from mrcore.corpus.tables import open_table
 
         corpus = self.corpus.splits
@@ -742,8 +808,8 @@ class Passes(StageTasks):
         """Registers the output for later stages, deletes the tasks' other files, and returns the number of files."""
         files = output.finish(self._join_tables)
         self.steps.left.put(self.index, files)
-        kept = {file.path for file in files}
-        self.steps.left.drop(self.index, [path for path in self._unread if path not in kept])
+        output_paths = {file.path for file in files}
+        self.steps.left.drop(self.index, [path for path in self._unread if path not in output_paths])
         return len(files)
 
     def _join_tables(self, tables: dict[int, list[bytes]]) -> Results:
@@ -756,7 +822,7 @@ class Passes(StageTasks):
         return self._run(specs)
 
     def _measure(self, step: Stats) -> None:
-        """Runs the pass that computes statistics, and merges those of its tasks into the stage's result."""
+        """Runs the pass that computes statistics, and merges the tasks' statistics into the stage's result."""
         from mrcore.corpus.stats import Statistics
         from mrcore.formats.text.token_counts import definition_of
 
@@ -795,7 +861,10 @@ class Passes(StageTasks):
         )
 
     def _partition(self) -> None:
-        """Writes the documents into the folders of their values: a pass sends them to the tasks that do."""
+        """Writes the documents into one directory per value of the ``partition_by`` column.
+
+        A pass shuffles the documents by that value, and reduce tasks write the files.
+        """
         output = self._output
         assert isinstance(output, Output)
         layout = self._common_layout()
@@ -832,26 +901,28 @@ class Passes(StageTasks):
         by = [self.job.end.by]
         is_written = bool(self.job.shuffle or self.job.partition_by or isinstance(self.job.end, Tokenize))
         reads = self._tokenizer if self.job.html else []
-        if not self.job.html:  # the log has the removals
+        if not self.job.html:  # only the HTML report still needs the token counts; the log already has the removals
             self._counts = ()
 
         def take(result: TaskResult) -> None:
             output.take(result, self._piece_of(result.task))
 
         if is_written:
-            is_staged = self.delivery is not None and bool(self.delivery.upload)  # so that any task can join the lists
+            # The removal lists are uploaded, so that a task on any worker can concatenate them.
+            is_staged = self.delivery is not None and bool(self.delivery.upload)
             self.scan("report", self._files_target(are_results=is_staged), by, reads, take=output.take)
         else:
             self.scan("write", None, by, reads, take=take, layout=self._common_layout() if output.is_single else b"")
 
     def _join_pieces(self, output: Output) -> None:
-        """Runs a task for each output that was written in pieces."""
+        """Concatenates the output files that were written in pieces, with one task per file."""
         if not output.pieces:
             return
         from mrcore.runtime.stages.joined_parts import spans_of_pieces
 
         target = self._files_target(are_results=True)
-        first_tasks = [pieces[0].task for pieces in output.pieces.values()]  # which order the lists of removals
+        # These task numbers determine the order of the removal lists.
+        first_tasks = [pieces[0].task for pieces in output.pieces.values()]
         specs = []
         for task, (number, pieces) in enumerate(output.pieces.items()):
             fields = {"outputs": (("", True),)} if self.job.shuffle else self._write_arguments(first_tasks[task])
@@ -860,13 +931,13 @@ class Passes(StageTasks):
         self._run(specs, lambda result: output.take(msgspec.structs.replace(result, task=first_tasks[result.task])))
 
     def _join_removals(self, output: Output) -> None:
-        """Makes ``_removed.jsonl`` of the tasks' lists."""
+        """Concatenates the tasks' lists of removed documents into ``_removed.jsonl``, in the driver or in a task."""
         lists = [(path, size) for _, path, size in sorted(output.removals)]
         if not lists:
             return
         steps = self.steps
         if not steps.deliveries[self.index].upload:
-            # The lists are in this machine's folder, which the workers of a cluster may not see.
+            # The lists are in the driver's work directory, which the workers of a cluster may be unable to read.
             if steps.options.cluster is not None or sum(size for _, size in lists) <= REMOVALS_HERE_BYTES:
                 from mrcore.corpus.joining import local_blocks, removed_lines
 
@@ -875,8 +946,10 @@ class Passes(StageTasks):
                 return
             lists = [(os.path.basename(path), size) for path, size in lists]
         reads = [self.share("removals", msgspec.msgpack.encode(lists)), self.share_places()]
-        # A separate place for reports has work of its own, which a resumed run may no longer find.
-        is_beside = steps.report_sink is None
-        spec = self._spec("removed", 0, _NO_SOURCE, reads, PartWrite(is_result=is_beside), self.arguments())
+        # A separate report destination has its own work files, which a resumed run may no longer find.
+        is_next_to_output = steps.report_sink is None
+        spec = self._spec("removed", 0, _NO_SOURCE, reads, PartWrite(is_result=is_next_to_output), self.arguments())
         spec = msgspec.structs.replace(spec, sync=True, upload=output.report_sink.upload)
-        steps.run(self.index, Step("removed", [spec]), output.take_removed, is_resumed=is_beside, phase="removed")
+        steps.run(
+            self.index, Step("removed", [spec]), output.take_removed, is_resumed=is_next_to_output, phase="removed"
+        )

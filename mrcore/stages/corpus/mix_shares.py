@@ -1,4 +1,4 @@
-"""The driver's side of :mod:`mrcore.corpus.mixing`: it turns the tokens of each source into epochs."""
+"""The driver side of :mod:`mrcore.corpus.mixing`: computes how often a mix repeats each source (its epochs)."""
 
 from __future__ import annotations
 
@@ -19,26 +19,28 @@ if TYPE_CHECKING:
 
 
 def plan_epochs(passes: Passes, step: Mix, tokenizer: Read) -> tuple[Results, tuple[int, ...]]:
-    """Counts the tokens, and adds the shares to the report.
+    """Counts each source's tokens, computes the epochs that supply its share of the mix, and reports the shares.
+
+    A source contributes a number of whole epochs, plus a partial epoch with its documents up to a hash cutoff.
 
     Returns:
-        The results of the counting pass; and for each source its whole epochs, and the hash at which its rest ends.
+        The results of the counting pass, and a flat tuple with each source's whole epochs and hash cutoff.
     """
-    counted = passes.scan("count tokens", passes.runs(FIRST + len(step.sources)), reads=[tokenizer])
+    count_results = passes.scan("count tokens", passes.runs(FIRST + len(step.sources)), reads=[tokenizer])
     documents = [0] * len(step.sources)
     available_tokens = [0] * len(step.sources)
-    for result in counted:
+    for result in count_results:
         summary = summary_of(result)
         documents[passes.corpus.source_of[result.task]] += summary.counts.get("documents", 0)
         available_tokens[passes.corpus.source_of[result.task]] += summary.counts.get("tokens", 0)
     shares = [round(step.tokens * weight / sum(step.weights)) for weight in step.weights]
     _check_epochs(step, shares, available_tokens)
-    epochs, rest_tokens = zip(*map(divmod, shares, available_tokens), strict=True)
-    reads = [[read_of("runs", counted, FIRST + number)] for number in range(len(rest_tokens))]
-    filled = [result.sizes for result in passes.reduce("fill", reads, PartWrite(), numbers=rest_tokens)]
+    epochs, remaining_tokens = zip(*map(divmod, shares, available_tokens), strict=True)
+    reads = [[read_of("runs", count_results, FIRST + number)] for number in range(len(remaining_tokens))]
+    partial_epochs = [result.sizes for result in passes.reduce("fill", reads, PartWrite(), numbers=remaining_tokens)]
     taken_tokens = [
         whole_epochs * tokens + rest[2]
-        for whole_epochs, tokens, rest in zip(epochs, available_tokens, filled, strict=True)
+        for whole_epochs, tokens, rest in zip(epochs, available_tokens, partial_epochs, strict=True)
     ]
     passes.report.add_section(
         "mix",
@@ -47,7 +49,7 @@ def plan_epochs(passes: Passes, step: Mix, tokenizer: Read) -> tuple[Results, tu
                 "source": name,
                 "weight": step.weights[number],
                 "available_tokens": available_tokens[number],
-                "documents": epochs[number] * documents[number] + filled[number][1],
+                "documents": epochs[number] * documents[number] + partial_epochs[number][1],
                 "tokens": taken_tokens[number],
                 "share": round(taken_tokens[number] / max(1, sum(taken_tokens)), 6),
                 "epochs": round(taken_tokens[number] / available_tokens[number], 6),
@@ -55,12 +57,17 @@ def plan_epochs(passes: Passes, step: Mix, tokenizer: Read) -> tuple[Results, tu
             for number, name in enumerate(step.sources)
         ],
     )
-    return counted, tuple(
-        [number for whole_epochs, rest in zip(epochs, filled, strict=True) for number in (whole_epochs, rest[0])]
+    return count_results, tuple(
+        [
+            number
+            for whole_epochs, rest in zip(epochs, partial_epochs, strict=True)
+            for number in (whole_epochs, rest[0])
+        ]
     )
 
 
 def _check_epochs(step: Mix, shares: Sequence[int], available: Sequence[int]) -> None:
+    """Raises an InputError if a source has no tokens, or needs more than ``max_epochs`` to supply its share."""
     for name, tokens in zip(step.sources, available, strict=True):
         if not tokens:
             raise InputError(f"a source of the mix has no tokens: {shown(name)}: check its path, or leave it out")

@@ -1,4 +1,4 @@
-"""The reducer of a stage of corpus steps: how its input is split, and what it needs."""
+"""The reducer of a corpus stage: splits its input, and estimates its memory and disk use."""
 
 from __future__ import annotations
 
@@ -29,17 +29,21 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.sizing import Sizing
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
+# The usual bounds on the default split size.
 SPLIT_BYTES_MIN = 4 * MIB
 SPLIT_BYTES_MAX = 256 * MIB
+# By default, a file larger than this is split even if no worker would be idle.
 WHOLE_FILE_BYTES_MAX = 16 * GIB
-SCORE_SPLIT_BYTES_MAX = 16 * MIB  # a neural model takes minutes for that, and a resumed job repeats whole tasks
+# Maximum split size with a user's model: a neural model takes minutes for it, and a resumed job repeats whole tasks.
+SCORE_SPLIT_BYTES_MAX = 16 * MIB
 WARC_SLOWDOWN = 16  # how many times longer than a word count it takes to extract the text of web pages
+# Document counts are estimated from the first _SAMPLED_BYTES of this many files.
 _SAMPLED_FILES = 4
 _SAMPLED_BYTES = 256 << 10
 
 
 class CorpusStage(StageKind, frozen=True):
-    """Reads the same splits in several passes, and runs the shuffles between them by itself."""
+    """A stage of corpus steps. It reads the same splits in several passes, and runs its own shuffles between them."""
 
     job: CorpusJob
     folder = "corpus"
@@ -66,7 +70,11 @@ class CorpusStage(StageKind, frozen=True):
     def split_input(
         self, graph: StageGraph, index: int, source: Source, inputs: Splits, split_bytes: int | None, slots: int | None
     ) -> Splits:
-        """Cuts a file only if workers would otherwise be idle, because its pieces have to be joined afterwards."""
+        """Divides the input files among map tasks, keeping files whole where possible.
+
+        A file is split only if workers would otherwise be idle, because its output pieces must be concatenated
+        afterwards.
+        """
         from mrcore.formats.codecs.packed_blocks import find_entries
 
         assert isinstance(source.read, Documents)
@@ -76,35 +84,40 @@ class CorpusStage(StageKind, frozen=True):
             from mrcore.corpus.extraction.splits import split_files
 
             return split_files(inputs, job.extracts, slots, TASKS_MAX)
-        share = max(SPLIT_BYTES_MIN, -(-inputs.size // (2 * slots if slots > 1 else 1)))
+        # Aim for 2 tasks per slot, 4 for slow steps, and 8 for user functions.
+        bytes_per_task = max(SPLIT_BYTES_MIN, -(-inputs.size // (2 * slots if slots > 1 else 1)))
         if self.calls_user:
-            share = max(FRAME, min(SCORE_SPLIT_BYTES_MAX, inputs.size // (8 * slots)))
+            bytes_per_task = max(FRAME, min(SCORE_SPLIT_BYTES_MAX, inputs.size // (8 * slots)))
         elif self.slowdown > 1:
-            share = max(FRAME, -(-inputs.size // (4 * slots if slots > 1 else 1)))
-        size = split_bytes or max(min(share, SPLIT_BYTES_MAX), 4 * inputs.size // TASKS_MAX)
+            bytes_per_task = max(FRAME, -(-inputs.size // (4 * slots if slots > 1 else 1)))
+        split_size = split_bytes or max(min(bytes_per_task, SPLIT_BYTES_MAX), 4 * inputs.size // TASKS_MAX)
         if getattr(job.end, "compression", "") or self.calls_user or job.extracted:
-            size += -size % FRAME  # compressed frames and the batches of models end there
-        if inputs.size // size > TASKS_MAX:
-            raise UsageError(f"too many map tasks: splits of {size:,} bytes: write a larger --split")
+            split_size += -split_size % FRAME  # compressed frames and model batches end at multiples of FRAME
+        if inputs.size // split_size > TASKS_MAX:
+            raise UsageError(f"too many map tasks: splits of {split_size:,} bytes: write a larger --split")
         is_per_file = split_bytes == 0
-        whole_bytes_max = inputs.size if is_per_file else split_bytes or min(share + share // 2, WHOLE_FILE_BYTES_MAX)
+        whole_bytes_max = (
+            inputs.size
+            if is_per_file
+            else split_bytes or min(bytes_per_task + bytes_per_task // 2, WHOLE_FILE_BYTES_MAX)
+        )
         tasks = list[tuple["Span", ...]]()
         first_document = 0
         # Each large file is a group of its own, and the small files between them are grouped together.
         groups = itertools.groupby(inputs.inputs, lambda file: file.bytes > whole_bytes_max and file.path)
         for large_path, group in groups:
             files = list(group)
-            can_enter = kind_of(files[0].packing) in READABLE and not source.read.form.encoding
-            planned = plan_splits(
+            can_seek = kind_of(files[0].packing) in READABLE and not source.read.form.encoding
+            task_spans = plan_splits(
                 files,
-                size,
+                split_size,
                 per_file=is_per_file,
                 whole=not large_path,
-                entries_of=find_entries if can_enter else lambda file: (),
+                entries_of=find_entries if can_seek else lambda file: (),
             )
-            tasks += filter(None, [tuple(_aligned(spans, first_document)) for spans in planned])
+            tasks += filter(None, [tuple(_aligned(spans, first_document)) for spans in task_spans])
             first_document += len(files)
-        return inputs._replace(tasks=tasks, split_bytes=0 if is_per_file else size, is_equal=split_bytes is None)
+        return inputs._replace(tasks=tasks, split_bytes=0 if is_per_file else split_size, is_equal=split_bytes is None)
 
     def least_memory(self, graph: StageGraph, index: int, splits: Splits, sizing: Sizing) -> int:
         job = self.job
@@ -153,7 +166,7 @@ class CorpusStage(StageKind, frozen=True):
         return StageIdentity(has_rows=True, choices=[], work=[repr(self.job), *models])
 
     def manifest(self, graph: StageGraph) -> dict[str, object]:
-        """Returns the manifest of the steps, which describe the job whatever stages make their input."""
+        """Returns the manifest of the corpus steps, which describe the job even if other stages produce their input."""
         return self.job.manifest()
 
     def name_tasks(self, graph: StageGraph, index: int, phase: str = "") -> str:
@@ -177,7 +190,7 @@ class CorpusStage(StageKind, frozen=True):
 
 
 def tmp_bytes(job: CorpusJob, splits: Splits, steps: Sequence[Step]) -> int:
-    """Estimates the intermediate files of some steps of a job, from the beginnings of a few inputs."""
+    """Estimates the bytes of intermediate files that ``steps`` write, by sampling the start of a few input files."""
     dedups = [step for step in steps if isinstance(step, Dedup)]
     documents, lines = _estimate_counts(splits, job.form) if dedups else (0, 0)
     is_divided = job.end in steps and (isinstance(job.end, Tokenize) or bool(job.partition_by))
@@ -191,7 +204,10 @@ def tmp_bytes(job: CorpusJob, splits: Splits, steps: Sequence[Step]) -> int:
 
 
 def _aligned(spans: Sequence[Span], first_document: int) -> Iterator[Span]:
-    """Yields the spans with the numbers of their inputs, and with pieces that begin where a frame does."""
+    """Yields the spans with ``first_document`` added to their file index, and piece bounds rounded up to ``FRAME``.
+
+    Spans that are empty, or that the rounding makes empty, are dropped.
+    """
     for span in spans:
         piece = span.piece and tuple([end if end < 0 else end + -end % FRAME for end in span.piece])
         if span.size and (not piece or piece[0] != piece[1]):
@@ -199,7 +215,7 @@ def _aligned(spans: Sequence[Span], first_document: int) -> Iterator[Span]:
 
 
 def _estimate_counts(splits: Splits, form: RowForm) -> tuple[int, int]:
-    """Returns about how many documents there are, and how many lines their texts have at least."""
+    """Estimates the number of documents, and a lower bound on the lines in their texts, from a sample of the files."""
     from mrcore.formats.codecs.decompression import open_start
     from mrcore.formats.discovery.inputs import spread
     from mrcore.formats.json.json_documents import read_up_to
@@ -219,5 +235,6 @@ def _estimate_counts(splits: Splits, form: RowForm) -> tuple[int, int]:
                 text = read_up_to(read, _SAMPLED_BYTES)
             sampled_bytes += len(text)
             documents += text.count(b"\n")
+            # Count the escaped line breaks inside JSON strings, except for blank lines.
             lines += text.count(b"\\n") - text.count(b"\\n\\n")
     return documents * splits.size // max(1, sampled_bytes), (documents + lines) * splits.size // max(1, sampled_bytes)

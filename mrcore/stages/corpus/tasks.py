@@ -26,7 +26,7 @@ _FUNCTIONS = {
     "partitions": "mrcore.corpus.partitioning.write_partitions",
     **dict.fromkeys(("order", "cut", "shards"), "mrcore.corpus.tokens.shards.run_shard_task"),
 }
-"""The tasks that live with their steps. Each is imported when it first runs."""
+"""Task functions that are defined in their steps' modules. Each is imported when it first runs."""
 
 
 def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -52,6 +52,7 @@ def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def _deduplicate(task: Task, step: Dedup) -> tuple[int, ...]:
+    """Runs the deduplication reduce function that ``task`` names, and returns its counts for the driver."""
     if task.function == "union-find":
         nodes, partitions = task.arguments.numbers
         forest = dedup.Forest(task.allocate, nodes)
@@ -78,25 +79,27 @@ def _deduplicate(task: Task, step: Dedup) -> tuple[int, ...]:
 
 
 def _decontaminate(task: Task, step: Decontaminate) -> None:
+    """Runs a decontamination reduce task: finds common n-grams, builds an index, or lists examples as JSON lines."""
     if task.function == "common":
         contamination.find_common(task.records("runs"), task.writer, step.ignore_common or 0)
     elif task.function == "index":
-        (size,) = task.arguments.numbers
+        (index_bytes,) = task.arguments.numbers
         number = task.spec.task
         contamination.write_index(
-            task.records("runs"), task.allocate, number * size, (number + 1) * size, task.output.write
+            task.records("runs"), task.allocate, number * index_bytes, (number + 1) * index_bytes, task.output.write
         )
     else:
         places = task.places()
         file = task.output
         count = 0
+        # The key is an example's position. Each value is an 8-byte count of matching documents, then the example's ID.
         for key, group in itertools.groupby(task.records("runs"), lambda record: record[0]):
             values = [value for _, value in group]
             documents = sum(int.from_bytes(value[:8]) for value in values)
-            name = values[0][8:]
+            example_id = values[0][8:]
             line = places.head_of(int.from_bytes(key))
-            if name:
-                line += b',"id":' + name
+            if example_id:
+                line += b',"id":' + example_id
             if documents:
                 line += b',"documents":%d' % documents
             file.write(line + b"}\n")

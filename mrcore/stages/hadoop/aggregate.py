@@ -1,7 +1,7 @@
-"""Hadoop's reducer ``aggregate``. A key is ``TYPE:NAME``, and its type says what becomes of its values.
+"""Hadoop's built-in reducer ``aggregate``. Each key is ``TYPE:NAME``, and ``TYPE`` selects the aggregate function.
 
-The kernel hands over a key's values in batches, each value followed by an LF. A result does not depend on where the
-batches end.
+The kernel delivers a key's values in batches, each value followed by an LF. Results do not depend on the batch
+boundaries.
 """
 
 from __future__ import annotations
@@ -19,28 +19,30 @@ from mrcore.stages.hadoop.job import StreamingJob
 
 _LONG_MAX = (1 << 63) - 1
 _LONGS = re.compile(rb"(?:[-+]?[0-9]{1,100}\n)*")
-_BLANK = rb"[\0-\t\v- ]"  # as Java trims them
+_BLANK = rb"[\0-\t\v- ]"  # the whitespace that Java trims, except LF
 _DECIMAL = rb"(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+)(?:[eE][-+]?[0-9]+)?[dDfF]?"
 _DOUBLES = re.compile(rb"(?:%b*[-+]?(?:NaN|Infinity|%b)%b*\n)*" % (_BLANK, _DECIMAL, _BLANK))
-_DOUBLE_SUFFIX = re.compile(rb"(?<=[0-9.])[dDfF]|" + _BLANK)  # and blanks, of which float() knows only some
-_ENTRY_BYTES = 120  # the memory of an entry in a set or a dict, besides the bytes of the value
+# Also matches whitespace, since float() accepts only some of Java's.
+_DOUBLE_SUFFIX = re.compile(rb"(?<=[0-9.])[dDfF]|" + _BLANK)
+_ENTRY_BYTES = 120  # the memory of an entry in a set or a dict, excluding the bytes of the value
+# Output is flushed after this many lines, or after a line of more than this many bytes.
 _LINES_PER_WRITE = 1024
 
 Batches = Iterator[bytes]
 
 
 class _BadValue(Exception):
-    """A value does not fit its key's type. The arguments are the value, and what it should have been."""
+    """A value is invalid for its key's type. The arguments are the value and a description of the expected form."""
 
 
 class _TooManyValues(Exception):
-    """The distinct values of a key exceed the memory."""
+    """The distinct values of a key do not fit in memory."""
 
 
 def write_aggregates(
     job: StreamingJob, blocks: Iterable[memoryview], write: Callable[[bytes], None], task: str, memory: int
 ) -> tuple[int, int, int]:
-    """Writes a line for each key of some sorted records. Returns the numbers of keys, values and lines.
+    """Aggregates sorted records, writing one line per key. Returns the numbers of keys, values and output lines.
 
     Raises:
         UserCodeError: a key has no known type, or a value does not fit it.
@@ -52,6 +54,7 @@ def write_aggregates(
     lines: list[bytes] = []
 
     def counted(group: Iterable[tuple[bytes, bytes]]) -> Batches:
+        """Yields the value batches of one key, and adds their values to ``value_count``."""
         nonlocal value_count
         for _, batch in group:
             value_count += batch.count(b"\n")
@@ -82,18 +85,22 @@ def write_aggregates(
 
 
 def _values(batch: bytes) -> list[bytes]:
+    """Splits a batch of LF-terminated values into a list."""
     return batch[:-1].split(b"\n")
 
 
 def _checked(batch: bytes, pattern: re.Pattern[bytes], expected: str) -> bytes:
+    """Returns ``batch`` if all its values match ``pattern``; otherwise raises _BadValue for the first mismatch."""
     valid_prefix = pattern.match(batch)
-    assert valid_prefix is not None  # it matches no value at worst
+    assert valid_prefix is not None  # the pattern always matches at least the empty prefix
     if valid_prefix.end() < len(batch):
         raise _BadValue(batch[valid_prefix.end() :].partition(b"\n")[0], expected)
     return batch
 
 
 def _of_longs(fold: Callable[[Iterable[int]], int]) -> Callable[[Batches, int], bytes]:
+    """Returns an aggregator that applies ``fold`` (sum, min or max) to a key's values as 64-bit integers."""
+
     def fold_batch(batch: bytes) -> int:
         if fold is sum and 2 * batch.count(b"1\n") == len(batch):  # most jobs count, so all their values are 1
             return len(batch) // 2
@@ -109,16 +116,23 @@ def _of_longs(fold: Callable[[Iterable[int]], int]) -> Callable[[Batches, int], 
 
 
 def _double_sum(batches: Batches, memory: int) -> bytes:
+    """Adds a key's values as doubles from left to right, and returns the sum in Java's format."""
     total = 0.0
     for batch in batches:
         numbers = map(float, _DOUBLE_SUFFIX.sub(b"", _checked(batch, _DOUBLES, "a number")).split())
-        (total,) = collections.deque(itertools.accumulate(numbers, initial=total), 1)  # sum() may compensate
+        # Not sum(), which may use compensated summation and so differ from Java.
+        (total,) = collections.deque(itertools.accumulate(numbers, initial=total), 1)
     return _java_double(total)
 
 
 def _of_strings(choose: Callable[..., bytes]) -> Callable[[Batches, int], bytes]:
+    """Returns an aggregator that applies ``choose`` (min or max) to a key's values, in Java's string order."""
+
     def java_order(value: bytes) -> bytes:
-        """Java compares UTF-16, in which the characters from U+E000 on come after all that need four bytes here."""
+        """Returns a sort key that orders UTF-8 text as Java orders strings.
+
+        Java compares UTF-16 code units, so U+E000 to U+FFFF sort after all characters that need four bytes in UTF-8.
+        """
         return value.replace(b"\xee", b"\xf5").replace(b"\xef", b"\xf6")
 
     def best_of(batch: bytes) -> bytes:
@@ -128,9 +142,13 @@ def _of_strings(choose: Callable[..., bytes]) -> Callable[[Batches, int], bytes]
 
 
 def _occurrences(batches: Batches, memory: int, *, has_counts: bool) -> collections.Counter[bytes]:
-    """Returns how often each value occurs. With ``has_counts``, a value may end in a TAB and how often it counts."""
+    """Returns how often each value occurs. With ``has_counts``, a value may end in a TAB and a repeat count.
+
+    Raises:
+        _TooManyValues: the distinct values need more than ``memory`` bytes.
+    """
     occurrences = collections.Counter[bytes]()
-    held_bytes = 0
+    used_bytes = 0
     for batch in batches:
         values = _values(batch)
         distinct_before = len(occurrences)
@@ -140,9 +158,9 @@ def _occurrences(batches: Batches, memory: int, *, has_counts: bool) -> collecti
                 occurrences[item] += int(_checked(count + b"\n", _LONGS, "a whole number"))
         else:
             occurrences.update(values)
-        added = itertools.islice(reversed(occurrences), len(occurrences) - distinct_before)
-        held_bytes += sum(map(len, added)) + _ENTRY_BYTES * (len(occurrences) - distinct_before)
-        if held_bytes > memory:
+        new_values = itertools.islice(reversed(occurrences), len(occurrences) - distinct_before)
+        used_bytes += sum(map(len, new_values)) + _ENTRY_BYTES * (len(occurrences) - distinct_before)
+        if used_bytes > memory:
             raise _TooManyValues
     return occurrences
 
@@ -152,7 +170,11 @@ def _unique_count(batches: Batches, memory: int) -> bytes:
 
 
 def _histogram(batches: Batches, memory: int) -> bytes:
-    """Returns the number of distinct values, and the least, median, greatest, mean and deviation of their counts."""
+    """Returns the TAB-separated result of Hadoop's ``ValueHistogram``.
+
+    It has the number of distinct values, then the minimum, median, maximum, mean and standard deviation of their
+    counts.
+    """
     counts = sorted(_occurrences(batches, memory, has_counts=True).values())
     mean = sum(counts) / len(counts)
     squares = 0.0
@@ -171,11 +193,12 @@ def _histogram(batches: Batches, memory: int) -> bytes:
 
 
 def _java_double(number: float) -> bytes:
-    """Returns the text that Java gives a double."""
+    """Formats a number as Java's ``Double.toString`` does."""
     if not math.isfinite(number):
         return b"NaN" if math.isnan(number) else b"Infinity" if number > 0 else b"-Infinity"
     if not number or 1e-3 <= abs(number) < 1e7:
         return repr(number).encode()
+    # Use scientific notation, with the fewest digits that round-trip.
     text = next(text for digits in range(1, 17) if float(text := f"{number:.{digits}E}") == number)
     mantissa, _, exponent = text.partition("E")
     return f"{mantissa}E{int(exponent)}".encode()
