@@ -560,12 +560,11 @@ class Passes(StageTasks):
         These are the last pass's log of removals, and the results of the filters since then. Some filters run again in
         every pass, so their results are always included.
         """
-        reads = [
-            read
-            for number, reads_of in self._verdicts.items()
-            for read in reads_of(task)
-            if number >= self._logged or self.job.repeats(number)
-        ]
+        reads: list[Read] = []
+        for number, reads_of in self._verdicts.items():
+            filter_reads = reads_of(task)
+            if number >= self._logged or self.job.repeats(number):
+                reads += filter_reads
         if reads:  # a verdict identifies its cause by position, which the places file maps to a file and a row
             reads.append(self._places)
         may_have_removed = self._logged or self.job.tokenizer or self.steps.options.retries.skip_bad

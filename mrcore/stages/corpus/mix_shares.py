@@ -37,11 +37,14 @@ def plan_epochs(passes: Passes, step: Mix, tokenizer: Read) -> tuple[Results, tu
     _check_epochs(step, shares, available_tokens)
     epochs, remaining_tokens = zip(*map(divmod, shares, available_tokens), strict=True)
     reads = [[read_of("runs", count_results, FIRST + number)] for number in range(len(remaining_tokens))]
+    # Each entry is (hash cutoff, documents, tokens).
     partial_epochs = [result.sizes for result in passes.reduce("fill", reads, PartWrite(), numbers=remaining_tokens)]
-    taken_tokens = [
-        whole_epochs * tokens + rest[2]
-        for whole_epochs, tokens, rest in zip(epochs, available_tokens, partial_epochs, strict=True)
-    ]
+    taken_tokens: list[int] = []
+    epochs_and_cutoffs: list[int] = []
+    for whole_epochs, tokens, partial_epoch in zip(epochs, available_tokens, partial_epochs, strict=True):
+        hash_cutoff, _, partial_tokens = partial_epoch
+        taken_tokens.append(whole_epochs * tokens + partial_tokens)
+        epochs_and_cutoffs += [whole_epochs, hash_cutoff]
     passes.report.add_section(
         "mix",
         [
@@ -57,13 +60,7 @@ def plan_epochs(passes: Passes, step: Mix, tokenizer: Read) -> tuple[Results, tu
             for number, name in enumerate(step.sources)
         ],
     )
-    return count_results, tuple(
-        [
-            number
-            for whole_epochs, rest in zip(epochs, partial_epochs, strict=True)
-            for number in (whole_epochs, rest[0])
-        ]
-    )
+    return count_results, tuple(epochs_and_cutoffs)
 
 
 def _check_epochs(step: Mix, shares: Sequence[int], available: Sequence[int]) -> None:

@@ -96,11 +96,10 @@ class CorpusStage(StageKind, frozen=True):
         if inputs.size // split_size > TASKS_MAX:
             raise UsageError(f"too many map tasks: splits of {split_size:,} bytes: write a larger --split")
         is_per_file = split_bytes == 0
-        whole_bytes_max = (
-            inputs.size
-            if is_per_file
-            else split_bytes or min(bytes_per_task + bytes_per_task // 2, WHOLE_FILE_BYTES_MAX)
-        )
+        if is_per_file:
+            whole_bytes_max = inputs.size
+        else:
+            whole_bytes_max = split_bytes or min(bytes_per_task + bytes_per_task // 2, WHOLE_FILE_BYTES_MAX)
         tasks = list[tuple["Span", ...]]()
         first_document = 0
         # Each large file is a group of its own, and the small files between them are grouped together.

@@ -194,8 +194,10 @@ def _histogram(batches: Batches, memory: int) -> bytes:
 
 def _java_double(number: float) -> bytes:
     """Formats a number as Java's ``Double.toString`` does."""
-    if not math.isfinite(number):
-        return b"NaN" if math.isnan(number) else b"Infinity" if number > 0 else b"-Infinity"
+    if math.isnan(number):
+        return b"NaN"
+    if math.isinf(number):
+        return b"Infinity" if number > 0 else b"-Infinity"
     if not number or 1e-3 <= abs(number) < 1e7:
         return repr(number).encode()
     # Use scientific notation, with the fewest digits that round-trip.
