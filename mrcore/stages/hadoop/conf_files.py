@@ -1,7 +1,7 @@
 """Reads the XML files of ``-conf`` by the rules of Hadoop's ``Configuration``.
 
-A later value replaces an earlier one, unless that is final. An empty value replaces nothing. Only local files are read,
-and no external entities.
+A later value replaces an earlier one, unless the property was marked final. An empty value replaces nothing. Only local
+files are read, and external entities are not resolved.
 """
 
 from __future__ import annotations
@@ -19,25 +19,25 @@ from mrcore.stages.hadoop.properties import present_name
 from mrcore.stages.hadoop.syntax import path_of
 from mrcore.storage.filesystem.files import reading
 
-_FILE_BYTES_MAX = 4 * MIB  # all defaults of Hadoop, with their descriptions, take less than one
-_DEPTH_MAX = 64  # of elements and included files together
+_FILE_BYTES_MAX = 4 * MIB  # all of Hadoop's defaults, with their descriptions, take less than 1 MiB
+_DEPTH_MAX = 64  # maximum nesting depth, counting both elements and included files
 _FORM = "write <configuration><property><name>NAME</name><value>VALUE</value></property></configuration>"
 _VARIABLE = re.compile(r"\$\{env\.(?P<name>\w+)(?:(?P<operator>:?-)(?P<default>[^}$ ]*))?\}")
 
 
 def assignments_in(paths: Iterable[str]) -> list[str]:
-    """Returns the properties of some files as ``NAME=VALUE``.
+    """Returns the properties in Hadoop XML configuration files as ``NAME=VALUE`` strings.
 
     Raises:
-        InputError: a file cannot be read, or is no configuration.
-        UsageError: it is named by a URL.
+        InputError: a file cannot be read, or is not a valid configuration.
+        UsageError: a path is a URL.
     """
     assignments: dict[str, str] = {}
     final_names: set[str] = set()
     for path in map(path_of, paths):
         for element in _properties_in(_root_of(path), path, 0):
             fields = element.attrib | {_tag_of(child): child.text for child in element if child.text}
-            # Like the words of a command line, so that programs get UTF-8 in any locale.
+            # Decode as command-line arguments are decoded, so that programs receive UTF-8 in any locale.
             fields = {tag: os.fsdecode(text.encode()) for tag, text in fields.items()}
             spelling = fields.get("name", "").strip()
             name = present_name(spelling)
@@ -55,6 +55,7 @@ def assignments_in(paths: Iterable[str]) -> list[str]:
 
 
 def _root_of(path: str) -> ElementTree.Element:
+    """Parses a local XML configuration file, and returns its root element."""
     refuse_url(path, "a file of -conf")
     with reading(os.fsencode(path)), open(path, "rb") as file:
         text = file.read(_FILE_BYTES_MAX + 1)
@@ -64,7 +65,7 @@ def _root_of(path: str) -> ElementTree.Element:
         root = ElementTree.fromstring(text)
     except ElementTree.ParseError as error:
         raise _invalid(path, str(error)) from None
-    except (LookupError, ValueError) as error:  # of the declared encoding
+    except (LookupError, ValueError) as error:  # the declared encoding is unknown or unsupported
         raise _invalid(path, str(error), "save and declare it as UTF-8") from None
     if _tag_of(root) not in ("configuration", "property"):
         raise _invalid(path, f"its root is <{_tag_of(root)}>")
@@ -72,7 +73,7 @@ def _root_of(path: str) -> ElementTree.Element:
 
 
 def _properties_in(element: ElementTree.Element, path: str, depth: int) -> Iterator[ElementTree.Element]:
-    """Yields the properties at or below an element of a file, with those that it includes by XInclude."""
+    """Yields the ``<property>`` elements at or below ``element``, following XInclude references to other files."""
     if depth > _DEPTH_MAX:
         raise _invalid(path, f"more than {_DEPTH_MAX} levels of elements and files", "remove any circular include")
     if _tag_of(element) == "property":
@@ -91,7 +92,7 @@ def _properties_in(element: ElementTree.Element, path: str, depth: int) -> Itera
 
 
 def _value_of_variable(reference: re.Match[str]) -> str:
-    """Expands ``${env.NAME}``, whose defaults after ``-`` and ``:-`` mean what they do in a shell."""
+    """Expands ``${env.NAME}``. A default after ``-`` or ``:-`` has the same meaning as in a shell."""
     value = os.environ.get(reference["name"])
     if value is None or (not value and reference["operator"] == ":-"):
         return reference["default"] if reference["operator"] else reference[0]

@@ -1,7 +1,7 @@
-"""Makes a job of the programs and properties that the user has given.
+"""Builds a ``StreamingJob`` from the user's programs and Hadoop properties.
 
-What would change the output in Hadoop, and cannot be done here, is refused by its name. Properties that only tune a
-Hadoop cluster are ignored, with a note.
+An unsupported setting that would change the output in Hadoop is rejected with an error that names it. Properties that
+only tune a Hadoop cluster are ignored, with a note.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _JAVA_CLASS = re.compile(r"(?:[a-z][a-z0-9_]*\.){2,}[A-Z][\w$]*[a-z][\w$]*|Ident
 _FIELDS_MAX = 1 << 30
 _KEY_ONLY = "keyonlytext"
 _AS_LINES = "programs read and write lines of text: remove it"
-_UNSUPPORTED = {  # with the values that change nothing
+_UNSUPPORTED = {  # property name -> (values that are accepted because they change nothing, remedy)
     **{f"stream.{phase}.input": (("text",), _AS_LINES) for phase in ("map", "reduce")},
     **{f"stream.{phase}.output": (("text", _KEY_ONLY), _AS_LINES) for phase in ("map", "reduce")},
     "stream.recordreader.class": ((), _AS_LINES),
@@ -65,10 +65,10 @@ class Programs(NamedTuple):
 
 
 def job_of(programs: Programs, properties: Properties) -> StreamingJob:
-    """Returns the job, without its files.
+    """Builds the job from the programs and properties. The caller adds the shipped files.
 
     Raises:
-        UsageError: something is invalid or not supported.
+        UsageError: a program or property is invalid or unsupported.
     """
     _check_supported(properties)
     reducers = properties.number(REDUCERS, 1, most=PARTITIONS_LIMIT)
@@ -115,12 +115,16 @@ def compression_of(properties: Properties) -> str:
 
 
 def variables_of_phase(properties: Properties, phase: str) -> dict[str, str]:
-    """Returns the variables that ``mapreduce.map.env`` or its relatives set, as in ``A=x,B=y``."""
+    """Returns the environment variables of a phase, which ``mapreduce.PHASE.env`` lists as ``A=x,B=y``.
+
+    Falls back to ``mapred.child.env`` if that property is not set.
+    """
     text = properties.text(f"mapreduce.{phase}.env", properties.text("mapred.child.env"))
     return dict(re.findall(r"(?:^|,)\s*([A-Za-z_]\w*)=(.*?)(?=,\s*[A-Za-z_]\w*=|$)", text, re.DOTALL))
 
 
 def _check_supported(properties: Properties) -> None:
+    """Raises a UsageError if a property, the input format or the output format is unsupported."""
     for name, (harmless, remedy) in _UNSUPPORTED.items():
         if name in properties.values and properties.text(name).strip().lower() not in harmless:
             raise properties.error(name, remedy, "unsupported property")
@@ -130,11 +134,15 @@ def _check_supported(properties: Properties) -> None:
     ):
         if _class_name(text := properties.text(name, supported[0])) not in supported:
             raise UsageError(f"unsupported Java class: {option} {shown(text)}: files are lines of text: remove it")
-    properties.switch("mapreduce.input.fileinputformat.input.dir.recursive", default=True)  # directories always are
+    # Only validates the value: directories are always read recursively.
+    properties.switch("mapreduce.input.fileinputformat.input.dir.recursive", default=True)
 
 
 def _with_input_format(job: StreamingJob, properties: Properties) -> StreamingJob:
-    """Applies ``NLineInputFormat``. Hadoop gives mappers the keys of all formats but the default: here, offsets."""
+    """Returns the job with the settings of ``NLineInputFormat``, if the properties select that format.
+
+    Hadoop passes the input keys to the mapper for every format but the default. This format's keys are byte offsets.
+    """
     if _class_name(properties.text(INPUT_FORMAT)) != "NLineInputFormat":
         if not properties.switch(_IGNORES_KEY, default=True):
             raise properties.error(
@@ -151,7 +159,7 @@ def _with_input_format(job: StreamingJob, properties: Properties) -> StreamingJo
 
 
 def _with_whole_lines(job: StreamingJob, properties: Properties) -> StreamingJob:
-    """Applies ``keyonlytext``, by which the lines of the last program are written as they are, with no TAB added."""
+    """Returns the job with any ``keyonlytext`` applied: the last program's lines are written with no TAB added."""
     whole_line = KeySplit(fields=_FIELDS_MAX)
     name = "stream.map.output"
     if properties.text(name).strip().lower() == _KEY_ONLY:
@@ -167,11 +175,12 @@ def _with_whole_lines(job: StreamingJob, properties: Properties) -> StreamingJob
 
 
 def _class_name(text: str) -> str:
-    """Returns the last part of the name of one of Hadoop's classes, and the whole name of any other."""
+    """Returns a Java class name without its package if it is in ``org.apache.hadoop``, and otherwise in full."""
     return text.strip().rpartition(".")[2] if text.strip().startswith("org.apache.hadoop.") else text.strip()
 
 
 def _program_of(option: str, command: str | None) -> Words:
+    """Splits the command of ``option``, such as ``-mapper``, into words. Returns () if no program needs to run."""
     if command is None or (option != "-mapper" and _class_name(command) == "IdentityReducer"):
         return ()
     if _JAVA_CLASS.fullmatch(command) and not os.path.exists(command):
@@ -183,6 +192,7 @@ def _program_of(option: str, command: str | None) -> Words:
 
 
 def _separator_of(properties: Properties, name: str, default: str = "\t") -> bytes:
+    """Returns a separator property as bytes, and warns if it looks like an attempt to escape a TAB."""
     separator = properties.text(name, default)
     if separator == "\\t":
         note(f"{properties.spelling(name)} is a backslash and a t, as in Hadoop: for a TAB, write $'\\t' in the shell")
@@ -190,11 +200,13 @@ def _separator_of(properties: Properties, name: str, default: str = "\t") -> byt
 
 
 def _split_of(properties: Properties, phase: str) -> KeySplit:
+    """Returns the rule that splits the output lines of the map or reduce phase into key and value."""
     fields = properties.number(f"stream.num.{phase}.output.key.fields", 1, most=_FIELDS_MAX)
     return KeySplit(_separator_of(properties, f"stream.{phase}.output.field.separator"), max(1, fields))
 
 
 def _sort_fields_of(properties: Properties) -> tuple[KeyField, ...]:
+    """Returns the key fields by which ``KeyFieldBasedComparator`` sorts, or () to sort keys by their bytes."""
     comparator = _class_name(properties.text(_COMPARATOR))
     if comparator == "KeyFieldBasedComparator":
         return _fields_of(properties, _SORT_OPTIONS)
@@ -207,6 +219,10 @@ def _sort_fields_of(properties: Properties) -> tuple[KeyField, ...]:
 
 
 def _partition_fields_of(properties: Properties) -> tuple[KeyField, ...] | None:
+    """Returns the key fields that ``KeyFieldBasedPartitioner`` hashes, or None for the default partitioner.
+
+    An empty tuple stands for the whole key.
+    """
     text = properties.text(PARTITIONER, "HashPartitioner")
     if _class_name(text) == "KeyFieldBasedPartitioner":
         if _PARTITION_COUNT not in properties.values:
@@ -224,10 +240,14 @@ def _partition_fields_of(properties: Properties) -> tuple[KeyField, ...] | None:
 
 
 def _fields_of(properties: Properties, name: str) -> tuple[KeyField, ...]:
+    """Parses the ``-k`` options in the property ``name``, and warns about options that Hadoop ignores."""
     try:
         fields, ignored = key_fields_of(properties.text(name))
     except ValueError as error:
-        remedy = f"{shown(str(error))} is not -kFIELD[.CHAR][,FIELD[.CHAR]], from 1 on, with the letters n and r"
+        remedy = (
+            f"{shown(str(error))} is not -kFIELD[.CHAR][,FIELD[.CHAR]], with positions from 1 and the optional "
+            "letters n and r"
+        )
         raise properties.error(name, remedy) from None
     if ignored:
         subject = f"{shown(' '.join(ignored))} in {properties.spelling(name)}"

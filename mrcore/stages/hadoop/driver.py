@@ -1,4 +1,4 @@
-"""The specs of a streaming job's tasks, for the stage runner."""
+"""The driver side of a Hadoop Streaming job: builds the specs of its map and reduce tasks."""
 
 from __future__ import annotations
 
@@ -34,7 +34,10 @@ class StreamingTasks(StageTasks):
         return max(1, len(self._spans), self._job.reducers)
 
     def run_without_shuffle(self) -> list[TaskResult]:
-        """Runs both phases and returns the parts. The stage has no exchange, because the job decides its partitions."""
+        """Runs the map and reduce tasks, and returns the results of the tasks that wrote part files.
+
+        The runner calls this method because the stage has no ``Exchange``: the job defines its own partitioning.
+        """
         steps = self.steps
         specs = self.reduce_specs(())
         merge = Merge("reduce", len(specs), lambda maps: specs, is_known=True) if specs else None
@@ -46,13 +49,14 @@ class StreamingTasks(StageTasks):
     def map_specs(self) -> list[TaskSpec]:
         """Returns the specs of the map tasks.
 
-        Hadoop numbers its splits from the largest on, which shows in variables and in the parts of a map-only job.
-        Before a shuffle, the tasks stay in input order, which is that of a key's values.
+        Hadoop numbers its splits by descending size. These numbers appear in environment variables and in the part file
+        names of a map-only job. If a shuffle follows, the tasks stay in input order, which determines the order of each
+        key's values.
         """
         steps = self.steps
         extents = extents_of(self._spans, is_by_lines=self._job.lines_per_map > 0)
         by_size = sorted(range(len(extents)), key=lambda position: -extents[position][1])
-        numbers = {position: number for number, position in enumerate(by_size)}
+        hadoop_numbers = {position: number for number, position in enumerate(by_size)}
         target: PartWrite | ShuffleWrite = self.target
         sync = True
         if self._job.reducers:
@@ -63,7 +67,7 @@ class StreamingTasks(StageTasks):
             span = self._spans[position]
             start, length = extents[position]
             task = msgspec.structs.replace(
-                self._task, number=numbers[position], input=url_of(span.path), start=start, length=length
+                self._task, number=hadoop_numbers[position], input=url_of(span.path), start=start, length=length
             )
             specs.append(TaskSpec(len(specs), TextSource((span,)), (task,), target, self._memory, sync))
         return specs
@@ -78,7 +82,7 @@ class StreamingTasks(StageTasks):
 
 
 def url_of(path: bytes) -> bytes:
-    """Returns a path as Hadoop tells it to programs: ``file:/data/a b.txt``, without escapes."""
+    """Returns a path in the form that Hadoop passes to programs: ``file:/data/a b.txt``, without escapes."""
     if is_url(path):
         return os.fsencode(without_secrets(os.fsdecode(path)))
     return path if host_and_place(path) is not None else b"file:" + os.path.abspath(path)

@@ -1,4 +1,4 @@
-"""A job of Hadoop Streaming as plain data, which travels in the specs of its tasks."""
+"""The definition of a Hadoop Streaming job as plain data, which is embedded in its task specs."""
 
 from __future__ import annotations
 
@@ -6,15 +6,17 @@ import msgspec
 
 Words = tuple[bytes, ...]
 VARIABLES = "HADOOP_STREAMING_VARIABLES"
-"""A variable of the workers with the user's properties and ``-cmdenv``, as JSON. They may be secrets, so no spec has
-them."""
+"""The workers' environment variable that holds the user's properties and ``-cmdenv`` values as JSON.
+
+These may contain secrets, so they are never put in a task spec.
+"""
 FRAMEWORK = "Map-Reduce Framework"
-"""The group of the counters of records."""
+"""The name of Hadoop's counter group for record counts."""
 LINES_PER_MAP = "mapreduce.input.lineinputformat.linespermap"
 
 
 class KeySplit(msgspec.Struct, frozen=True):
-    """The key of a line is what stands before its ``fields``-th separator, or all of a line that has fewer."""
+    """Defines a line's key: the text before its ``fields``-th separator, or the whole line if it has fewer."""
 
     separator: bytes = b"\t"
     fields: int = 1
@@ -36,24 +38,25 @@ class KeyField(msgspec.Struct, frozen=True):
 
 
 class StreamingJob(msgspec.Struct, frozen=True):
-    """All that decides what the tasks do with their input.
+    """All settings that determine how the tasks of a Hadoop Streaming job process their input.
 
     Attributes:
-        combiner, reducer: empty: there is no such program. The sorted lines are then written as they are.
-        aggregates: the reducer is Hadoop's ``aggregate``.
-        reducers: 0: map tasks write the parts.
-        reduce_input_separator, reduce_output: apply to the combiner, too.
+        combiner, reducer: the commands. If a command is empty, the sorted lines are written unchanged.
+        aggregates: whether the reducer is Hadoop's built-in ``aggregate``.
+        reducers: the number of reduce tasks. With 0, the map tasks write the part files.
+        reduce_input_separator, reduce_output: the reducer's line formats, which also apply to the combiner.
         output_separator: the separator between key and value in part files.
         field_separator: the separator between the fields of a key.
-        sort_fields: empty: keys are sorted by their bytes.
-        partition_fields: None: Hadoop's default partitioner; empty: ``KeyFieldBasedPartitioner`` on whole keys.
-        record_delimiter: ends the records of the input instead of the ends of lines, unless it is empty.
-        files: for each path in the working directory, the name of the data file that is there.
+        sort_fields: the key fields to sort by. If empty, keys are sorted by their bytes.
+        partition_fields: the key fields that ``KeyFieldBasedPartitioner`` hashes; empty for the whole key, or None for
+            Hadoop's default partitioner.
+        record_delimiter: the terminator of input records. If empty, records are lines.
+        files: pairs of a path in the working directory and the name of the data file to place there.
         timeout_s, checks_status: see :class:`mrcore.engine.programs.program.Command`.
-        limits_log: a flood of standard error fails the attempt.
+        limits_log: whether excessive output on standard error fails the attempt.
         archives: the paths among ``files`` that are unpacked to directories.
-        lines_per_map: of ``NLineInputFormat``; 0: the input is split by bytes.
-        offset_separator: a mapper gets the offset and this before each line; empty: it gets only the line.
+        lines_per_map: the lines per split of ``NLineInputFormat``, or 0 to split the input by bytes.
+        offset_separator: if not empty, each line of mapper input is prefixed with its offset and this separator.
     """
 
     mapper: Words
@@ -79,7 +82,7 @@ class StreamingJob(msgspec.Struct, frozen=True):
     offset_separator: bytes = b""
 
     def __repr__(self) -> str:
-        """Leaves out unused fields that 0.11.0 lacked, because its jobs resume by a digest of this text."""
+        """Omits unset fields that 0.11.0 lacked, because resuming that version's jobs relies on a hash of this text."""
         later_fields = ("archives", "lines_per_map", "offset_separator")
         fields = msgspec.structs.asdict(self)
         texts = [f"{name}={value!r}" for name, value in fields.items() if value or name not in later_fields]
@@ -87,5 +90,5 @@ class StreamingJob(msgspec.Struct, frozen=True):
 
     @property
     def shuffled(self) -> KeySplit:
-        """How the lines that reach reduce tasks were split."""
+        """The rule by which the shuffled lines were split into key and value."""
         return self.reduce_output if self.combiner else self.map_output

@@ -1,7 +1,7 @@
-"""A map task of a streaming job: runs the mapper on one split, and sorts its lines, or writes them as a part.
+"""The map task of a Hadoop Streaming job: runs the mapper on one split, and sorts or directly writes its output.
 
-A combiner runs once for each partition, on all that the mapper has written for it. If it ran whenever the buffer is
-full, as in Hadoop, the result of a combiner that is not associative would depend on the memory of the task.
+A combiner runs once per partition, on all of the mapper's output for that partition. If it ran on every spill, as in
+Hadoop, the result of a non-associative combiner would depend on the task's memory.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from mrcore.stages.hadoop.task_programs import TaskPrograms
 from mrcore.storage.intermediate.runfile import BLOCK_SIZE, RunWriter
 
 _SAMPLE_BYTES = 256 << 10  # the sort's key ranges are chosen from this many bytes of a program's first lines
-_RECORD_OVERHEAD = 4  # the approximate bytes that a record takes in the buffer besides its line
+_RECORD_OVERHEAD = 4  # the approximate bytes that a record takes in the buffer, in addition to its line
 
 
 def run_streaming_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -44,6 +44,8 @@ def run_streaming_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 class _MapTask:
+    """One attempt of a Hadoop Streaming map task."""
+
     def __init__(self, spec: TaskSpec, env: TaskEnv, programs: TaskPrograms) -> None:
         assert isinstance(spec.source, TextSource)
         self._spec = spec
@@ -55,6 +57,7 @@ class _MapTask:
         self._records_in = 0
 
     def write_part(self, target: PartWrite) -> TaskResult:
+        """Runs the mapper of a map-only job, and writes its output directly to a part file."""
         spec = self._spec
         joiner = LineJoiner(self._job.map_output, self._job.output_separator)
         with open_part(self._env.output, target, sync=spec.sync, disk=self._env.disk) as part:
@@ -78,6 +81,7 @@ class _MapTask:
         )
 
     def write_runs(self) -> TaskResult:
+        """Runs the mapper and any combiner, and writes their output as sorted runs for the shuffle."""
         spec = self._spec
         env = self._env
         job = self._job
@@ -98,56 +102,61 @@ class _MapTask:
                 )
             )
             mapper_run = run
-            with contextlib.ExitStack() as mapping:
+            with contextlib.ExitStack() as mapper_stack:
                 if job.combiner:
+                    # The mapper's runs go to a temporary file, and the combiner writes the task's output.
                     path = env.output + b".merge-0"
                     mapper_run = RunWriter(path, job.reducers, kind="values", sync=False, disk=env.disk, compress=False)
                     stack.callback(self._remove, path)
-                    mapping.enter_context(mapper_run)
-                mapped = _SortedRuns(buffer, buffer_bytes, job, job.map_output, mapper_run)
-                written = mapped
-                self._run_mapper(mapped.add)
-                mapped.finish()
+                    mapper_stack.enter_context(mapper_run)
+                mapper_output = _SortedRuns(buffer, buffer_bytes, job, job.map_output, mapper_run)
+                final_output = mapper_output
+                self._run_mapper(mapper_output.add)
+                mapper_output.finish()
             if job.combiner:
-                written = _SortedRuns(buffer, buffer_bytes, job, job.reduce_output, run, has_ranges=True)
-                self._combine(path, written, memory // 2)
-        self._programs.count("Map output records", mapped.lines)
+                final_output = _SortedRuns(buffer, buffer_bytes, job, job.reduce_output, run, has_ranges=True)
+                self._combine(path, final_output, memory // 2)
+        self._programs.count("Map output records", mapper_output.lines)
         return TaskResult(
             spec.task,
             env.output,
             self._bytes_in,
             run.size,
             self._records_in,
-            written.lines,
+            final_output.lines,
             run.check,
-            mapped.lines,
-            mapped.spills,
+            mapper_output.lines,
+            mapper_output.spills,
             memory=buffer.memory_bytes,
             counters=self._programs.ctx.counts(),
         )
 
-    def _run_mapper(self, take: Callable[[memoryview], None]) -> None:
+    def _run_mapper(self, consume: Callable[[memoryview], None]) -> None:
+        """Pipes the task's split through the mapper, and passes each block of output lines to ``consume``."""
         (span,) = self._source.spans
         with self._programs.running("mapper", self._job.mapper) as mapper:
 
             def write(text: memoryview) -> None:
                 for lines in mapper.feed(text):
-                    take(lines)
+                    consume(lines)
 
             feed = MapperInput(write, self._spec.memory, self._job, span.start)
             if span.size:
                 self._bytes_in = feed_text(feed, span, self._source, self._env, copied=True)  # type: ignore[arg-type]
             feed.finish()
             for lines in mapper.finish():
-                take(lines)
+                consume(lines)
         self._records_in = feed.records
         self._programs.count("Map input records", feed.records)
 
     def _combine(self, path: bytes, combined: _SortedRuns, memory: int) -> None:
-        """Runs the combiner on each partition of a run file. Its lines stay there, whatever their keys are."""
+        """Runs the combiner on each partition of the run file at ``path``, and writes its output to ``combined``.
+
+        Output lines stay in their input's partition, even if the combiner changes their keys.
+        """
         job = self._job
         joiner = LineJoiner(job.map_output, job.reduce_input_separator, bool(job.sort_fields))
-        numbers = iter(range(1, 1 << 62))  # the file itself has the number 0
+        numbers = iter(range(1, 1 << 62))  # numbers for temporary merge files; the input file has number 0
         for partition in range(job.reducers):
             with Merging(
                 [], Limits(memory), self._env.output, kind="values", disk=self._env.disk, numbers=numbers
@@ -161,6 +170,7 @@ class _MapTask:
         self._programs.count("Combine output records", combined.lines)
 
     def _run_combiner(self, texts: Iterable[memoryview], combined: _SortedRuns, partition: int) -> None:
+        """Pipes one partition's sorted lines through a new combiner process, and adds its output to ``combined``."""
         with self._programs.running("combiner", self._job.combiner) as combiner:
             for text in texts:
                 for lines in combiner.feed(text):
@@ -169,6 +179,7 @@ class _MapTask:
                 combined.add(lines, partition)
 
     def _remove(self, path: bytes) -> None:
+        """Deletes a temporary file if it exists, and returns its size to the disk budget."""
         with contextlib.suppress(FileNotFoundError):
             size = os.path.getsize(path)
             os.unlink(path)
@@ -177,10 +188,10 @@ class _MapTask:
 
 
 class _SortedRuns:
-    """Writes lines to a run file, sorted, whenever a buffer is full.
+    """Collects lines in a sort buffer, and spills them as sorted runs whenever the buffer is full.
 
     Args:
-        has_ranges: the key ranges of the buffer are chosen already.
+        has_ranges: the buffer's key ranges are already chosen, so no sample is needed.
     """
 
     def __init__(
@@ -205,7 +216,8 @@ class _SortedRuns:
         return self._sorter.lines
 
     def add(self, lines: memoryview | bytearray, partition: int = -1) -> None:
-        """Takes whole lines, for the given partition or that of each key."""
+        """Adds complete lines to ``partition``, or by default to the partition of each line's key."""
+        # Hold back the first lines until there are enough to choose the buffer's key ranges.
         if self._sample is not None:
             self._sample += lines
             if len(self._sample) < _SAMPLE_BYTES:
@@ -229,6 +241,7 @@ class _SortedRuns:
         self._write()
 
     def _write(self) -> None:
+        """Writes the buffer as sorted runs, and empties it."""
         buffer = self._buffer
         while buffer.begin_run():
             for partition in range(buffer.partitions):

@@ -11,24 +11,26 @@ from mrcore.kernels.shuffle.hadoop_lines import count_line_feeds
 from mrcore.stages.hadoop.job import StreamingJob
 
 LINE_END = re.compile(rb"\r\n?|\n")
-_KEYED_BYTES = 8 << 10  # of lines that get their offsets at a time: each is then an object in memory
+_KEYED_BYTES = 8 << 10  # bytes of lines that are prefixed with offsets at a time; each line becomes a Python object
 
 
 class MapperInput:
-    """Takes text as :class:`mrcore.engine.text.keys.KeyFeed` does, in copies, and passes it on. It holds no line.
+    """Converts blocks of input text into LF-terminated records for a mapper, without buffering any line.
+
+    It has the interface of :class:`mrcore.engine.text.keys.KeyFeed`, but must be fed copies of the text.
 
     Args:
-        write: takes the next bytes for the mapper.
-        job: says what ends a record, and whether its offset goes before it.
-        start: the offset of the split. At 0, a byte order mark is dropped.
+        write: called with the next bytes for the mapper.
+        job: defines the record delimiter, and whether each record is prefixed with its offset.
+        start: the file offset of the split. At 0, a byte order mark is dropped.
 
     Attributes:
-        records: the number of records passed on.
+        records: the number of records written so far.
     """
 
     unit = "line"
     can_cut = True
-    can_map = False  # only native code survives a mapped file that is truncated
+    can_map = False  # only native code can recover if a memory-mapped file is truncated
     lookback = 1
     skipped = 0
     key_share = 1
@@ -43,15 +45,15 @@ class MapperInput:
         self._line_offset = start
         self._is_file_start = not start
         self._line_ends = LineEnds()
-        self._is_in_record = False  # some of a record was passed on, but not its end
+        self._is_in_record = False  # a record has been started, but its terminator has not been written yet
 
     @property
     def sink(self) -> MapperInput:
-        """The input itself, which has the limits of a sink: ``memory`` and ``key_share``."""
+        """This object, because it has the ``memory`` and ``key_share`` limits that callers read from a feed's sink."""
         return self
 
     def locate(self, base: int) -> None:
-        """Takes the offset of the next data in the file."""
+        """Sets the file offset of the data that is fed next."""
         self._base = base
 
     def align(self, data: bytes, start: int) -> int:
@@ -62,7 +64,7 @@ class MapperInput:
         return len(data) if line_end is None else line_end.end()
 
     def feed(self, data: bytearray, start: int, stop: int, final: bool) -> int:
-        """Takes ``data[start:stop]``, which it may change, and returns the offset to continue from."""
+        """Sends ``data[start:stop]`` to the mapper, and returns the offset to continue from. May modify ``data``."""
         if self._is_file_start:
             if stop - start < len(codecs.BOM_UTF8) and not final:
                 return start
@@ -81,35 +83,38 @@ class MapperInput:
         return stop
 
     def finish(self) -> None:
-        """Ends a last record that lacks its end."""
+        """Writes the final LF if the last record had no terminator."""
         if self._is_in_record:
             self.records += 1
             self._write(memoryview(b"\n"))
 
     def _feed_records(self, data: bytearray, start: int, stop: int, *, final: bool) -> int:
-        *records, last = data[start:stop].split(self._delimiter)
-        held_bytes = 0 if final else min(len(last), len(self._delimiter) - 1)  # they may begin a delimiter
-        del last[len(last) - held_bytes :]
+        """Sends data to the mapper with each custom delimiter replaced by LF. Returns the offset to continue from."""
+        *records, partial_record = data[start:stop].split(self._delimiter)
+        # The last bytes may be the start of a delimiter, so leave them for the next call.
+        withheld_bytes = 0 if final else min(len(partial_record), len(self._delimiter) - 1)
+        del partial_record[len(partial_record) - withheld_bytes :]
         self.records += len(records)
-        self._is_in_record = bool(last) or (self._is_in_record and not records)
-        self._write(memoryview(b"\n".join([*records, last])))
-        return stop - held_bytes
+        self._is_in_record = bool(partial_record) or (self._is_in_record and not records)
+        self._write(memoryview(b"\n".join([*records, partial_record])))
+        return stop - withheld_bytes
 
     def _feed_with_offsets(self, data: bytearray, start: int, stop: int, *, final: bool) -> int:
+        """Sends lines to the mapper, each prefixed with its file offset, and returns the offset to continue from."""
         if not final and data.endswith(b"\r", start, stop):
             stop -= 1  # an LF may follow
         while start < stop:
             line_end = LINE_END.search(data, start + _KEYED_BYTES, stop)
-            keyed = bytearray()
+            output = bytearray()
             for line in data[start : line_end.end() if line_end else stop].splitlines(keepends=True):
                 if not self._is_in_record:
-                    keyed += b"%d%s" % (self._line_offset, self._offset_separator)
-                keyed += line.rstrip(b"\r\n")
+                    output += b"%d%s" % (self._line_offset, self._offset_separator)
+                output += line.rstrip(b"\r\n")
                 start += len(line)
                 self._is_in_record = not line.endswith((b"\r", b"\n"))
                 if not self._is_in_record:
-                    keyed += b"\n"
+                    output += b"\n"
                     self.records += 1
                     self._line_offset = self._base + start
-            self._write(memoryview(keyed))
+            self._write(memoryview(output))
         return stop

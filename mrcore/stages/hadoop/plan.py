@@ -1,4 +1,4 @@
-"""The stage of a streaming job. It is a job by itself, with nothing to rewrite, so it has no logical plan."""
+"""The only stage of a Hadoop Streaming job. It needs no optimization, so it is built without a logical plan."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ _PIPE_BUFFERS_BYTES = 4 * MIB  # the buffers of the input, and of two programs' 
 
 
 class StreamingStage(StageKind, frozen=True):
-    """The reducer of the stage. Its ``repr`` is a part of the digest by which the job resumes.
+    """The stage kind of a Hadoop Streaming job. Its ``repr`` is part of the fingerprint by which the job resumes.
 
     Attributes:
         maps, split_bytes_least: see :func:`mrcore.stages.hadoop.splits.split_bytes_of`.
-        surroundings: a digest of what else the programs see: their variables, and scripts that are not shipped.
+        surroundings: a digest of the programs' other inputs: environment variables, and scripts that are not shipped.
         name: the name that reports show for the job; may be empty.
     """
 
@@ -39,7 +39,7 @@ class StreamingStage(StageKind, frozen=True):
     name: str = ""
     folder = "hadoop"
     inspects_small_files = True
-    needs_worker_processes = True  # only a worker can end all that the programs leave behind
+    needs_worker_processes = True  # only a worker can kill all processes that the programs leave running
 
     @property
     def method(self) -> str:
@@ -72,14 +72,14 @@ class StreamingStage(StageKind, frozen=True):
     def split_input(
         self, graph: StageGraph, index: int, source: Source, inputs: Splits, split_bytes: int | None, slots: int | None
     ) -> Splits:
-        """Splits the input as Hadoop does, whatever the number of workers, because mappers see their splits."""
+        """Splits the input as Hadoop does, for any number of workers, because a mapper's output can depend on it."""
         assert isinstance(source.read, Files)
         files = _as_often_as_named(inputs.inputs, source.read)
         if self.job.lines_per_map:
             spans = spans_by_lines(files, self.job.lines_per_map)
             largest_bytes = max([span.stop - span.start for span in spans], default=0)
             return inputs._replace(tasks=[(span,) for span in spans], split_bytes=largest_bytes)
-        if self.job.record_delimiter:  # a task could not tell where a record begins
+        if self.job.record_delimiter:  # do not split files, because a task could not determine where a record begins
             split_bytes = 0
         elif split_bytes is None:
             split_bytes = split_bytes_of(sum([file.size or 0 for file in files]), self.maps, self.split_bytes_least)
@@ -106,7 +106,7 @@ class StreamingStage(StageKind, frozen=True):
 
 
 def graph_of(reducer: StreamingStage, paths: Paths, *, raw: bool, compression: str) -> StageGraph:
-    """Returns the graph of a job that reads these paths, and writes part files with this compression or none."""
+    """Returns the one-stage graph of a job that reads ``paths`` and writes optionally compressed part files."""
     paths = like(paths, paths)
     paths.reader = "copy"  # programs may take any bytes
     paths.skips_hidden = True
@@ -115,19 +115,23 @@ def graph_of(reducer: StreamingStage, paths: Paths, *, raw: bool, compression: s
 
 
 def _as_often_as_named(inputs: list[Input], read: Files) -> list[Input]:
-    """Returns each input once for each path that names it, as Hadoop reads it. mrcore's listing has it only once."""
+    """Returns the input files, each repeated once for every input path that matches it.
+
+    Hadoop reads such a file repeatedly, whereas mrcore's listing removes duplicates.
+    """
     if len(read.paths) < 2:
         return inputs
     by_path = {source.path: source for source in inputs}
     by_inode = {source.state[:2]: source for source in inputs if source.state is not None}
-    named = []
+    matches = []
     for path in read.paths:
-        for listed in find_inputs(like(read.paths, [path]), raw=True):
-            source = by_path.get(listed.path) or (listed.state and by_inode.get(listed.state[:2]))
+        for listed_file in find_inputs(like(read.paths, [path]), raw=True):
+            source = by_path.get(listed_file.path) or (listed_file.state and by_inode.get(listed_file.state[:2]))
             if source:
-                named.append(source)
-    return named if len(named) > len(inputs) else inputs
+                matches.append(source)
+    return matches if len(matches) > len(inputs) else inputs
 
 
 def _show(words: Words) -> str:
+    """Returns a command as shell-quoted text for display."""
     return shown(shlex.join(map(os.fsdecode, words)))

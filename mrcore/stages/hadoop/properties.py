@@ -1,4 +1,4 @@
-"""Hadoop's properties: their old names, their values by type, and the variables as which programs get them."""
+"""Hadoop's properties: deprecated names, typed access to values, and conversion to environment variables."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 
 from mrcore.errors import UsageError, shown
 
-_OLD_NAMES = {  # by the present name, without its "mapreduce."
+_OLD_NAMES = {  # current name without its "mapreduce." prefix -> deprecated name
     "input.fileinputformat.input.dir.recursive": "mapred.input.dir.recursive",
     "input.fileinputformat.inputdir": "mapred.input.dir",
     "input.fileinputformat.split.maxsize": "mapred.max.split.size",
@@ -47,20 +47,21 @@ _OLD_NAMES = {  # by the present name, without its "mapreduce."
 _PRESENT_NAMES = {old: f"mapreduce.{name}" for name, old in _OLD_NAMES.items()}
 _HADOOP_PREFIXES = ("mapreduce.", "mapred.", "stream.", "yarn.", "dfs.", "fs.", "io.", "hadoop.")
 _SUBSTITUTIONS_MAX = 20  # the deepest nesting of ${name}, as in Hadoop
-_VALUE_CHARS_MAX = 100_000  # Linux starts no process with a variable of 128 KiB
+_VALUE_CHARS_MAX = 100_000  # Linux cannot start a process with an environment variable of 128 KiB
 
 
 class Properties:
-    """The properties that the user has given. It remembers which were asked for.
+    """The user's Hadoop properties. It tracks which of them were read, so that the rest can be reported as ignored.
 
     Args:
-        assignments: ``NAME=VALUE``; the last one of a name counts. An empty value is none, as in Hadoop.
+        assignments: ``NAME=VALUE`` strings. The last assignment of a name wins. As in Hadoop, an empty value leaves the
+            property unset.
 
     Attributes:
-        empty: the names that were given such a value, as the user has written them.
+        empty: the names that were given an empty value, in the user's spelling.
 
     Raises:
-        UsageError: an assignment has no ``=``. So do the methods, if a value is not of their type.
+        UsageError: an assignment has no ``=``. The typed getters also raise it for an invalid value.
     """
 
     def __init__(self, assignments: Iterable[str]) -> None:
@@ -79,31 +80,31 @@ class Properties:
         self.values = {name: self._substituted(name) for name in self._values}
 
     def text(self, name: str, default: str = "") -> str:
-        """Returns the value of a property by its present name."""
+        """Returns the value of a property, given its current (not deprecated) name, and marks it as read."""
         self._asked.add(name)
         return self.values.get(name, default)
 
     def number(self, name: str, default: int, least: int = 0, most: int = (1 << 63) - 1) -> int:
-        """Returns a whole number."""
+        """Returns a property as an integer. Raises a UsageError unless it is between ``least`` and ``most``."""
         text = self.text(name, str(default)).strip()
         if not re.fullmatch(r"[-+]?[0-9]{1,19}", text) or not least <= int(text) <= most:
             raise self.error(name, f"write a whole number from {least} to {most}")
         return int(text)
 
     def switch(self, name: str, *, default: bool) -> bool:
-        """Returns a boolean."""
+        """Returns a property as a boolean. Raises a UsageError unless it is ``true`` or ``false``."""
         text = self.text(name, str(default)).strip().lower()
         if text not in ("true", "false"):
             raise self.error(name, "write true or false")
         return text == "true"
 
     def spelling(self, name: str) -> str:
-        """Returns a name as the user has written it."""
+        """Returns a property's name in the user's spelling, for messages."""
         return shown(self._spellings.get(name, name))
 
-    def error(self, name: str, remedy: str, what: str = "invalid property") -> UsageError:
-        """Returns the error for the value of a property."""
-        return UsageError(f"{what}: {self.spelling(name)}={shown(self.values.get(name, ''))}: {remedy}")
+    def error(self, name: str, remedy: str, problem: str = "invalid property") -> UsageError:
+        """Returns a UsageError that shows the property's name and value."""
+        return UsageError(f"{problem}: {self.spelling(name)}={shown(self.values.get(name, ''))}: {remedy}")
 
     def ignored(self) -> list[str]:
         """Returns the names of Hadoop's own properties that the user has given, and that the job has not read."""
@@ -112,6 +113,8 @@ class Properties:
         ]
 
     def _substituted(self, name: str) -> str:
+        """Returns a property's value with its ``${name}`` references expanded recursively."""
+
         def value_of(reference: re.Match[str]) -> str:
             return self._values.get(present_name(reference[1]), reference[0])
 
@@ -121,18 +124,21 @@ class Properties:
                 return value
             if len(value := substituted) > _VALUE_CHARS_MAX:
                 break
-        raise UsageError(f"the ${{...}} of a property never end: {self.spelling(name)}: remove the circular reference")
+        raise UsageError(
+            f"the ${{...}} references in a property expand without end: {self.spelling(name)}: remove the circular "
+            "reference"
+        )
 
 
 def present_name(spelling: str) -> str:
-    """Returns the name of a property that may be written with its old name."""
+    """Returns the current name of a property, translating it if ``spelling`` is a deprecated name."""
     return _PRESENT_NAMES.get(spelling, spelling)
 
 
 def variables_of(properties: Mapping[str, str]) -> dict[str, str]:
-    """Returns the variables of some properties, under their present and their old names."""
-    named = dict(properties)
-    for old, name in _PRESENT_NAMES.items():
+    """Returns the properties as environment variables, under both their current and their deprecated names."""
+    values = dict(properties)
+    for old_name, name in _PRESENT_NAMES.items():
         if name in properties:
-            named[old] = properties[name]
-    return {re.sub(r"[^0-9A-Za-z]", "_", name): value for name, value in named.items()}
+            values[old_name] = properties[name]
+    return {re.sub(r"[^0-9A-Za-z]", "_", name): value for name, value in values.items()}

@@ -1,4 +1,4 @@
-"""A reduce task of a streaming job: merges its partition, and writes what the reducer makes of the lines."""
+"""The reduce task of a Hadoop Streaming job: merges its partition, and writes the reducer's output."""
 
 from __future__ import annotations
 
@@ -34,12 +34,13 @@ def run_streaming_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     with TaskPrograms(spec, env, "reduce", place, {}) as programs, open_merge(spec, env, memory, "values") as merging:
         job = programs.job
         merge = iter(merging.final("records", None, _BLOCK_BYTES))
-        # Passes over temporary files come before the first block, and may need every descriptor.
+        # Fetch the first block now: it triggers any intermediate merge passes, which may need every file descriptor.
         first_block = next(merge, None)
         blocks = itertools.chain([] if first_block is None else [first_block], merge)
         with (
             open_part(env.output, spec.target, sync=spec.sync, disk=env.disk) as part,
-            write_behind(part.write) as write_later,  # by default a job has one reducer
+            # Write in the background, because by default a job has only one reduce task.
+            write_behind(part.write) as write_later,
         ):
 
             def write(text: bytes | memoryview) -> None:
@@ -75,6 +76,7 @@ def run_streaming_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def _copy_lines(programs: TaskPrograms, blocks: Iterator[memoryview], write: Write) -> _Counts:
+    """Writes the merged records as lines, for a job without a reducer program, and returns the counts."""
     job = programs.job
     joiner = LineJoiner(job.shuffled, job.output_separator, bool(job.sort_fields))
     for block in blocks:
@@ -84,6 +86,7 @@ def _copy_lines(programs: TaskPrograms, blocks: Iterator[memoryview], write: Wri
 
 
 def _run_reducer(programs: TaskPrograms, blocks: Iterator[memoryview], write: Write) -> _Counts:
+    """Pipes the merged records through the reducer program, writes its output, and returns the counts."""
     job = programs.job
     to_reducer = LineJoiner(job.shuffled, job.reduce_input_separator, bool(job.sort_fields))
     to_part = LineJoiner(job.reduce_output, job.output_separator)
@@ -102,7 +105,7 @@ def _run_reducer(programs: TaskPrograms, blocks: Iterator[memoryview], write: Wr
 
 
 def _run_reducer_on_empty_input(programs: TaskPrograms) -> _Counts:
-    """Hadoop starts the reducer of an empty partition, which may fail, but drops its output and its counters."""
+    """Runs the reducer of an empty partition as Hadoop does: it may fail, but its output and counters are dropped."""
     discarded = Context(programs.ctx.task, "reduce", lambda kind, text: None)
     with programs.running("reducer", programs.job.reducer, discarded) as reducer:
         for _ in reducer.finish():

@@ -1,4 +1,4 @@
-"""Adds a remedy to the failure of a program, from what only the driver knows: the files in the user's directory."""
+"""Adds a suggested fix to the error of a failed program. Only the driver can, since it sees the user's files."""
 
 from __future__ import annotations
 
@@ -19,13 +19,17 @@ _PATH = re.compile(r"[\w./+-]+")
 
 @contextlib.contextmanager
 def with_remedies(job: StreamingJob, sources: Mapping[str, str]) -> Iterator[None]:
-    """Adds a remedy to a program's failure inside the block. ``sources`` has the path of each data file, by name."""
+    """Appends a suggested fix to any program failure that is raised inside the ``with`` block.
+
+    Args:
+        sources: maps the name of each data file to its local path.
+    """
     try:
         yield
     except UserCodeError as error:
         shipped = {path: sources[name] for path, name in job.files}
         for role, words in ("mapper", job.mapper), ("combiner", job.combiner), ("reducer", job.reducer):
-            # A program without a log has a remedy already, and so have all failures but that by exit status.
+            # Only a failure by exit status that comes with a log lacks a remedy. All other failures already have one.
             needs_remedy = error.user_traceback and re.fullmatch(rf"the {role} failed: .*: exit status \d+", str(error))
             if needs_remedy and (remedy := _remedy_of(words, error.user_traceback, shipped)):
                 error.args = (f"{error}: {remedy}",)
@@ -33,13 +37,15 @@ def with_remedies(job: StreamingJob, sources: Mapping[str, str]) -> Iterator[Non
 
 
 def _remedy_of(words: Words, log: str, shipped: Mapping[bytes, str]) -> str:
+    """Guesses from its log why the command ``words`` failed, and returns a suggested fix, or ""."""
     if _has_crlf_line_ends(shipped.get(os.path.normpath(words[0]), words[0])):
         return "its lines end in CR LF: convert the script with dos2unix"
     if (sign := next((word for word in words if word in _SHELL_SIGNS and os.fsdecode(word) in log), None)) is not None:
         return f"no shell runs it, so {shown(sign)} is an argument: write \"sh -c 'COMMAND'\""
     shipped_names = {path.partition(b"/")[0] for path in shipped}
     for path in map(os.path.normpath, _missing_paths(log)):
-        top_name = path.partition("/")[0]  # -files keeps only the last name of a path
+        # -files keeps only the last component of a path, so suggest the top directory.
+        top_name = path.partition("/")[0]
         if top_name not in ("", ".", "..") and os.fsencode(top_name) not in shipped_names and os.path.exists(path):
             return f"ship {shown(top_name)} with -files {shown(shlex.quote(top_name))}"
     return ""
@@ -51,11 +57,12 @@ def _missing_paths(log: str) -> Iterator[str]:
         yield f"{module}.py"
         yield module
     for line in _MISSING_FILE.findall(log):
-        # The words of the message itself, such as "file" and "directory", may be the names of files, too.
+        # Remove the error phrase first, because the user may have files named "file" or "directory".
         yield from _PATH.findall(re.sub(r"(?i)no such file or directory|not found|can(?:no|')t open( file)?", "", line))
 
 
 def _has_crlf_line_ends(path: bytes | str) -> bool:
+    """Returns whether ``path`` is a script whose ``#!`` line ends in CR LF."""
     with contextlib.suppress(OSError), open(path, "rb") as file:
         first_line = file.readline(200)
         return first_line.startswith(b"#!") and first_line.endswith(b"\r\n")

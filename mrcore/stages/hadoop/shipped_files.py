@@ -1,4 +1,4 @@
-"""Finds the files that a job's programs get in their working directory. They travel as the job's data files."""
+"""Collects the files that a job's programs need in their working directory. They are shipped as data files."""
 
 from __future__ import annotations
 
@@ -18,46 +18,49 @@ from mrcore.storage.inputs.remote_files import local_copy
 
 
 class ShippedFiles:
-    """The files of one job.
+    """The files that one job ships to the working directory of its programs.
 
     Args:
-        copies: keeps the local copies of objects until the job has ended.
+        copies: keeps the local copies of object store files until the job has ended.
 
     Attributes:
         archives: the names of the files that are unpacked.
 
     Raises:
         InputError: a method is given a file that cannot be read.
-        UsageError: two files have one name, or there are too many.
+        UsageError: two files have the same name, or there are too many files.
     """
 
     def __init__(self, copies: contextlib.ExitStack) -> None:
         self.archives: set[bytes] = set()
         self._copies = copies
-        self._sources: dict[bytes, bytes] = {}  # absolute, by the path in the working directory
+        self._sources: dict[bytes, bytes] = {}  # path in the working directory -> absolute local path
 
     def add(self, text: str, *, may_rename: bool) -> None:
-        """Adds a file, a directory or an object. With ``may_rename``, ``PATH#NAME`` gives it another name."""
+        """Adds a file, a directory or an object store URL. With ``may_rename``, ``PATH#NAME`` renames it."""
         path, name = path_and_name(text, may_rename=may_rename)
         source = self._copies.enter_context(local_copy(os.fsencode(path_of(path)), must_exist=True))
         if not os.path.isdir(source):
             self._add_file(os.fsencode(name), source)
             return
         with reading(source):
-            for folder, subfolders, names in os.walk(source, onerror=_raise):
-                subfolders[:] = sorted(set(subfolders) - {b"__pycache__"})
-                for file in [os.path.join(folder, file_name) for file_name in sorted(names)]:
+            for directory, subdirectories, names in os.walk(source, onerror=_raise):
+                subdirectories[:] = sorted(set(subdirectories) - {b"__pycache__"})
+                for file in [os.path.join(directory, file_name) for file_name in sorted(names)]:
                     self._add_file(os.path.join(os.fsencode(name), os.path.relpath(file, source)), file)
 
     def add_archive(self, text: str) -> None:
-        """Adds ``PATH[#NAME]``, after all other files. ``#NAME`` alone is one of those, as uploaded to the service."""
+        """Adds and validates the archive ``PATH[#NAME]``. Call this after all other files have been added.
+
+        ``#NAME`` alone refers to a file that was already added, as when the archive was uploaded to the service.
+        """
         from mrcore.stages.hadoop.archives import check_archive
 
         path, name = ("", text[1:]) if text.startswith("#") else path_and_name(text)
         link = os.fsencode(name)
         if path:
             if link in self._sources and link not in self.archives:
-                raise UsageError(f"a file and an archive named {shown(name)}: rename one with PATH#NAME")
+                raise UsageError(f"a file and an archive are both named {shown(name)}: rename one with PATH#NAME")
             if os.path.isdir(path_of(path)):
                 raise InputError(f"invalid archive: {shown(path)}: it is a directory: ship it with -files")
             self.add(text, may_rename=True)
@@ -67,7 +70,7 @@ class ShippedFiles:
         self.archives.add(link)
 
     def for_command(self, words: Words) -> Words:
-        """Returns a command as it runs in the working directory, and adds the files here that its words name.
+        """Ships the local files that a command names, and returns the command adapted to the working directory.
 
         Hadoop's local mode runs programs in the user's directory, so many commands name scripts that are not shipped.
         """
@@ -82,21 +85,24 @@ class ShippedFiles:
         return (program, *map(self._ship_if_file, arguments))
 
     def data_files(self, *, is_local: bool) -> dict[bytes, tuple[str, str]]:
-        """Returns for each path in the working directory the name of a data file, and where that is here."""
-        size = sum(map(os.path.getsize, self._sources.values()))
-        if size > FILES_BYTES_MAX and not is_local:
+        """Returns a map from each path in the working directory to its data file's name and local path."""
+        total_bytes = sum(map(os.path.getsize, self._sources.values()))
+        if total_bytes > FILES_BYTES_MAX and not is_local:
             largest = max(self._sources.values(), key=os.path.getsize)
             problem = f"more than {FILES_BYTES_MAX >> 20} MiB of shipped files: {shown(largest)} is the largest"
             raise UsageError(f"{problem}: put it where all workers can read it, and name it by its absolute path")
-        ordered = sorted(self._sources.items())
-        return {path: (_data_name(path, number), os.fsdecode(source)) for number, (path, source) in enumerate(ordered)}
+        sorted_sources = sorted(self._sources.items())
+        return {
+            path: (_data_name(path, number), os.fsdecode(source))
+            for number, (path, source) in enumerate(sorted_sources)
+        }
 
     def _ship_if_file(self, word: bytes) -> bytes:
         """Ships the file that a word of a command names, if any; returns the word as the program gets it."""
         path = os.path.normpath(word)
         if os.path.isabs(path) or not os.path.isfile(word):
             return word
-        if b".." in word.split(b"/"):  # there is no place for it inside the working directory
+        if b".." in word.split(b"/"):  # a path with ".." cannot be recreated inside the working directory
             return os.path.abspath(word)
         top = path.partition(b"/")[0]
         if path not in self._sources and top not in self._sources:
@@ -104,6 +110,7 @@ class ShippedFiles:
         return word
 
     def _add_file(self, path: bytes, source: bytes) -> None:
+        """Registers the local file ``source`` at ``path`` in the working directory, rejecting conflicting paths."""
         with reading(source):
             os.stat(source)
         if not os.path.isfile(source):
@@ -122,12 +129,19 @@ class ShippedFiles:
 
 
 def listed_paths(lists: Iterable[str]) -> list[str]:
-    """Returns the items of ``-files`` or ``-archives``. Commas separate them, unless a file has such a name."""
+    """Returns the paths in ``-files`` or ``-archives`` values.
+
+    Each is split at commas unless it is an existing path.
+    """
     return [path for text in lists for path in ([text] if os.path.lexists(text) else text.split(",")) if path]
 
 
 def path_and_name(text: str, *, may_rename: bool = True) -> tuple[str, str]:
-    """Returns the path of ``PATH[#NAME]``, and its name in the working directory. Raises UsageError."""
+    """Splits ``PATH[#NAME]`` into the path and the file's name in the working directory.
+
+    Raises:
+        UsageError: the name is invalid.
+    """
     path, mark, name = text.rpartition("#")
     if not mark or not may_rename or os.path.lexists(text):
         path = text
