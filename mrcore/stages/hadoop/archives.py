@@ -180,7 +180,9 @@ def _pieces(content: IO[bytes], label: str) -> Iterator[bytes]:
 def _relative(name: str, label: str) -> str:
     """Returns a member's name as a normalized relative path. Raises an InputError if it contains ``..`` or NUL."""
     if ".." in name.split("/") or "\0" in name:
-        raise _invalid(label, f"{shown(name)} is no path inside it", "pack it from within the top directory")
+        raise _invalid(
+            label, f"{shown(name)} is not a path inside the archive", "pack it from within the top directory"
+        )
     return os.path.normpath(name.lstrip("/"))  # as tar does
 
 

@@ -92,7 +92,9 @@ class StreamingStage(StageKind, frozen=True):
             lines.append(f"combiner   {_show(job.combiner)}")
         if job.reducers > 0:
             lines.append(f"reduce     {job.reducers:,} task{'s' if job.reducers > 1 else ''}: {self._show_reducer()}")
-        lines += [f"{'unpacks' if path in job.archives else 'ships':11}{shown(path)}" for path, _ in job.files]
+        for path, _ in job.files:
+            action = "unpacks" if path in job.archives else "ships"
+            lines.append(f"{action:11}{shown(path)}")
         return DryRun("", lines)
 
     def least_memory(self, graph: StageGraph, index: int, splits: Splits, sizing: Sizing) -> int:

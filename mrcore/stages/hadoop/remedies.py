@@ -40,8 +40,9 @@ def _remedy_of(words: Words, log: str, shipped: Mapping[bytes, str]) -> str:
     """Guesses from its log why the command ``words`` failed, and returns a suggested fix, or ""."""
     if _has_crlf_line_ends(shipped.get(os.path.normpath(words[0]), words[0])):
         return "its lines end in CR LF: convert the script with dos2unix"
-    if (sign := next((word for word in words if word in _SHELL_SIGNS and os.fsdecode(word) in log), None)) is not None:
-        return f"no shell runs it, so {shown(sign)} is an argument: write \"sh -c 'COMMAND'\""
+    for word in words:
+        if word in _SHELL_SIGNS and os.fsdecode(word) in log:
+            return f"no shell runs it, so {shown(word)} is an argument: write \"sh -c 'COMMAND'\""
     shipped_names = {path.partition(b"/")[0] for path in shipped}
     for path in map(os.path.normpath, _missing_paths(log)):
         # -files keeps only the last component of a path, so suggest the top directory.

@@ -133,7 +133,13 @@ def listed_paths(lists: Iterable[str]) -> list[str]:
 
     Each is split at commas unless it is an existing path.
     """
-    return [path for text in lists for path in ([text] if os.path.lexists(text) else text.split(",")) if path]
+    paths: list[str] = []
+    for text in lists:
+        if os.path.lexists(text):
+            paths.append(text)
+        else:
+            paths += [path for path in text.split(",") if path]
+    return paths
 
 
 def path_and_name(text: str, *, may_rename: bool = True) -> tuple[str, str]:
