@@ -1,8 +1,9 @@
 /* Finds the maximal runs of a character class in a text, and writes them one per line, in lower case if asked.
  *
- * The Unicode tokenizer (mr_unicode.h) and patterns such as \w+ are rules for this kernel. It works on lanes of about
- * 60 bytes. Vector instructions copy a lane, lower A-Z, and make a bit mask of the ASCII members of the class. A loop
- * then visits only the other characters, and looks each up in a cache. Last, the runs of the mask are copied out.
+ * The Unicode tokenizer (mr_unicode.h) and patterns such as \w+ are rules for this kernel. It works on chunks of about
+ * 60 bytes, called lanes. Vector instructions copy a lane, lowercase A-Z, and compute a bit mask of the ASCII members
+ * of the class. A loop then visits only the non-ASCII characters, and looks each up in a cache. Finally, the runs of
+ * the mask are copied out.
  *
  * A lane ends early at a character whose lower case has another length, so offsets within a lane never shift. Like
  * Python's "surrogateescape", the kernel reads a byte that begins no valid sequence as U+DC00 plus its value.
@@ -14,7 +15,7 @@
 #include "base/mr_dispatch.h"
 
 #define MR_RUNS_PLANE 65536 /* code points of a plane of Unicode */
-#define MR_RUNS_SLACK 80    /* bytes that may be written behind the output */
+#define MR_RUNS_SLACK 80    /* bytes that may be overwritten after the end of the output */
 
 /* The description of a character: these flags, plus the code point to write, shifted left by MR_RUNS_POINT_SHIFT. */
 enum {
@@ -25,38 +26,39 @@ enum {
     MR_RUNS_POINT_SHIFT = 5
 };
 
-/* Returns the description of a character, or -1 for an error. Its replacement may have at most half as many bytes more.
- * That of a single byte is ignored. */
+/* Returns the description of a character, or -1 on error. The UTF-8 of its replacement may be at most 50% longer. The
+ * replacement of a single-byte character is ignored. */
 typedef int32_t (*mr_describe_fn)(void *state, uint32_t point);
 
-/* What the kernel has learned about characters. All zero at first; threads may share it. */
+/* A cache of character descriptions. It starts zeroed, and threads may share it. */
 typedef struct {
-    uint8_t two_byte_kinds[0x800]; /* by code point. An overlong sequence finds 0, so it needs no check */
+    uint8_t two_byte_kinds[0x800]; /* by code point; an overlong sequence reads 0, so it needs no check */
     uint8_t three_byte_kinds[MR_RUNS_PLANE];
     uint32_t entries[MR_RUNS_PLANE]; /* descriptions, by the lower 16 bits of the code point */
 } mr_runs_cache;
 
+/* A character class, and the options for writing its runs. */
 typedef struct {
     mr_describe_fn describe;
     void *state;
     mr_runs_cache *cache;
     int is_bytes;        /* each byte is a character; otherwise the text is UTF-8 */
-    int lower;           /* lower A-Z */
+    int lower;           /* lowercase A-Z */
     int has_final_sigma; /* a capital sigma that ends a word is read as U+03C2, as str.lower() does */
     int mark_lines;      /* write each LF of the text too, after the runs before it */
     int is_filtered;     /* whether MR_RUNS_REJECTS and the next two fields apply */
-    size_t length_min;   /* characters of a run that is written; at least 1 */
+    size_t length_min;   /* minimum characters in a run; at least 1 */
     size_t length_max;
 
     /* mr_runs_prepare() sets the rest. */
     uint8_t byte_flags[256];
-    uint8_t bitmaps[2][32]; /* of the first two flags; byte b is bit b / 16 % 8 of entry b / 128 * 16 + b % 16 */
+    uint8_t bitmaps[2][32]; /* for MEMBER and REJECTS; byte b is bit b / 16 % 8 of entry b / 128 * 16 + b % 16 */
 } mr_runs_rule;
 
-/* Describes the single bytes. LF is never a member. Returns 0 if `describe` failed. */
+/* Fills the rule's tables for single-byte characters. LF is never a member. Returns 0 if `describe` failed. */
 int mr_runs_prepare(mr_runs_rule *rule);
 
-/* Returns the room that the output for a text may need. */
+/* Returns the output capacity needed for `size` bytes of text. */
 static inline size_t mr_runs_room(size_t size)
 {
     return size + size / 2 + MR_RUNS_SLACK;

@@ -7,7 +7,7 @@
 #endif
 
 #define GROUPS 8
-#define COMMON_SHARE 0.002 /* if more offsets pass the probes, verifying each costs more than the filters */
+#define COMMON_SHARE 0.002 /* if a larger share of offsets passes the probes, filtering beats verifying each */
 
 void mr_sequences_add(mr_sequences *sequences, const uint8_t *sets, size_t positions)
 {
@@ -23,12 +23,13 @@ void mr_sequences_add(mr_sequences *sequences, const uint8_t *sets, size_t posit
 
 /* ---- choosing the probes ---- */
 
-static mr_probe probe_of(const mr_sequences *sequences, size_t position)
+/* Builds the nibble tables that show which groups of sequences may accept a byte at a position. */
+static mr_probe build_probe(const mr_sequences *sequences, size_t position)
 {
     mr_probe probe = {.position = position};
     for (unsigned byte = 0; byte < 256; byte++)
         for (uint64_t left = sequences->accepting[position][byte]; left; left &= left - 1) {
-            /* Neighbours share a group: sorted sequences that are alike admit few other bytes together. */
+            /* Neighbours share a group: sorted sequences are similar, which keeps false positives rare. */
             const uint8_t group = (uint8_t)(1u << (size_t)__builtin_ctzll(left) * GROUPS / sequences->count);
             probe.first[byte & 15] |= group;
             probe.second[byte >> 4] |= group;
@@ -36,7 +37,8 @@ static mr_probe probe_of(const mr_sequences *sequences, size_t position)
     return probe;
 }
 
-static mr_probe filter_of(const mr_sequences *sequences, size_t position)
+/* Builds an exact bitmap of the bytes that any sequence accepts at a position. */
+static mr_probe build_filter(const mr_sequences *sequences, size_t position)
 {
     mr_probe filter = {.position = position};
     for (unsigned byte = 0; byte < 256; byte++)
@@ -48,35 +50,40 @@ static mr_probe filter_of(const mr_sequences *sequences, size_t position)
 void mr_sequences_tune(mr_sequences *sequences, mr_string sample)
 {
     size_t occurrences[256], order[MR_SEQUENCE_POSITIONS] = {0};
-    double shares[MR_SEQUENCE_POSITIONS] = {0}; /* of the bytes that a position accepts, for the average sequence */
+    /* Share of the sample that each position accepts, averaged over the sequences. */
+    double shares[MR_SEQUENCE_POSITIONS] = {0};
     for (unsigned byte = 0; byte < 256; byte++)
         occurrences[byte] = 1; /* so that without a sample the smallest sets come first */
-    for (size_t at = 0; at < sample.size; at++)
-        occurrences[sample.at[at]]++;
+    for (size_t i = 0; i < sample.size; i++)
+        occurrences[sample.at[i]]++;
+    /* Order the positions by ascending share, with an insertion sort. */
     const size_t positions = sequences->shared_positions;
     for (size_t position = 0; position < positions; position++) {
-        size_t accepted = 0, place = position;
+        size_t accepted = 0, slot = position;
         for (unsigned byte = 0; byte < 256; byte++)
             if (sequences->accepting[position][byte])
                 accepted += occurrences[byte] * (size_t)__builtin_popcountll(sequences->accepting[position][byte]);
         shares[position] = (double)accepted / (double)((sample.size + 256) * sequences->count);
-        for (; place && shares[order[place - 1]] > shares[position]; place--)
-            order[place] = order[place - 1];
-        order[place] = position;
+        for (; slot && shares[order[slot - 1]] > shares[position]; slot--)
+            order[slot] = order[slot - 1];
+        order[slot] = position;
     }
+    /* Probe the rarest positions, and estimate the share of offsets that pass all probes. */
     double passing_share = (double)sequences->count;
     for (size_t rank = 0; rank < MR_SEQUENCE_PROBES; rank++) {
-        sequences->probes[rank] = probe_of(sequences, order[rank < positions ? rank : 0]);
+        sequences->probes[rank] = build_probe(sequences, order[rank < positions ? rank : 0]);
         passing_share *= rank < positions ? shares[order[rank]] : 1;
     }
-    /* The probed positions are filtered again, because two halves cannot express a set such as [^,]. */
+    /* The probed positions are filtered too, because separate nibble tests cannot express a set such as [^,]. */
     sequences->filter_count = 0;
     for (size_t rank = 0; passing_share > COMMON_SHARE && rank < positions && shares[order[rank]] < 1; rank++)
-        sequences->filters[sequences->filter_count++] = filter_of(sequences, order[rank]);
+        sequences->filters[sequences->filter_count++] = build_filter(sequences, order[rank]);
 }
 
 /* ---- searching ---- */
 
+/* Returns whether any sequence matches at `start`, and sets *match to the shortest or, with `is_longest`, the longest
+ * match. `alive` has one bit for each sequence that still matches. */
 static inline int matches_at(const mr_sequences *sequences, mr_string text, size_t start, int is_longest,
                              mr_match *match)
 {
@@ -95,12 +102,12 @@ static inline int matches_at(const mr_sequences *sequences, mr_string text, size
 
 #if defined(__x86_64__)
 
-MR_TARGET_AVX2 static inline __m256i table_of(const uint8_t *entries)
+MR_TARGET_AVX2 static inline __m256i broadcast_table(const uint8_t *entries)
 {
     return _mm256_broadcastsi128_si256(_mm_loadu_si128((const __m128i *)entries));
 }
 
-MR_TARGET_AVX2 static inline __m256i high_halves(__m256i bytes)
+MR_TARGET_AVX2 static inline __m256i high_nibbles(__m256i bytes)
 {
     return _mm256_and_si256(_mm256_srli_epi16(bytes, 4), _mm256_set1_epi8(15));
 }
@@ -110,14 +117,14 @@ MR_TARGET_AVX2 static inline uint32_t nonzero_bytes(__m256i bytes)
     return ~(uint32_t)_mm256_movemask_epi8(_mm256_cmpeq_epi8(bytes, _mm256_setzero_si256()));
 }
 
-/* Returns a bit for each of 32 bytes that is in the set of a filter. A shuffle gives 0 for an index from 128 on. */
-MR_TARGET_AVX2 static inline uint32_t filtered(const mr_probe *filter, const uint8_t *at)
+/* Returns a mask of the 32 offsets whose byte is in a filter's set. A shuffle yields 0 for an index of 128 or more. */
+MR_TARGET_AVX2 static inline uint32_t apply_filter(const mr_probe *filter, const uint8_t *text)
 {
-    const __m256i bytes = _mm256_loadu_si256((const __m256i *)(at + filter->position));
+    const __m256i bytes = _mm256_loadu_si256((const __m256i *)(text + filter->position));
     const __m256i flipped = _mm256_xor_si256(bytes, _mm256_set1_epi8(-128));
-    const __m256i rows = _mm256_or_si256(_mm256_shuffle_epi8(table_of(filter->first), bytes),
-                                         _mm256_shuffle_epi8(table_of(filter->second), flipped));
-    const __m256i bits = _mm256_shuffle_epi8(_mm256_set1_epi64x((long long)0x8040201008040201), high_halves(bytes));
+    const __m256i rows = _mm256_or_si256(_mm256_shuffle_epi8(broadcast_table(filter->first), bytes),
+                                         _mm256_shuffle_epi8(broadcast_table(filter->second), flipped));
+    const __m256i bits = _mm256_shuffle_epi8(_mm256_set1_epi64x((long long)0x8040201008040201), high_nibbles(bytes));
     return nonzero_bytes(_mm256_and_si256(rows, bits));
 }
 
@@ -127,11 +134,11 @@ MR_TARGET_AVX2 int mr_sequences_probe_avx2(const mr_sequences *sequences, mr_str
     __m256i by_low[MR_SEQUENCE_PROBES], by_high[MR_SEQUENCE_PROBES];
     size_t positions[MR_SEQUENCE_PROBES];
     for (size_t i = 0; i < MR_SEQUENCE_PROBES; i++) {
-        by_low[i] = table_of(sequences->probes[i].first);
-        by_high[i] = table_of(sequences->probes[i].second);
+        by_low[i] = broadcast_table(sequences->probes[i].first);
+        by_high[i] = broadcast_table(sequences->probes[i].second);
         positions[i] = sequences->probes[i].position;
     }
-    const size_t reach = sequences->shared_positions + 30; /* from an offset to the end of its last vector */
+    const size_t reach = sequences->shared_positions + 30; /* bytes from `base` to the end of the last vector loaded */
     size_t base = *from;
     for (; base + reach <= text.size; base += 32) {
         const uint8_t *before = text.at + base - 1;
@@ -139,15 +146,15 @@ MR_TARGET_AVX2 int mr_sequences_probe_avx2(const mr_sequences *sequences, mr_str
         __m256i groups = _mm256_set1_epi8(-1);
         for (size_t i = 0; i < MR_SEQUENCE_PROBES; i++) {
             const __m256i bytes = _mm256_loadu_si256((const __m256i *)(before + positions[i]));
-            const __m256i low_halves = _mm256_and_si256(bytes, _mm256_set1_epi8(15));
-            groups = _mm256_and_si256(groups, _mm256_and_si256(_mm256_shuffle_epi8(by_low[i], low_halves),
-                                                               _mm256_shuffle_epi8(by_high[i], high_halves(bytes))));
+            const __m256i low_nibbles = _mm256_and_si256(bytes, _mm256_set1_epi8(15));
+            groups = _mm256_and_si256(groups, _mm256_and_si256(_mm256_shuffle_epi8(by_low[i], low_nibbles),
+                                                               _mm256_shuffle_epi8(by_high[i], high_nibbles(bytes))));
         }
         uint32_t candidates = nonzero_bytes(groups);
         if (!candidates)
             continue;
         for (size_t i = 0; i < sequences->filter_count; i++) {
-            candidates &= filtered(&sequences->filters[i], before);
+            candidates &= apply_filter(&sequences->filters[i], before);
             if (i % 8 == 7 && !candidates) /* a test after each filter would be mispredicted */
                 break;
         }
@@ -164,10 +171,11 @@ MR_TARGET_AVX2 int mr_sequences_probe_avx2(const mr_sequences *sequences, mr_str
 int mr_sequences_find(const void *tables, mr_string text, size_t from, int is_longest, mr_match *match)
 {
     const mr_sequences *sequences = tables;
-    if (!from && matches_at(sequences, text, from++, is_longest, match)) /* no byte before it can be loaded */
+    if (!from && matches_at(sequences, text, from++, is_longest, match)) /* a probe would read before offset 0 */
         return 1;
     if (sequences->probe && sequences->probe(sequences, text, &from, is_longest, match))
         return 1;
+    /* Scalar search of the remaining offsets, with the two rarest positions as a prefilter. */
     const size_t rarest = sequences->probes[0].position, second = sequences->probes[1].position;
     for (; from <= text.size; from++) {
         const uint64_t alive = sequences->accepting[rarest][mr_finder_byte(text, from + rarest - 1)] &

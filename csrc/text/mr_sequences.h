@@ -3,11 +3,11 @@
  * A sequence that matches n bytes has n + 2 positions. The first and the last are conditions on the bytes around the
  * match, which express ^, $, \< and the like.
  *
- * A table has, for each position and byte, a bit for each sequence that accepts it, so one pass verifies all sequences
- * at an offset. Probes choose the offsets: the three positions whose sets are rarest in a sample of the text are tested
- * for 32 offsets at once, by a table lookup for each half of a byte. The eight bits of an entry tell groups of
- * sequences apart, as in the Teddy matcher of Hyperscan. If even these sets are common, the other positions are tested
- * in vectors too. The time is at most MR_SEQUENCE_POSITIONS steps for each byte.
+ * For each position and byte value, a table has one bit per sequence that accepts it, so one pass verifies all
+ * sequences at an offset. Probes select the candidate offsets: the three positions whose sets are rarest in a sample of
+ * the text are tested for 32 offsets at once, with one table lookup per nibble. The eight bits of a table entry stand
+ * for groups of sequences, as in Hyperscan's Teddy matcher. If even these sets are common, filters test the other
+ * positions with vectors too. The search takes at most MR_SEQUENCE_POSITIONS steps per byte.
  */
 #ifndef MR_SEQUENCES_H
 #define MR_SEQUENCES_H
@@ -19,7 +19,7 @@
 #define MR_SEQUENCE_POSITIONS 130
 #define MR_SEQUENCE_PROBES 3
 
-/* Two tables that a vector instruction indexes by four bits of a byte. */
+/* Two nibble-indexed shuffle tables that test the byte at one position of the sequences. */
 typedef struct {
     size_t position;
     uint8_t first[16], second[16];
@@ -27,30 +27,30 @@ typedef struct {
 
 typedef struct mr_sequences mr_sequences;
 
-/* Tests the offsets from *from on, which is not 0, as far as whole vectors fit. Returns as mr_finder does. If there is
- * no match, *from is the first offset that it has not tested. */
+/* Searches from offset *from (at least 1) for as long as whole vectors fit. Returns whether there is a match, like
+ * mr_finder.find. If there is none, sets *from to the first untested offset. */
 typedef int (*mr_probe_fn)(const mr_sequences *sequences, mr_string text, size_t *from, int is_longest,
                            mr_match *match);
 
 /* Zeroed memory is an empty set of sequences. */
 struct mr_sequences {
-    mr_probe_fn probe; /* NULL: no vectors */
+    mr_probe_fn probe; /* NULL if there is no vector implementation */
     size_t count;
-    size_t shared_positions; /* of the shortest sequence; only these can be probed */
+    size_t shared_positions; /* positions in the shortest sequence; only these can be probed */
     size_t filter_count;
-    mr_probe probes[MR_SEQUENCE_PROBES];     /* the groups that accept the low half of a byte, and the high half */
-    mr_probe filters[MR_SEQUENCE_POSITIONS]; /* by the low half, a bit for each high half: 0 to 7, and 8 to 15 */
-    uint64_t ending[MR_SEQUENCE_POSITIONS];  /* the sequences whose last position this is */
+    mr_probe probes[MR_SEQUENCE_PROBES];     /* the groups that accept each low nibble, and each high nibble */
+    mr_probe filters[MR_SEQUENCE_POSITIONS]; /* by low nibble, a bit per high nibble: 0 to 7, and 8 to 15 */
+    uint64_t ending[MR_SEQUENCE_POSITIONS];  /* by position, the sequences that end there */
     uint64_t accepting[MR_SEQUENCE_POSITIONS][256];
 };
 
 /* Adds a sequence of 2 to MR_SEQUENCE_POSITIONS sets. Only the first and the last may have LF. */
 void mr_sequences_add(mr_sequences *sequences, const uint8_t *sets, size_t positions);
 
-/* Chooses the probes for text like a sample, which may be empty. It must be called before the first search. */
+/* Chooses the probes from a sample of the text, which may be empty. Must be called before the first search. */
 void mr_sequences_tune(mr_sequences *sequences, mr_string sample);
 
-/* See mr_finder. */
+/* Finds the next match of any sequence in an mr_sequences; implements mr_finder.find. */
 int mr_sequences_find(const void *sequences, mr_string text, size_t from, int is_longest, mr_match *match);
 
 mr_probe_fn mr_dispatch_probe(const mr_dispatch *path); /* in mr_dispatch.c */

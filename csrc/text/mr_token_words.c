@@ -2,30 +2,31 @@
 #include "base/mr_cpu.h"
 #include "base/mr_key.h"
 
-/* Continues at token `first`, before which `shorts` tokens were short. Returns the number of all short ones. */
-static inline size_t divide_from(const uint8_t *text, const uint16_t *start, const uint16_t *end, size_t first,
-                                 size_t n, size_t shorts, uint64_t *words, uint16_t *longer)
+/* Splits tokens [first, n) by length: short ones become prefix words, and `longer` gets the indices of the rest.
+ * `short_count` is the number of short tokens before `first`. Returns the total number of short tokens. */
+static inline size_t split_by_length(const uint8_t *text, const uint16_t *start, const uint16_t *end, size_t first,
+                                     size_t n, size_t short_count, uint64_t *words, uint16_t *longer)
 {
-    for (size_t i = first; i < n; i++) { /* each token is written to both arrays, and stays in one */
+    for (size_t i = first; i < n; i++) { /* branch-free: write to both arrays, and advance in only one */
         const size_t len = (size_t)end[i] - start[i];
-        words[shorts] = (mr_load64_be(text + start[i]) & mr_word_masks[len % 8]) + len + 1;
-        longer[i - shorts] = (uint16_t)i;
-        shorts += len <= MR_WORD_BYTES;
+        words[short_count] = (mr_load64_be(text + start[i]) & mr_word_masks[len % 8]) + len + 1;
+        longer[i - short_count] = (uint16_t)i;
+        short_count += len <= MR_WORD_BYTES;
     }
-    return shorts;
+    return short_count;
 }
 
 size_t mr_token_words_scalar(const uint8_t *text, const uint16_t *start, const uint16_t *end, size_t n, uint64_t *words,
                              uint16_t *longer)
 {
-    return divide_from(text, start, end, 0, n, 0, words, longer);
+    return split_by_length(text, start, end, 0, n, 0, words, longer);
 }
 
 #if defined(__x86_64__)
 #include <immintrin.h>
 
-/* Both tables are indexed by a mask of the longer tokens among four. This one has the 32-bit halves of the other
- * tokens' lanes, for a permutation that moves them to the front. */
+/* Indexed by a 4-bit mask of long tokens: the permutation of 32-bit elements that moves the short tokens' words to the
+ * front. */
 static const _Alignas(32) uint32_t short_halves[16][8] = {
     {0, 1, 2, 3, 4, 5, 6, 7},
     {2, 3, 4, 5, 6, 7},
@@ -45,7 +46,7 @@ static const _Alignas(32) uint32_t short_halves[16][8] = {
     {0},
 };
 
-/* The numbers of the set bits, 16 bits for each. */
+/* Indexed by the same mask: the indices of its set bits, packed as 16-bit numbers. */
 static const uint64_t longer_lanes[16] = {
     0x0, 0x0,     0x1,     0x10000,     0x2,     0x20000,     0x20001,     0x200010000,
     0x3, 0x30000, 0x30001, 0x300010000, 0x30002, 0x300020000, 0x300020001, 0x3000200010000,
@@ -68,8 +69,9 @@ MR_TARGET_AVX2 size_t mr_token_words_avx2(const uint8_t *text, const uint16_t *s
     const __m256i byte_swap = _mm256_setr_epi8(7, 6, 5, 4, 3, 2, 1, 0, 15, 14, 13, 12, 11, 10, 9, 8, 7, 6, 5, 4, 3, 2,
                                                1, 0, 15, 14, 13, 12, 11, 10, 9, 8);
     size_t i = 0;
-    size_t longers = 0;
+    size_t long_count = 0;
     for (; i + 4 <= n; i += 4) {
+        /* Build four prefix words: zero the bytes past each token, swap to big-endian, and add length + 1. */
         const __m128i starts = _mm_loadl_epi64((const __m128i *)(start + i));
         const __m128i ends = _mm_loadl_epi64((const __m128i *)(end + i));
         const __m256i lens = _mm256_cvtepu16_epi64(_mm_sub_epi16(ends, starts));
@@ -77,14 +79,15 @@ MR_TARGET_AVX2 size_t mr_token_words_avx2(const uint8_t *text, const uint16_t *s
         const __m256i bytes = _mm256_shuffle_epi8(_mm256_andnot_si256(beyond, load_four(text, start + i)), byte_swap);
         const __m256i four_words = _mm256_or_si256(bytes, _mm256_sub_epi64(lens, minus_one));
 
+        /* Append the short tokens' words and the long tokens' indices. */
         const __m256i is_longer = _mm256_cmpgt_epi64(lens, _mm256_set1_epi64x(MR_WORD_BYTES));
         const unsigned mask = (unsigned)_mm256_movemask_pd(_mm256_castsi256_pd(is_longer));
         const __m256i to_front = _mm256_load_si256((const __m256i *)short_halves[mask]);
-        _mm256_storeu_si256((__m256i *)(words + i - longers), _mm256_permutevar8x32_epi32(four_words, to_front));
+        _mm256_storeu_si256((__m256i *)(words + i - long_count), _mm256_permutevar8x32_epi32(four_words, to_front));
         const uint64_t indices = longer_lanes[mask] + i * 0x0001000100010001u;
-        memcpy(longer + longers, &indices, sizeof indices);
-        longers += (size_t)_mm_popcnt_u32(mask);
+        memcpy(longer + long_count, &indices, sizeof indices);
+        long_count += (size_t)_mm_popcnt_u32(mask);
     }
-    return divide_from(text, start, end, i, n, i - longers, words, longer);
+    return split_by_length(text, start, end, i, n, i - long_count, words, longer);
 }
 #endif
