@@ -339,7 +339,11 @@ mr_status mr_ngrams_expand(mr_tokenize_fn tokenize, const uint8_t *text, size_t 
     if (status == MR_OK)
         status = expand_end(to, &open_token, final);
 
-    const uint8_t *next = to->head < to->n ? to->queue[to->head].text : open_token ? open_token : to->limit;
+    const uint8_t *next = to->limit;
+    if (to->head < to->n)
+        next = to->queue[to->head].text;
+    else if (open_token)
+        next = open_token;
     *consumed = (size_t)(next - text);
     *written = to->written;
     *needed = to->needed;

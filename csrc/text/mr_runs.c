@@ -83,9 +83,11 @@ static uint32_t entry_of(const mr_runs_rule *rule, uint32_t point)
      * multi-byte sequence decodes to them. */
     if (replacement_of(entry) == point && tag == 1 && point >= 0x80 && (point & 0xF800) != 0xD800) {
         uint8_t *kinds = point < 0x800 ? rule->cache->two_byte_kinds : rule->cache->three_byte_kinds;
-        const uint8_t kind = entry & MR_RUNS_REJECTS  ? KIND_REJECTING
-                             : entry & MR_RUNS_MEMBER ? KIND_MEMBER
-                                                      : KIND_SEPARATOR;
+        uint8_t kind = KIND_SEPARATOR;
+        if (entry & MR_RUNS_REJECTS)
+            kind = KIND_REJECTING;
+        else if (entry & MR_RUNS_MEMBER)
+            kind = KIND_MEMBER;
         __atomic_store_n(&kinds[point], kind, __ATOMIC_RELAXED);
     }
     return entry;

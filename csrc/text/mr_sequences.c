@@ -6,7 +6,7 @@
 #include <immintrin.h>
 #endif
 
-#define GROUPS 8
+#define GROUPS 8           /* one per bit of a probe's table entry */
 #define COMMON_SHARE 0.002 /* if a larger share of offsets passes the probes, filtering beats verifying each */
 
 void mr_sequences_add(mr_sequences *sequences, const uint8_t *sets, size_t positions)

@@ -15,9 +15,9 @@
 #include "base/mr_dispatch.h"
 #include "text/mr_finder.h"
 
-#define MR_SEQUENCES_MAX 64
-#define MR_SEQUENCE_POSITIONS 130
-#define MR_SEQUENCE_PROBES 3
+#define MR_SEQUENCES_MAX 64       /* one bit per sequence in a uint64_t */
+#define MR_SEQUENCE_POSITIONS 130 /* 128 bytes of a match, and one byte on each side */
+#define MR_SEQUENCE_PROBES 3      /* positions that are tested at every offset */
 
 /* Two nibble-indexed shuffle tables that test the byte at one position of the sequences. */
 typedef struct {
