@@ -1,38 +1,42 @@
-/* The plain variants, 8 bytes at a time in one register, and the functions that need no variant. */
+/* The scalar tokenizers, which process 8 bytes per 64-bit word, and the helpers shared by all instruction sets. */
 #define MR_TARGET
 #include "text/mr_tokenize_impl.h"
 
-#define EACH(byte) (0x0101010101010101ull * (byte)) /* the same byte in all eight */
-#define TOP EACH(0x80)
+#define REPEAT_BYTE(byte) (0x0101010101010101ull * (byte)) /* a word with `byte` in all eight positions */
+#define TOP_BITS REPEAT_BYTE(0x80)
 
-/* The top bit of each byte says whether the byte of `low`, which must be below 0x80, is >= bound. */
+/* Sets the top bit of each byte that is >= bound. All bytes of `low` must be below 0x80. */
 MR_INLINE uint64_t at_least(uint64_t low, uint64_t bound)
 {
-    return low + EACH(0x80 - bound);
+    return low + REPEAT_BYTE(0x80 - bound);
 }
+/* Sets the top bit of each byte that is in [first, last]. All bytes of `low` must be below 0x80. */
 MR_INLINE uint64_t between(uint64_t low, uint64_t first, uint64_t last)
 {
     return at_least(low, first) & ~at_least(low, last + 1);
 }
 
+/* Returns a word with the top bit set in each byte that is not whitespace. */
 MR_INLINE uint64_t word_whitespace(uint64_t word)
 {
-    uint64_t low = word & ~TOP;
-    uint64_t separator = between(low, '\t', '\r') | ~at_least(low ^ EACH(' '), 1);
+    uint64_t low = word & ~TOP_BITS;
+    uint64_t separator = between(low, '\t', '\r') | ~at_least(low ^ REPEAT_BYTE(' '), 1);
     return word | ~separator;
 }
 
+/* Returns a word with the top bit set in each byte that is in [A-Za-z0-9_]. */
 MR_INLINE uint64_t word_ascii(uint64_t word)
 {
-    uint64_t low = word & ~TOP;
-    uint64_t letter = between(low | EACH(0x20), 'a', 'z'); /* folds case: A-Z become a-z */
-    uint64_t underscore = ~at_least(low ^ EACH('_'), 1);
+    uint64_t low = word & ~TOP_BITS;
+    uint64_t letter = between(low | REPEAT_BYTE(0x20), 'a', 'z'); /* folds case: A-Z become a-z */
+    uint64_t underscore = ~at_least(low ^ REPEAT_BYTE('_'), 1);
     return (letter | between(low, '0', '9') | underscore) & ~word;
 }
 
+/* Returns a word with the top bit set in each byte that is not LF. */
 MR_INLINE uint64_t word_lines(uint64_t word)
 {
-    return at_least((word & ~TOP) ^ EACH('\n'), 1) | word;
+    return at_least((word & ~TOP_BITS) ^ REPEAT_BYTE('\n'), 1) | word;
 }
 
 MR_INLINE uint64_t load_word(const uint8_t *from)
@@ -49,9 +53,10 @@ MR_INLINE uint64_t load_word(const uint8_t *from)
  * nothing carries. */
 MR_INLINE uint64_t gather_top(uint64_t word)
 {
-    return ((word & TOP) >> 7) * 0x0102040810204080ull >> 56;
+    return ((word & TOP_BITS) >> 7) * 0x0102040810204080ull >> 56;
 }
 
+/* Returns one bit for each of 64 bytes, set if the byte is not whitespace. */
 MR_INLINE uint64_t mask_whitespace(const uint8_t *lane)
 {
     uint64_t mask = 0;
@@ -60,6 +65,7 @@ MR_INLINE uint64_t mask_whitespace(const uint8_t *lane)
     return mask;
 }
 
+/* Returns one bit for each of 64 bytes, set if the byte is in [A-Za-z0-9_]. */
 MR_INLINE uint64_t mask_ascii(const uint8_t *lane)
 {
     uint64_t mask = 0;
@@ -68,6 +74,7 @@ MR_INLINE uint64_t mask_ascii(const uint8_t *lane)
     return mask;
 }
 
+/* Returns one bit for each of 64 bytes, set if the byte is not LF. */
 MR_INLINE uint64_t mask_lines(const uint8_t *lane)
 {
     uint64_t mask = 0;
@@ -76,7 +83,8 @@ MR_INLINE uint64_t mask_lines(const uint8_t *lane)
     return mask;
 }
 
-/* The baseline has no instruction that counts bits, so this loop counts while it writes. */
+/* Writes base + i for each set bit i, and returns their number. The loop counts them itself, because the baseline
+ * instruction set has no popcount. */
 MR_INLINE uint32_t write_indices(uint16_t *out, uint64_t bits, uint32_t base)
 {
     uint32_t written = 0;
@@ -115,11 +123,11 @@ size_t mr_tokenize_skip(mr_tokenize_fn tokenize, const uint8_t *text, size_t len
     mr_token_block block;
     /* Most tokens end within a lane, so the steps grow from one lane to a whole block. */
     size_t step = MR_LANE;
-    for (size_t at = 0; at < len; at += step, step = step < MR_TOKEN_BLOCK ? step * 2 : step) {
+    for (size_t pos = 0; pos < len; pos += step, step = step < MR_TOKEN_BLOCK ? step * 2 : step) {
         block.inside = 1;
-        tokenize(text + at, step < len - at ? step : len - at, &block);
+        tokenize(text + pos, step < len - pos ? step : len - pos, &block);
         if (block.ends)
-            return at + block.end[0];
+            return pos + block.end[0];
     }
     return len;
 }

@@ -22,7 +22,7 @@
 #include <stdint.h>
 
 #define MR_TOKEN_BLOCK 4096 /* bytes; the index arrays of one block stay in the L1 cache */
-#define MR_TOKEN_SLACK 64   /* a kernel may write so many entries past the last one */
+#define MR_TOKEN_SLACK 64   /* a kernel may write this many entries past the last valid index */
 
 typedef enum {
     MR_TOKENIZER_WHITESPACE = 0,
@@ -40,11 +40,13 @@ typedef struct {
     uint16_t end[MR_TOKEN_BLOCK + MR_TOKEN_SLACK];   /* index after the last byte of each token */
 } mr_token_block;
 
-/* Finds the token borders of text[0, len), len <= MR_TOKEN_BLOCK. A token that reaches the last byte of the block has
- * no end in this block. It ends at index 0 of the next block if that begins with a separator, or where the caller
- * says that the text ends. If `inside` was 1 on entry, the first end belongs to the token that began earlier. Indices
- * ascend. A line begins at the byte after an LF; if the LF is the last byte of the block, the line begins in the next
- * block. */
+/* Finds the token boundaries in text[0, len), len <= MR_TOKEN_BLOCK, in ascending order.
+ *
+ * A token that reaches the last byte of the block has no end in this block. It ends in a later block (at index 0 if
+ * that begins with a separator), or the caller ends it at the end of the text. If `inside` is 1 on entry, the first end
+ * belongs to a token that began earlier. A line begins at the byte after an LF; if the LF is the last byte of the
+ * block, the line begins in the next block.
+ */
 typedef void (*mr_tokenize_fn)(const uint8_t *text, size_t len, mr_token_block *block);
 
 void mr_tokenize_whitespace_scalar(const uint8_t *text, size_t len, mr_token_block *block);
@@ -63,7 +65,7 @@ void mr_tokenize_ascii_avx512(const uint8_t *text, size_t len, mr_token_block *b
 void mr_tokenize_lines_avx512(const uint8_t *text, size_t len, mr_token_block *block);
 #endif
 
-/* Whether this byte is part of a token. */
+/* Returns whether a byte is a token byte, as opposed to a separator. */
 int mr_tokenize_is_token(mr_tokenizer tokenizer, uint8_t byte);
 
 /* Returns the index of the first separator in text[0, len), or len. The separator of a line belongs to the line: the

@@ -1,4 +1,4 @@
-/* AVX2: two registers of 32 bytes per lane; a table has the indices of a mask's bits. */
+/* The AVX2 tokenizers: two 32-byte registers per lane, and a lookup table for the indices of a mask's bits. */
 #include "base/mr_cpu.h"
 #if defined(__x86_64__)
 #define MR_TARGET MR_TARGET_AVX2
@@ -6,14 +6,18 @@
 
 #include "text/mr_tokenize_impl.h"
 
+/* Combines the top bits of the bytes of two registers into a 64-bit mask. */
 MR_INLINE uint64_t lane_join(__m256i low, __m256i high)
 {
     return (uint32_t)_mm256_movemask_epi8(low) | (uint64_t)(uint32_t)_mm256_movemask_epi8(high) << 32;
 }
 
-/* A byte is a separator if the table's entry for its low four bits is the byte itself. This works because the six
- * separators differ in these bits. Bytes from 0x80 on look up 0, and the byte 0 looks up ' ', so no other byte equals
- * its entry. */
+/* Returns 0xFF in each whitespace byte.
+ *
+ * A byte is whitespace if the table's entry for its low nibble equals the byte. This works because the six whitespace
+ * bytes have different low nibbles. Bytes of 0x80 and above look up 0, and the byte 0 looks up ' ', so no other byte
+ * equals its entry.
+ */
 MR_INLINE __m256i separators(__m256i bytes)
 {
     const __m256i table = _mm256_setr_epi8(' ', 0, 0, 0, 0, 0, 0, 0, 0, 9, 10, 11, 12, 13, 0, 0, ' ', 0, 0, 0, 0, 0, 0,
@@ -21,6 +25,7 @@ MR_INLINE __m256i separators(__m256i bytes)
     return _mm256_cmpeq_epi8(_mm256_shuffle_epi8(table, bytes), bytes);
 }
 
+/* Returns one bit for each of 64 bytes, set if the byte is not whitespace. */
 MR_INLINE uint64_t mask_whitespace(const uint8_t *lane)
 {
     __m256i low = _mm256_loadu_si256((const __m256i *)lane);
@@ -28,10 +33,12 @@ MR_INLINE uint64_t mask_whitespace(const uint8_t *lane)
     return ~lane_join(separators(low), separators(high));
 }
 
-/* Each class of token bytes has a bit: 1 for digits (3_), 2 for letters (4_ 6_), 4 for letters (5_ 7_), 8 for the
- * underscore (5_). The high four bits select the classes, and a byte is a token byte if its low four bits are in one
- * of them. */
-MR_INLINE __m256i not_ascii(__m256i bytes)
+/* Returns 0xFF in each byte that is not in [A-Za-z0-9_].
+ *
+ * Each class of token bytes has a bit: 1 for digits (0x3_), 2 for letters (0x4_, 0x6_), 4 for letters (0x5_, 0x7_), and
+ * 8 for the underscore (0x5_). A byte is a token byte if its high and low nibble have a class in common.
+ */
+MR_INLINE __m256i non_word_bytes(__m256i bytes)
 {
     const __m256i by_low = _mm256_setr_epi8(5, 7, 7, 7, 7, 7, 7, 7, 7, 7, 6, 2, 2, 2, 2, 10, 5, 7, 7, 7, 7, 7, 7, 7, 7,
                                             7, 6, 2, 2, 2, 2, 10);
@@ -42,13 +49,15 @@ MR_INLINE __m256i not_ascii(__m256i bytes)
     return _mm256_cmpeq_epi8(classes, _mm256_setzero_si256());
 }
 
+/* Returns one bit for each of 64 bytes, set if the byte is in [A-Za-z0-9_]. */
 MR_INLINE uint64_t mask_ascii(const uint8_t *lane)
 {
     __m256i low = _mm256_loadu_si256((const __m256i *)lane);
     __m256i high = _mm256_loadu_si256((const __m256i *)(lane + 32));
-    return ~lane_join(not_ascii(low), not_ascii(high));
+    return ~lane_join(non_word_bytes(low), non_word_bytes(high));
 }
 
+/* Returns one bit for each of 64 bytes, set if the byte is not LF. */
 MR_INLINE uint64_t mask_lines(const uint8_t *lane)
 {
     const __m256i newline = _mm256_set1_epi8('\n');
@@ -57,7 +66,7 @@ MR_INLINE uint64_t mask_lines(const uint8_t *lane)
     return ~lane_join(_mm256_cmpeq_epi8(low, newline), _mm256_cmpeq_epi8(high, newline));
 }
 
-/* The lowest byte of nth_bits[b] is the index of the first set bit of b, the next one that of the second, and so on. */
+/* Byte k of nth_bits[b] is the index of the k-th set bit of b, both counted from the lowest. */
 static const uint64_t nth_bits[256] = {
     0x0,
     0x0,
@@ -317,10 +326,13 @@ static const uint64_t nth_bits[256] = {
     0x706050403020100,
 };
 
-/* Looks up the indices of eight bits at a time (Lemire, "Iterating over set bits quickly (SIMD edition)", 2018). It
- * writes eight, of which the next ones overwrite those that are too many. So there is no branch. `first` has the index
- * of the lowest bit in each element, and advances by a lane. Returns the end of the indices. */
-MR_INLINE uint16_t *write_borders(uint16_t *out, uint64_t bits, __m128i *first)
+/* Writes the indices of the set bits of a mask, and returns the end of the output. Each element of *first holds the
+ * index of bit 0, and is advanced by 64.
+ *
+ * It looks up eight bits at a time (Lemire, "Iterating over set bits quickly (SIMD edition)", 2018). To avoid branches,
+ * each step stores eight indices, and the next step overwrites the surplus.
+ */
+MR_INLINE uint16_t *write_bit_indices(uint16_t *out, uint64_t bits, __m128i *first)
 {
     for (int i = 0; i < 8; i++, bits >>= 8) {
         __m128i indices = _mm_cvtepu8_epi16(_mm_loadl_epi64((const __m128i *)&nth_bits[bits & 255]));
@@ -331,41 +343,41 @@ MR_INLINE uint16_t *write_borders(uint16_t *out, uint64_t bits, __m128i *first)
     return out;
 }
 
-/* Copies borders[0], borders[2], ... to `even`, and the others to `odd`, 32 borders at a time. Either may be `borders`
- * itself, because the stores stay behind the loads. */
-MR_INLINE void deinterleave(const uint16_t *borders, size_t count, uint16_t *even, uint16_t *odd)
+/* Copies the even-indexed boundaries to `even` and the others to `odd`, 32 at a time. Either output may be `boundaries`
+ * itself, because the stores never overtake the loads. */
+MR_INLINE void deinterleave(const uint16_t *boundaries, size_t count, uint16_t *even, uint16_t *odd)
 {
     const __m256i low_half = _mm256_set1_epi32(0xFFFF);
     for (size_t i = 0; 2 * i < count; i += 16) {
-        const __m256i front = _mm256_loadu_si256((const __m256i *)(borders + 2 * i));
-        const __m256i back = _mm256_loadu_si256((const __m256i *)(borders + 2 * i + 16));
+        const __m256i front = _mm256_loadu_si256((const __m256i *)(boundaries + 2 * i));
+        const __m256i back = _mm256_loadu_si256((const __m256i *)(boundaries + 2 * i + 16));
         const __m256i evens = _mm256_packus_epi32(_mm256_and_si256(front, low_half), _mm256_and_si256(back, low_half));
         const __m256i odds = _mm256_packus_epi32(_mm256_srli_epi32(front, 16), _mm256_srli_epi32(back, 16));
-        /* Packing works within 128-bit halves, so the middle quarters have to change places. */
+        /* Packing works within 128-bit halves, so the middle quarters must be swapped. */
         _mm256_storeu_si256((__m256i *)(even + i), _mm256_permute4x64_epi64(evens, 0xD8));
         _mm256_storeu_si256((__m256i *)(odd + i), _mm256_permute4x64_epi64(odds, 0xD8));
     }
 }
 
-/* Does what lanes_scan() does, for tokens that cannot be empty. Their starts and ends alternate, so one list of all
- * borders is written and then divided, which takes half as many lookups. */
+/* Finds the token boundaries in a block, for tokens that cannot be empty. Their starts and ends alternate, so it writes
+ * one list and then deinterleaves it, which takes half as many lookups as lanes_scan(). */
 MR_INLINE void scan_words(const uint8_t *text, size_t len, mr_token_block *into, lane_mask_fn mask)
 {
     const uint32_t was_inside = into->inside & 1;
     uint64_t inside = was_inside;
     uint16_t *out = into->start;
     __m128i first = _mm_setzero_si128();
-    size_t at = 0;
-    for (; len - at >= MR_LANE; at += MR_LANE) {
-        __builtin_prefetch(text + at + 1024); /* the processor's own prefetching stops at the end of a page */
-        const uint64_t token = mask(text + at);
-        out = write_borders(out, token ^ (token << 1 | inside), &first);
+    size_t pos = 0;
+    for (; len - pos >= MR_LANE; pos += MR_LANE) {
+        __builtin_prefetch(text + pos + 1024); /* the processor's own prefetching stops at the end of a page */
+        const uint64_t token = mask(text + pos);
+        out = write_bit_indices(out, token ^ (token << 1 | inside), &first);
         inside = token >> 63;
     }
-    if (at < len) {
-        const size_t rest = len - at;
-        const uint64_t token = mask_of_rest(text + at, rest, mask);
-        out = write_borders(out, _bzhi_u64(token ^ (token << 1 | inside), (unsigned)rest), &first);
+    if (pos < len) {
+        const size_t rest = len - pos;
+        const uint64_t token = mask_of_rest(text + pos, rest, mask);
+        out = write_bit_indices(out, _bzhi_u64(token ^ (token << 1 | inside), (unsigned)rest), &first);
         inside = token >> (rest - 1) & 1;
     }
     const uint32_t count = (uint32_t)(out - into->start);
@@ -385,28 +397,30 @@ MR_TARGET void mr_tokenize_ascii_avx2(const uint8_t *text, size_t len, mr_token_
     scan_words(text, len, block, mask_ascii);
 }
 
-/* Finds only the ends of the lines, because the next line starts one byte later. */
+/* Finds the line boundaries in a block. Scans only for the ends, because each next line starts one byte later. */
 MR_TARGET void mr_tokenize_lines_avx2(const uint8_t *text, size_t len, mr_token_block *block)
 {
     uint16_t *out = block->end;
     __m128i first = _mm_setzero_si128();
-    size_t at = 0;
-    for (; len - at >= MR_LANE; at += MR_LANE) {
-        __builtin_prefetch(text + at + 1024);
-        uint64_t newlines = ~mask_lines(text + at);
+    size_t pos = 0;
+    for (; len - pos >= MR_LANE; pos += MR_LANE) {
+        __builtin_prefetch(text + pos + 1024);
+        uint64_t newlines = ~mask_lines(text + pos);
         const size_t count = (size_t)_mm_popcnt_u64(newlines);
-        /* Four bit scans cost less than the table. Testing the average first keeps the branch predictable. */
-        if (24 * (size_t)(out - block->end) > at || count > 4) {
-            out = write_borders(out, newlines, &first);
+        /* For long lines, four bit scans cost less than the table. Testing the average line length first keeps the
+         * branch predictable. */
+        if (24 * (size_t)(out - block->end) > pos || count > 4) {
+            out = write_bit_indices(out, newlines, &first);
             continue;
         }
         for (int i = 0; i < 4; i++, newlines = _blsr_u64(newlines))
-            out[i] = (uint16_t)(at + _tzcnt_u64(newlines));
+            out[i] = (uint16_t)(pos + _tzcnt_u64(newlines));
         out += count;
         first = _mm_add_epi16(first, _mm_set1_epi16(MR_LANE));
     }
-    if (at < len)
-        out = write_borders(out, ~mask_of_rest(text + at, len - at, mask_lines), &first);
+    if (pos < len)
+        out = write_bit_indices(out, ~mask_of_rest(text + pos, len - pos, mask_lines), &first);
+    /* Derive the starts from the ends. */
     const size_t ends = (size_t)(out - block->end);
     const size_t begins_line = !(block->inside & 1);
     block->start[0] = 0;

@@ -6,7 +6,7 @@
 
 #include "text/mr_tokenize_impl.h"
 
-/* These two functions classify bytes as in mr_tokenize_avx2.c, but 64 at a time. */
+/* Returns one bit for each of 64 bytes, set if it is not whitespace. mr_tokenize_avx2.c explains the table. */
 MR_INLINE uint64_t mask_whitespace(const uint8_t *lane)
 {
     const __m512i table = _mm512_broadcast_i32x4(_mm_setr_epi8(' ', 0, 0, 0, 0, 0, 0, 0, 0, 9, 10, 11, 12, 13, 0, 0));
@@ -14,6 +14,7 @@ MR_INLINE uint64_t mask_whitespace(const uint8_t *lane)
     return _mm512_cmpneq_epi8_mask(_mm512_shuffle_epi8(table, bytes), bytes);
 }
 
+/* Returns one bit for each of 64 bytes, set if it is in [A-Za-z0-9_]. mr_tokenize_avx2.c explains the tables. */
 MR_INLINE uint64_t mask_ascii(const uint8_t *lane)
 {
     const __m512i by_low = _mm512_broadcast_i32x4(_mm_setr_epi8(5, 7, 7, 7, 7, 7, 7, 7, 7, 7, 6, 2, 2, 2, 2, 10));
@@ -23,6 +24,7 @@ MR_INLINE uint64_t mask_ascii(const uint8_t *lane)
     return _mm512_test_epi8_mask(_mm512_shuffle_epi8(by_low, bytes), _mm512_shuffle_epi8(by_high, high));
 }
 
+/* Returns one bit for each of 64 bytes, set if it is not LF. */
 MR_INLINE uint64_t mask_lines(const uint8_t *lane)
 {
     return _mm512_cmpneq_epi8_mask(_mm512_loadu_si512(lane), _mm512_set1_epi8('\n'));
@@ -34,24 +36,27 @@ static const uint8_t positions[MR_LANE] = {
     44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63,
 };
 
-/* Compresses into a register and stores it whole, because the form that compresses directly to memory is microcoded
- * on Zen 4 (measured there: 47 ns against 1.4 ns). */
+/* Returns the indices of a mask's set bits, one per byte. It compresses into a register, because the form that
+ * compresses directly to memory is microcoded on Zen 4 (measured there: 47 ns against 1.4 ns). */
 MR_INLINE __m512i pack_indices(uint64_t bits)
 {
     return _mm512_maskz_compress_epi8(bits, _mm512_loadu_si512(positions));
 }
 
+/* Widens 32 byte indices to 16 bits, adds `base`, and stores them. */
 MR_INLINE void store_half(uint16_t *out, __m256i packed, uint32_t base)
 {
     _mm512_storeu_si512(out, _mm512_add_epi16(_mm512_cvtepu8_epi16(packed), _mm512_set1_epi16((short)base)));
 }
 
+/* Writes base + i for each of at most 32 set bits i, and returns their number. */
 MR_INLINE uint32_t write_indices(uint16_t *out, uint64_t bits, uint32_t base)
 {
     store_half(out, _mm512_castsi512_si256(pack_indices(bits)), base);
     return (uint32_t)_mm_popcnt_u64(bits);
 }
 
+/* Writes base + i for each of up to 64 set bits i, and returns their number. */
 MR_INLINE uint32_t write_indices_all(uint16_t *out, uint64_t bits, uint32_t base)
 {
     __m512i packed = pack_indices(bits);

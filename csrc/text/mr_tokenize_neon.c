@@ -6,31 +6,34 @@
 
 #include "text/mr_tokenize_impl.h"
 
-/* Turns registers whose bytes are 0 or 0xFF into one bit per byte. Every byte keeps the bit of its position among
- * eight, and three rounds of adding neighbours bring eight bytes into one. */
+/* Converts four registers whose bytes are 0 or 0xFF to a 64-bit mask. Byte k keeps bit k % 8, and three rounds of
+ * pairwise sums combine eight bytes into one. */
 MR_INLINE uint64_t lane_join(uint8x16_t a, uint8x16_t b, uint8x16_t c, uint8x16_t d)
 {
-    const uint8x16_t place = {1, 2, 4, 8, 16, 32, 64, 128, 1, 2, 4, 8, 16, 32, 64, 128};
-    uint8x16_t low = vpaddq_u8(vandq_u8(a, place), vandq_u8(b, place));
-    uint8x16_t high = vpaddq_u8(vandq_u8(c, place), vandq_u8(d, place));
-    uint8x16_t both = vpaddq_u8(low, high);
-    return vgetq_lane_u64(vreinterpretq_u64_u8(vpaddq_u8(both, both)), 0);
+    const uint8x16_t position_bits = {1, 2, 4, 8, 16, 32, 64, 128, 1, 2, 4, 8, 16, 32, 64, 128};
+    uint8x16_t low = vpaddq_u8(vandq_u8(a, position_bits), vandq_u8(b, position_bits));
+    uint8x16_t high = vpaddq_u8(vandq_u8(c, position_bits), vandq_u8(d, position_bits));
+    uint8x16_t sums = vpaddq_u8(low, high);
+    return vgetq_lane_u64(vreinterpretq_u64_u8(vpaddq_u8(sums, sums)), 0);
 }
 
-/* These functions classify bytes as in mr_tokenize_avx2.c, except that a table lookup here needs an index below 16.
- * So bytes from 0x80 on find an entry, too, but never their own value, and no class for their high four bits. */
+/* Returns 0xFF in each whitespace byte, with the table of mr_tokenize_avx2.c. A NEON lookup needs an index below 16, so
+ * bytes of 0x80 and above also get an entry, but it never equals them. */
 MR_INLINE uint8x16_t separators(uint8x16_t bytes)
 {
     const uint8x16_t table = {' ', 0, 0, 0, 0, 0, 0, 0, 0, 9, 10, 11, 12, 13, 0, 0};
     return vceqq_u8(vqtbl1q_u8(table, vandq_u8(bytes, vdupq_n_u8(15))), bytes);
 }
 
+/* Returns one bit for each of 64 bytes, set if the byte is not whitespace. */
 MR_INLINE uint64_t mask_whitespace(const uint8_t *lane)
 {
     return ~lane_join(separators(vld1q_u8(lane)), separators(vld1q_u8(lane + 16)), separators(vld1q_u8(lane + 32)),
                       separators(vld1q_u8(lane + 48)));
 }
 
+/* Returns 0xFF in each byte that is in [A-Za-z0-9_], with the tables of mr_tokenize_avx2.c. The high nibbles of
+ * non-ASCII bytes have no class. */
 MR_INLINE uint8x16_t tokens_ascii(uint8x16_t bytes)
 {
     const uint8x16_t by_low = {5, 7, 7, 7, 7, 7, 7, 7, 7, 7, 6, 2, 2, 2, 2, 10};
@@ -39,12 +42,14 @@ MR_INLINE uint8x16_t tokens_ascii(uint8x16_t bytes)
     return vtstq_u8(low, vqtbl1q_u8(by_high, vshrq_n_u8(bytes, 4)));
 }
 
+/* Returns one bit for each of 64 bytes, set if the byte is in [A-Za-z0-9_]. */
 MR_INLINE uint64_t mask_ascii(const uint8_t *lane)
 {
     return lane_join(tokens_ascii(vld1q_u8(lane)), tokens_ascii(vld1q_u8(lane + 16)), tokens_ascii(vld1q_u8(lane + 32)),
                      tokens_ascii(vld1q_u8(lane + 48)));
 }
 
+/* Returns one bit for each of 64 bytes, set if the byte is not LF. */
 MR_INLINE uint64_t mask_lines(const uint8_t *lane)
 {
     const uint8x16_t newline = vdupq_n_u8('\n');
@@ -52,6 +57,7 @@ MR_INLINE uint64_t mask_lines(const uint8_t *lane)
                       vceqq_u8(vld1q_u8(lane + 32), newline), vceqq_u8(vld1q_u8(lane + 48), newline));
 }
 
+/* Writes base + i for the lowest eight set bits i, and returns the remaining bits. Always stores eight entries. */
 MR_INLINE uint64_t write_eight(uint16_t *out, uint64_t bits, uint32_t base)
 {
     for (int i = 0; i < 8; i++, bits &= bits - 1) /* the top bit is set because CTZ of 0 is undefined in C */
@@ -59,7 +65,7 @@ MR_INLINE uint64_t write_eight(uint16_t *out, uint64_t bits, uint32_t base)
     return bits;
 }
 
-/* Writes eight at a time, as in mr_tokenize_avx2.c. */
+/* Writes base + i for each of at most 32 set bits i, eight at a time, and returns their number. */
 MR_INLINE uint32_t write_indices(uint16_t *out, uint64_t bits, uint32_t base)
 {
     uint32_t count = (uint32_t)__builtin_popcountll(bits);
@@ -72,6 +78,7 @@ MR_INLINE uint32_t write_indices(uint16_t *out, uint64_t bits, uint32_t base)
     return count;
 }
 
+/* Writes base + i for each of up to 64 set bits i, and returns their number. */
 MR_INLINE uint32_t write_indices_all(uint16_t *out, uint64_t bits, uint32_t base)
 {
     uint32_t count = (uint32_t)__builtin_popcountll(bits);

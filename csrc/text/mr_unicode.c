@@ -5,15 +5,16 @@
 
 #define INLINE static inline __attribute__((always_inline))
 
+/* The state of one call of mr_unicode_expand(). */
 typedef struct {
     const uint8_t *text;
     size_t len;
-    size_t at;    /* offset of the next byte to read */
+    size_t pos;   /* offset of the next byte to read */
     size_t start; /* start of the open token, if `inside` */
-    uint8_t *out; /* while `inside`, out has room for an LF */
-    size_t room;
+    uint8_t *out; /* invariant: while `inside`, there is space for an LF */
+    size_t capacity;
     size_t written;
-    unsigned inside; /* 1 if the byte before `at` is in a token */
+    unsigned inside; /* 1 if the byte before `pos` is in a token */
     int final;
     int fold;
     unsigned mark_lines;
@@ -21,11 +22,11 @@ typedef struct {
 
 /* A code point of the text, and how it is written. */
 typedef struct {
-    unsigned len;   /* bytes in the text; 0: the end of the text cuts the sequence off */
+    unsigned len;   /* bytes in the text; 0 if the text ends inside the sequence */
     unsigned token; /* whether it is in a token */
     unsigned size;  /* if so, number of bytes to write */
     uint32_t point; /* and the code point to write, folded or not */
-} glyph;
+} character;
 
 INLINE int is_token(uint32_t point)
 {
@@ -53,10 +54,10 @@ uint32_t mr_unicode_fold(uint32_t point)
     return fold_point(point);
 }
 
-/* Decodes the code point at text[0, len), len > 0, which is not ASCII. A byte that begins no sequence has len 1. */
-INLINE glyph decode(const uint8_t *text, size_t len, int final)
+/* Decodes the non-ASCII character at the start of text[0, len), len > 0. An invalid byte is a separator of length 1. */
+INLINE character decode(const uint8_t *text, size_t len, int final)
 {
-    const glyph separator = {1, 0, 0, 0}, cut = {0, 0, 0, 0};
+    const character separator = {1, 0, 0, 0}, truncated = {0, 0, 0, 0};
     uint8_t lead = text[0];
     if (lead < 0xC2 || lead > 0xF4)
         return separator;
@@ -64,22 +65,23 @@ INLINE glyph decode(const uint8_t *text, size_t len, int final)
     uint32_t point = lead & (0x7Fu >> size);
     for (unsigned i = 1; i < size; i++) {
         if (i >= len)
-            return final ? separator : cut;
+            return final ? separator : truncated;
         if (i == 1 ? !mr_utf8_second_fits(lead, text[1]) : (text[i] & 0xC0) != 0x80)
             return separator;
         point = point << 6 | (text[i] & 0x3F);
     }
-    return (glyph){size, (unsigned)is_token(point), size, point};
+    return (character){size, (unsigned)is_token(point), size, point};
 }
 
-INLINE glyph look(const scan *s)
+/* Decodes, classifies and optionally folds the character at s->pos, without consuming it. */
+INLINE character peek(const scan *s)
 {
-    uint8_t first = s->text[s->at];
+    uint8_t first = s->text[s->pos];
     if (first < 0x80) {
         uint8_t byte = mr_unicode_ascii[(s->fold ? 128 : 0) + first];
-        return (glyph){1, byte != '\n', 1, byte};
+        return (character){1, byte != '\n', 1, byte};
     }
-    glyph next = decode(s->text + s->at, s->len - s->at, s->final);
+    character next = decode(s->text + s->pos, s->len - s->pos, s->final);
     if (s->fold && next.token) {
         next.point = next.point == MR_DOTTED_CAPITAL_I && s->fold == MR_FOLD_DOTTED_I ? 'i' : fold_point(next.point);
         next.size = mr_utf8_point_size(next.point);
@@ -87,90 +89,93 @@ INLINE glyph look(const scan *s)
     return next;
 }
 
-/* Expands one code point. Returns 0 if it did not: there is no room, or (glyph->len == 0) no more text. */
-INLINE int expand_one(scan *s, glyph *next)
+/* Consumes one character, and writes its output. Returns 0 if the output is full or, with next->len == 0, if the text
+ * ends inside the character. */
+INLINE int expand_one(scan *s, character *next)
 {
-    *next = look(s);
+    *next = peek(s);
     if (!next->len)
         return 0;
     if (next->token) {
-        if (s->room - s->written < next->size + 1u) /* an LF must fit after it */
+        if (s->capacity - s->written < next->size + 1u) /* an LF must fit after it */
             return 0;
         mr_utf8_put(s->out + s->written, next->point, next->size);
         s->written += next->size;
-        s->start = s->inside ? s->start : s->at;
+        s->start = s->inside ? s->start : s->pos;
         s->inside = 1;
     } else {
         if (s->inside)
             s->out[s->written++] = '\n';
-        s->inside = 0; /* also if the mark does not fit, because the token is complete */
-        if (s->mark_lines && s->text[s->at] == '\n') {
-            if (s->written == s->room)
+        s->inside = 0; /* the token is complete even if the line mark does not fit */
+        if (s->mark_lines && s->text[s->pos] == '\n') {
+            if (s->written == s->capacity)
                 return 0;
             s->out[s->written++] = '\n';
         }
     }
-    s->at += next->len;
+    s->pos += next->len;
     return 1;
 }
 
-/* Removes the open token from the output. A token holds no LF, so the last LF of the output is before it. */
-static void take_back(scan *s)
+/* Removes the unfinished token from the output, and rewinds the input to its start. A token contains no LF, so it
+ * starts after the last LF of the output. */
+static void discard_open_token(scan *s)
 {
     if (!s->inside)
         return;
     while (s->written && s->out[s->written - 1] != '\n')
         s->written--;
-    s->at = s->start;
+    s->pos = s->start;
     s->inside = 0;
 }
 
-/* Returns the room that the token at s->at needs, of which `done` bytes are already counted; 0 if it does not end in
- * the text. */
-static size_t measure(scan s, size_t done)
+/* Returns the output size of the current token with its LF, given the `size_so_far` before s.pos. Returns 0 if the
+ * token does not end in the text. */
+static size_t token_output_size(scan s, size_t size_so_far)
 {
-    while (s.at < s.len) {
-        glyph next = look(&s);
+    while (s.pos < s.len) {
+        character next = peek(&s);
         if (!next.len)
             return 0;
         if (!next.token)
-            return done + 1;
-        done += next.size;
-        s.at += next.len;
+            return size_so_far + 1;
+        size_so_far += next.size;
+        s.pos += next.len;
     }
-    return s.final ? done + 1 : 0;
+    return s.final ? size_so_far + 1 : 0;
 }
 
-/* Returns the status when out is full, because what is at s->at did not fit. */
-static mr_status flush(scan *s, const glyph *next, size_t *want)
+/* Handles a character that does not fit in the output: discards its partial token and, if no other output remains, sets
+ * *needed. Returns MR_NEED_FLUSH, or MR_OK if that token needs more text first. */
+static mr_status handle_full_output(scan *s, const character *next, size_t *needed)
 {
     scan rest = *s;
-    take_back(s);
+    discard_open_token(s);
     if (s->written)
         return MR_NEED_FLUSH;
-    *want = next->token ? measure(rest, rest.written) : 1; /* 1: a mark */
-    return *want ? MR_NEED_FLUSH : MR_OK;
+    *needed = next->token ? token_output_size(rest, rest.written) : 1; /* a line mark needs 1 byte */
+    return *needed ? MR_NEED_FLUSH : MR_OK;
 }
 
 mr_status mr_unicode_expand(const uint8_t *text, size_t len, int final, int fold, int mark_lines, uint8_t *out,
-                            size_t room, size_t *consumed, size_t *written, size_t *want)
+                            size_t capacity, size_t *consumed, size_t *written, size_t *needed)
 {
-    scan s = {text, len, 0, 0, out, room, 0, 0, final, fold, mark_lines != 0};
-    glyph next = {0, 0, 0, 0};
+    scan s = {text, len, 0, 0, out, capacity, 0, 0, final, fold, mark_lines != 0};
+    character next = {0, 0, 0, 0};
     mr_status status = MR_OK;
-    *want = 0;
-    while (s.at < len) {
+    *needed = 0;
+    while (s.pos < len) {
         if (!expand_one(&s, &next)) {
             if (next.len)
-                status = flush(&s, &next, want);
+                status = handle_full_output(&s, &next, needed);
             break;
         }
     }
-    if (s.at == len && final && s.inside)
+    if (s.pos == len && final && s.inside)
         out[s.written++] = '\n';
     else
-        take_back(&s);
-    *consumed = s.at;
+        discard_open_token(&s);
+    *consumed = s.pos;
     *written = s.written;
     return status;
 }

@@ -2,6 +2,7 @@
 
 #include "base/mr_utf8.h"
 
+/* Returns a code point's folded form and token flag, packed for mr_runs.h; an mr_describe_fn. */
 static int32_t describe(void *state, uint32_t point)
 {
     const int fold = ((const mr_unicode_rule *)state)->fold;
@@ -20,10 +21,10 @@ void mr_unicode_prepare(mr_unicode_rule *rule, const mr_dispatch *path, int fold
     mr_runs_prepare(&rule->runs);
 }
 
-/* Returns the size of a prefix of the text that cuts no token, and whose output is sure to fit. */
-static size_t fitting_prefix(const uint8_t *text, size_t len, int final, size_t room)
+/* Returns the size of a prefix of the text that splits no token, and whose output is guaranteed to fit. */
+static size_t fitting_prefix(const uint8_t *text, size_t len, int final, size_t capacity)
 {
-    const size_t size_max = room > MR_RUNS_SLACK ? (room - MR_RUNS_SLACK) / 3 * 2 : 0; /* see mr_runs_room() */
+    const size_t size_max = capacity > MR_RUNS_SLACK ? (capacity - MR_RUNS_SLACK) / 3 * 2 : 0; /* see mr_runs_room() */
     if (final && len <= size_max)
         return len;
     for (size_t size = len < size_max ? len : size_max; size--;) {
@@ -35,17 +36,17 @@ static size_t fitting_prefix(const uint8_t *text, size_t len, int final, size_t 
 }
 
 mr_status mr_unicode_tokenize(const mr_unicode_rule *rule, const uint8_t *text, size_t len, int final, uint8_t *out,
-                              size_t room, size_t *consumed, size_t *written, size_t *want)
+                              size_t capacity, size_t *consumed, size_t *written, size_t *needed)
 {
-    size_t at = 0;
+    size_t pos = 0;
     size_t filled = 0;
-    for (size_t size; (size = fitting_prefix(text + at, len - at, final, room - filled)); at += size)
-        filled = (size_t)(rule->write_runs(&rule->runs, (mr_string){text + at, size}, out + filled) - out);
-    const mr_status status = mr_unicode_expand(text + at, len - at, final, rule->fold, rule->runs.mark_lines,
-                                               out + filled, room - filled, consumed, written, want);
-    *consumed += at;
+    for (size_t size; (size = fitting_prefix(text + pos, len - pos, final, capacity - filled)); pos += size)
+        filled = (size_t)(rule->write_runs(&rule->runs, (mr_string){text + pos, size}, out + filled) - out);
+    const mr_status status = mr_unicode_expand(text + pos, len - pos, final, rule->fold, rule->runs.mark_lines,
+                                               out + filled, capacity - filled, consumed, written, needed);
+    *consumed += pos;
     *written += filled;
     if (filled)
-        *want = 0;
+        *needed = 0;
     return status;
 }

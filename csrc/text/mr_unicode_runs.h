@@ -14,8 +14,9 @@ typedef struct {
 /* Sets up a rule, which must not move afterwards. */
 void mr_unicode_prepare(mr_unicode_rule *rule, const mr_dispatch *path, int fold, int mark_lines, mr_runs_cache *cache);
 
-/* Has the contract of mr_unicode_expand(), to which it leaves the last tokens before the text or the room ends. */
+/* Writes the Unicode tokens of a text, one per line, with the same outputs and statuses as mr_unicode_expand(). Uses
+ * the vector path, and falls back to that function near the end of the text or the output. */
 mr_status mr_unicode_tokenize(const mr_unicode_rule *rule, const uint8_t *text, size_t len, int final, uint8_t *out,
-                              size_t room, size_t *consumed, size_t *written, size_t *want);
+                              size_t capacity, size_t *consumed, size_t *written, size_t *needed);
 
 #endif

@@ -1,17 +1,16 @@
-"""Writes mr_powers.c and .h, the powers of ten by which csrc/values/mr_number.c and csrc/values/mr_number_format.c
-multiply.
+"""Generates mr_powers.c and .h, the powers of ten that mr_number.c and mr_number_format.c multiply by.
 
     python csrc/values/generate_powers.py
 
-writes beside itself, and needs nothing but Python's integers. The bounds say which powers the two files need.
+The output goes to this script's directory. The script has no inputs or dependencies.
 """
 
 from __future__ import annotations
 
 from pathlib import Path
 
-# The parser multiplies up to 19 digits by a power. With one below 10^-342 the product is less than half of the smallest
-# double, and with one above 10^308 it is more than the largest. The formatter needs 10^-292 to 10^324.
+# The range of exponents. The parser multiplies up to 19 digits by a power. Below 10^-342 the product is less than half
+# of the smallest double, and above 10^308 it exceeds the largest. The formatter needs 10^-292 to 10^324.
 LOWEST = -342
 HIGHEST = 324
 
@@ -45,27 +44,27 @@ SHIFT = 16
 
 
 def exponent(e: int) -> int:
-    """The exponent of the largest power of two that is not above 10^e."""
+    """Returns floor(log2(10^e))."""
     return (10**e).bit_length() - 1 if e >= 0 else -(10**-e).bit_length()
 
 
 def power(e: int) -> int:
-    """The 128 highest bits of 10^e, rounded up."""
+    """Returns the 128 most significant bits of 10^e, rounded up."""
     numerator = 10 ** max(e, 0) << 2000
     denominator = 10 ** max(-e, 0) << 2000 - 127 + exponent(e)
     return -(-numerator // denominator)
 
 
 def exponent_factor() -> int:
-    """Returns the f for which e * f >> SHIFT is the exponent of 10^e, for all e of the table."""
+    """Returns a factor f such that e * f >> SHIFT equals floor(log2(10^e)) for every e in the table."""
     for factor in range(3 << SHIFT, 4 << SHIFT):
         if all(e * factor >> SHIFT == exponent(e) for e in range(LOWEST, HIGHEST + 1)):
             return factor
-    raise SystemExit(f"no factor: SHIFT = {SHIFT} is too small")
+    raise SystemExit(f"cannot approximate log2(10) closely enough with SHIFT = {SHIFT}: increase SHIFT")
 
 
 def write(folder: Path) -> None:
-    """Writes both files."""
+    """Writes mr_powers.c and mr_powers.h to a directory."""
     numbers = [power(e) for e in range(LOWEST, HIGHEST + 1)]
     lines = [
         "/* generate_powers.py wrote this file; mr_powers.h describes it. */",

@@ -7,7 +7,7 @@
 
 #define SECOND_US 1000000
 
-static size_t size_of_length(uint64_t length)
+static size_t varint_size(uint64_t length)
 {
     size_t size = 1;
     while (length >>= 7)
@@ -90,61 +90,62 @@ int mr_cell_time(const mr_layout *layout, mr_string leaf, int64_t *count)
     return MR_DATE_MIN * MR_DAY_US <= *count && *count < (MR_DATE_MAX + 1) * MR_DAY_US;
 }
 
-int mr_member_end_long(mr_room_left *room, uint8_t *start)
+int mr_member_end_long(mr_room_left *out, uint8_t *start)
 {
-    uint64_t length = (uint64_t)(room->at - start); /* the size of the cell, plus 1 */
-    const size_t more = size_of_length(length) - 1;
-    if (!mr_room_has(room, more))
+    uint64_t length = (uint64_t)(out->at - start); /* the size of the contents, plus 1 */
+    const size_t extra_bytes = varint_size(length) - 1;
+    if (!mr_room_has(out, extra_bytes))
         return 0;
-    memmove(start + 1 + more, start + 1, length - 1);
-    room->at += more;
+    memmove(start + 1 + extra_bytes, start + 1, length - 1);
+    out->at += extra_bytes;
     for (; length >= 0x80; length >>= 7)
         *start++ = (uint8_t)(length | 0x80);
     *start = (uint8_t)length;
     return 1;
 }
 
-void mr_list_cell_end(mr_room_left *room, uint8_t *start, size_t count, uint32_t width)
+void mr_list_cell_end(mr_room_left *out, uint8_t *start, size_t count, uint32_t width)
 {
     uint32_t header = (uint32_t)count;
     uint8_t *elements = start + MR_CELL_HEADER;
-    const size_t prefix = size_of_length((uint64_t)width + 1);
-    /* A null is shorter than any other member, so the size shows that there is none. */
-    if (width && (size_t)(room->at - elements) == count * (prefix + width)) {
+    const size_t prefix = varint_size((uint64_t)width + 1);
+    /* Pack by dropping the size prefixes. A null is shorter than any other member, so the total size shows whether the
+     * list has nulls. */
+    if (width && (size_t)(out->at - elements) == count * (prefix + width)) {
         for (size_t i = 0; i < count; i++) {
             if (width == 8)
                 memmove(elements + i * 8, elements + i * 9 + 1, 8);
             else
                 memmove(elements + i * width, elements + i * (prefix + width) + prefix, width);
         }
-        room->at = elements + count * width;
+        out->at = elements + count * width;
         header |= MR_CELL_PACKED;
     }
     memcpy(start, &header, MR_CELL_HEADER);
 }
 
-static void reverse(uint8_t *at, uint8_t *end)
+static void reverse_bytes(uint8_t *start, uint8_t *end)
 {
-    for (; at < end && at < --end; at++) {
-        const uint8_t byte = *at;
-        *at = *end;
+    for (; start < end && start < --end; start++) {
+        const uint8_t byte = *start;
+        *start = *end;
         *end = byte;
     }
 }
 
-void mr_list_cell_finish(mr_room_left *room, uint8_t *start, uint32_t width, int reversed)
+void mr_list_cell_finish(mr_room_left *out, uint8_t *start, uint32_t width, int reversed)
 {
     static const mr_layout ANY_BYTES = {.kind = MR_LAYOUT_BINARY};
     uint8_t *const first = start + MR_CELL_HEADER;
-    mr_members members = {first, room->at, UINT32_MAX, 0};
+    mr_members members = {first, out->at, UINT32_MAX, 0};
     size_t count = 0;
     for (mr_string member; members.at < members.end; count++) {
         uint8_t *member_start = first + (members.at - first);
         mr_members_take(&members, &ANY_BYTES, &member);
-        if (reversed) /* so that turning all bytes round restores those of each member */
-            reverse(member_start, first + (members.at - first));
+        if (reversed) /* reversing the whole list below restores each member's byte order */
+            reverse_bytes(member_start, first + (members.at - first));
     }
     if (reversed)
-        reverse(first, room->at);
-    mr_list_cell_end(room, start, count, width);
+        reverse_bytes(first, out->at);
+    mr_list_cell_end(out, start, count, width);
 }

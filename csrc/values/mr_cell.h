@@ -1,17 +1,18 @@
-/* Cells: a list, a struct or another value of Arrow as one string of bytes, which kernels carry as they carry text.
+/* Encodes a list, a struct or another Arrow value as one byte string (a "cell"), which kernels handle like text.
  *
  *   cell    := leaf | list | struct
- *   leaf    := the bytes that Arrow has in memory; a truth value is one byte
+ *   leaf    := the value's bytes in Arrow's memory format; a boolean is one byte
  *   list    := count:u32 member{count}              little-endian; a map is a list of pairs
  *            | (count + 2^31):u32 leaf{count}       packed: if the elements have a fixed width, and none is null
  *   struct  := member{fields}
  *   member  := 00                                   null
  *            | LEB128 of (size + 1), cell
  *
- * A cell does not say its type: a layout does. A member is a cell by itself, so an element or a field is taken without
- * a copy. Equal bits have equal cells, so the size of rows does not depend on which code has made them.
+ * The encoding does not include the type; an mr_layout describes that. Each member is a complete cell, so an element or
+ * a field can be extracted without a copy. Bitwise equal values have equal encodings, so the size of a row does not
+ * depend on which code produced it.
  *
- * Cells come back from disk and from the network. Every reader checks each length, and reads no byte outside of the
+ * Cells are read back from disk and from the network, so every reader checks each length and never reads outside the
  * cell.
  */
 #ifndef MR_CELL_H
@@ -28,7 +29,7 @@
 #define MR_CELL_BYTES_MAX 0x7FFFFFFFu
 
 typedef enum {
-    MR_LAYOUT_NULL = 0, /* Arrow's type without values */
+    MR_LAYOUT_NULL = 0, /* Arrow's null type */
     MR_LAYOUT_BOOL,
     MR_LAYOUT_INT,
     MR_LAYOUT_UINT,
@@ -45,16 +46,16 @@ typedef enum {
     MR_LAYOUT_PAIR /* the entry of a map: a struct of two fields, which is an array in JSON */
 } mr_layout_kind;
 
-/* A node of a type. The nodes of a tree are consecutive, each before its children. */
+/* A node of a type tree. The nodes are stored consecutively, in preorder. */
 typedef struct {
     mr_layout_kind kind;
-    uint32_t width;    /* of a leaf's cells; 0: they differ in size */
+    uint32_t width;    /* size of a leaf value in bytes; 0 if it varies */
     uint32_t children; /* a list has one */
-    uint32_t nodes;    /* of its tree, so that its next sibling is so many behind it */
-    int32_t scale;     /* places of a decimal */
-    int is_zoned;      /* of a timestamp */
-    int64_t ticks;     /* of a date in a day, or of a timestamp in a second */
-    mr_string key;     /* of a field: its name in JSON, with quotes and a colon */
+    uint32_t nodes;    /* number of nodes in this subtree, and so the distance to the next sibling */
+    int32_t scale;     /* decimal places of a decimal */
+    int is_zoned;      /* whether a timestamp has a time zone */
+    int64_t ticks;     /* units per day for a date, or per second for a timestamp */
+    mr_string key;     /* a field's name as a JSON key, with quotes and colon */
 } mr_layout;
 
 static inline int mr_layout_is_leaf(const mr_layout *layout)
@@ -62,19 +63,20 @@ static inline int mr_layout_is_leaf(const mr_layout *layout)
     return layout->kind < MR_LAYOUT_LIST;
 }
 
-/* Finds the type of a column that has such leaves, as far as they fit 64 bits. Returns 0 if there is none. */
+/* Sets *type to the column type for leaves of this layout, provided that their values fit in 64 bits. Returns 0 if
+ * there is no such type. */
 int mr_layout_type(const mr_layout *layout, mr_type *type);
 
 /* ---- reading */
 
-/* What is left of a list or a struct. */
+/* An iterator over the members of an encoded list or struct. */
 typedef struct {
     const uint8_t *at, *end;
-    uint32_t count; /* of members */
-    uint32_t width; /* of each in a packed list; otherwise 0 */
+    uint32_t count; /* number of members left */
+    uint32_t width; /* element size of a packed list; otherwise 0 */
 } mr_members;
 
-/* Opens a list or a struct. Returns 0 if the cell is none. */
+/* Starts iterating over an encoded list or struct. Returns 0 if its size or header is corrupt. */
 static inline int mr_members_open(mr_members *members, const mr_layout *layout, mr_string cell)
 {
     if (cell.size > MR_CELL_BYTES_MAX || !cell.size)
@@ -95,12 +97,14 @@ static inline int mr_members_open(mr_members *members, const mr_layout *layout, 
     return members->width && (uint64_t)members->count * members->width == size;
 }
 
-/* Takes the next member, of which there must be one. A null has no address. Returns 0 if the cell is faulty. */
+/* Reads the next member, whose type is `layout`; at least one must be left. For a null, member->at is NULL. Returns 0
+ * if the encoding is corrupt. */
 static inline int mr_members_take(mr_members *members, const mr_layout *layout, mr_string *member)
 {
     size_t size = members->width;
     members->count--;
     if (!size) {
+        /* Not packed: read the LEB128 of size + 1. The last member must end exactly at the end of the value. */
         for (unsigned shift = 0;; shift += 7) {
             if (members->at == members->end || shift > 28)
                 return 0;
@@ -124,7 +128,7 @@ static inline int mr_members_take(mr_members *members, const mr_layout *layout, 
     return 1;
 }
 
-/* Whether a cell that is no member has the size that its layout asks for. */
+/* Returns whether a top-level encoded value has the size that its layout requires. */
 static inline int mr_cell_fits(const mr_layout *layout, mr_string cell)
 {
     return layout->kind != MR_LAYOUT_NULL && (!layout->width || cell.size == layout->width);
@@ -133,86 +137,93 @@ static inline int mr_cell_fits(const mr_layout *layout, mr_string cell)
 /* Returns the signed int in a leaf of 1, 2, 4 or 8 bytes. */
 static inline int64_t mr_cell_int(mr_string leaf)
 {
-    int64_t wide;
-    int32_t middle;
-    int16_t narrow;
+    int64_t value64;
+    int32_t value32;
+    int16_t value16;
     switch (leaf.size) {
     case 8:
-        memcpy(&wide, leaf.at, 8);
-        return wide;
+        memcpy(&value64, leaf.at, 8);
+        return value64;
     case 4:
-        memcpy(&middle, leaf.at, 4);
-        return middle;
+        memcpy(&value32, leaf.at, 4);
+        return value32;
     case 2:
-        memcpy(&narrow, leaf.at, 2);
-        return narrow;
+        memcpy(&value16, leaf.at, 2);
+        return value16;
     default:
         return (int8_t)*leaf.at;
     }
 }
 
+/* Returns the unsigned int in a leaf of 1, 2, 4 or 8 bytes. */
 static inline uint64_t mr_cell_uint(mr_string leaf)
 {
     return (uint64_t)mr_cell_int(leaf) & UINT64_MAX >> (64 - 8 * leaf.size);
 }
 
-/* Returns the number in a leaf of 2, 4 or 8 bytes. */
+/* Returns the floating-point number in a leaf of 2, 4 or 8 bytes. */
 double mr_cell_float(mr_string leaf);
 
-/* Finds the days of a date, or the microseconds of a timestamp, rounded down. Returns 0 outside of the years 1 to
+/* Converts a date leaf to days, or a timestamp leaf to microseconds, rounding down. Returns 0 outside the years 1 to
  * 9999. */
 int mr_cell_time(const mr_layout *layout, mr_string leaf, int64_t *count);
 
-/* ---- writing. These return 0 if there is too little room; the caller makes more, and begins the cell again. */
+/* ---- writing. These return 0 if the buffer is full; the caller then grows it and restarts the value. */
 
+/* The free part of an output buffer. */
 typedef struct {
     uint8_t *at, *end;
 } mr_room_left;
 
-static inline int mr_room_has(const mr_room_left *room, size_t size)
+/* Returns whether `size` more bytes fit in the buffer. */
+static inline int mr_room_has(const mr_room_left *out, size_t size)
 {
-    return size <= (size_t)(room->end - room->at);
+    return size <= (size_t)(out->end - out->at);
 }
 
-static inline int mr_room_put(mr_room_left *room, const void *bytes, size_t size)
+/* Appends bytes to the buffer. Returns 0 if they do not fit. */
+static inline int mr_room_put(mr_room_left *out, const void *bytes, size_t size)
 {
-    if (!mr_room_has(room, size))
+    if (!mr_room_has(out, size))
         return 0;
-    mr_bytes_copy(room->at, bytes, size);
-    room->at += size;
+    mr_bytes_copy(out->at, bytes, size);
+    out->at += size;
     return 1;
 }
 
-static inline int mr_room_put_byte(mr_room_left *room, uint8_t byte)
+/* Appends one byte to the buffer. Returns 0 if the buffer is full. */
+static inline int mr_room_put_byte(mr_room_left *out, uint8_t byte)
 {
-    if (room->at == room->end)
+    if (out->at == out->end)
         return 0;
-    *room->at++ = byte;
+    *out->at++ = byte;
     return 1;
 }
 
-/* Does mr_member_end() for a member whose size takes more than one byte. */
-int mr_member_end_long(mr_room_left *room, uint8_t *start);
+/* Finishes a member whose size prefix needs several bytes, moving its contents to fit. Returns 0 if the buffer is full.
+ */
+int mr_member_end_long(mr_room_left *out, uint8_t *start);
 
-/* Ends a member. At `start`, one byte was left for its size, and its cell follows up to the room. */
-static inline int mr_member_end(mr_room_left *room, uint8_t *start)
+/* Finishes a member by writing its size prefix. One byte was reserved for that at `start`, and the contents extend to
+ * out->at. Returns 0 if the buffer is full. */
+static inline int mr_member_end(mr_room_left *out, uint8_t *start)
 {
-    if (room->at - start >= 0x80)
-        return mr_member_end_long(room, start);
-    *start = (uint8_t)(room->at - start);
+    if (out->at - start >= 0x80)
+        return mr_member_end_long(out, start);
+    *start = (uint8_t)(out->at - start);
     return 1;
 }
 
-/* Appends a member whose cell is at hand; one without an address is null. */
-static inline int mr_member_put(mr_room_left *room, mr_string cell)
+/* Appends an encoded value as a member, or a null if cell.at is NULL. Returns 0 if the buffer is full. */
+static inline int mr_member_put(mr_room_left *out, mr_string cell)
 {
-    uint8_t *start = room->at;
-    if (!mr_room_put_byte(room, 0))
+    uint8_t *start = out->at;
+    if (!mr_room_put_byte(out, 0))
         return 0;
-    return !cell.at || (mr_room_put(room, cell.at, cell.size) && mr_member_end(room, start));
+    return !cell.at || (mr_room_put(out, cell.at, cell.size) && mr_member_end(out, start));
 }
 
-/* Returns the width of the leaves in which a column's values are elements: that of their plain type in Arrow. */
+/* Returns the size of a column's value as a list element: the width of its default Arrow type, or 0 for text. */
 static inline uint32_t mr_plain_width(mr_type type)
 {
     if (mr_type_is_text(type))
@@ -220,28 +231,33 @@ static inline uint32_t mr_plain_width(mr_type type)
     return type == MR_TYPE_BOOL ? 1 : type == MR_TYPE_DATE ? 4 : mr_type_is_decimal(type) ? 16 : 8;
 }
 
-/* Appends a member with a column's number as such a leaf. It needs room for the widest one. */
+/* The size of the widest numeric member: a one-byte prefix and 16 bytes. */
 #define MR_MEMBER_NUMBER_ROOM 17
-static inline int mr_member_put_number(mr_room_left *room, mr_type type, uint64_t number)
+/* Appends a column's number as a member of mr_plain_width() bytes. Returns 0 unless MR_MEMBER_NUMBER_ROOM bytes are
+ * free, because it always stores the sign-extended 128-bit value. */
+static inline int mr_member_put_number(mr_room_left *out, mr_type type, uint64_t number)
 {
     const uint64_t halves[2] = {number, 0 - (number >> 63)};
-    if (!mr_room_has(room, MR_MEMBER_NUMBER_ROOM))
+    if (!mr_room_has(out, MR_MEMBER_NUMBER_ROOM))
         return 0;
-    *room->at = (uint8_t)(mr_plain_width(type) + 1);
-    memcpy(room->at + 1, halves, sizeof halves);
-    room->at += *room->at;
+    *out->at = (uint8_t)(mr_plain_width(type) + 1);
+    memcpy(out->at + 1, halves, sizeof halves);
+    out->at += *out->at;
     return 1;
 }
 
-static inline int mr_list_cell_begin(mr_room_left *room)
+/* Starts an encoded list by reserving its header. Returns 0 if the buffer is full. */
+static inline int mr_list_cell_begin(mr_room_left *out)
 {
-    return mr_room_put(room, "\0\0\0", MR_CELL_HEADER);
+    return mr_room_put(out, "\0\0\0", MR_CELL_HEADER);
 }
 
-/* Ends the list that begins at `start`, and packs it if it can. `width` is that of its elements. */
-void mr_list_cell_end(mr_room_left *room, uint8_t *start, size_t count, uint32_t width);
+/* Finishes the list of `count` members that begins at `start`, and packs it if possible. `width` is the element size,
+ * or 0 if that varies. */
+void mr_list_cell_end(mr_room_left *out, uint8_t *start, size_t count, uint32_t width);
 
-/* Does the same for members that nobody has counted, and turns their order round if they are `reversed`. */
-void mr_list_cell_finish(mr_room_left *room, uint8_t *start, uint32_t width, int reversed);
+/* Finishes a list like mr_list_cell_end(), but counts the members itself. With `reversed`, also reverses their order.
+ */
+void mr_list_cell_finish(mr_room_left *out, uint8_t *start, uint32_t width, int reversed);
 
 #endif
