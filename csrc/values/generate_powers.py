@@ -66,15 +66,14 @@ def exponent_factor() -> int:
 def write(folder: Path) -> None:
     """Writes mr_powers.c and mr_powers.h to a directory."""
     numbers = [power(e) for e in range(LOWEST, HIGHEST + 1)]
+    entries = [f"{{{number >> 64:#x}, {number & 2**64 - 1:#x}}}," for number in numbers]
+    table_rows = ["    " + " ".join(entries[start : start + 2]) for start in range(0, len(entries), 2)]
     lines = [
         "/* generate_powers.py wrote this file; mr_powers.h describes it. */",
         '#include "values/mr_powers.h"',
         "",
         "const mr_power mr_powers[MR_POWERS_HIGHEST - MR_POWERS_LOWEST + 1] = {",
-        *(
-            "    " + " ".join(f"{{{number >> 64:#x}, {number & 2**64 - 1:#x}}}," for number in numbers[at : at + 2])
-            for at in range(0, len(numbers), 2)
-        ),
+        *table_rows,
         "};",
     ]
     header = HEADER.format(lowest=LOWEST, highest=HIGHEST, factor=exponent_factor(), shift=SHIFT)

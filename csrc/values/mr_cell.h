@@ -228,7 +228,11 @@ static inline uint32_t mr_plain_width(mr_type type)
 {
     if (mr_type_is_text(type))
         return 0;
-    return type == MR_TYPE_BOOL ? 1 : type == MR_TYPE_DATE ? 4 : mr_type_is_decimal(type) ? 16 : 8;
+    if (type == MR_TYPE_BOOL)
+        return 1;
+    if (type == MR_TYPE_DATE)
+        return 4;
+    return mr_type_is_decimal(type) ? 16 : 8;
 }
 
 /* The size of the widest numeric member: a one-byte prefix and 16 bytes. */
