@@ -1,9 +1,15 @@
-"""Runs the jobs of Hadoop Streaming: any programs as mapper, combiner and reducer, with Hadoop's partitions and order.
+"""Hadoop Streaming: runs external programs as mapper, combiner and reducer, with Hadoop's partitioning and order.
 
-The driver makes a :class:`~mrcore.stages.hadoop.job.StreamingJob` of the options (:mod:`.configuration`), and one stage
-of that (:mod:`.plan`, :mod:`.driver`). Its tasks (:mod:`.map_task`, :mod:`.reduce_task`) use the sort buffer, the run
-files and the merge of all other jobs.
+These are batch jobs, unrelated to :mod:`mrcore.streaming`. Start with :class:`~mrcore.stages.hadoop.job.StreamingJob`.
 
-Map tasks write sorted runs, because no sample of the keys exists before the mapper has run. They call the combiner
-once, after merging these runs, because results must not depend on memory.
+- Options: :mod:`.configuration` builds the job, using ``properties``, ``conf_files`` and ``syntax``. ``shipped_files``
+  and ``archives`` provide the programs' files.
+- Driver side: :mod:`.plan` and :mod:`.driver` run the job as one stage. ``splits`` divides the input, and ``remedies``
+  suggests fixes for failed programs.
+- Tasks: :mod:`.map_task` and :mod:`.reduce_task` use the same sort buffer, run files and merge as all other jobs.
+  ``task_programs`` starts the programs, ``mapper_input`` feeds the mapper, and ``aggregate`` is Hadoop's built-in
+  reducer.
+
+Map tasks write sorted runs, because the keys cannot be sampled before the mapper has run. They call the combiner once,
+after merging these runs, because results must not depend on the available memory.
 """

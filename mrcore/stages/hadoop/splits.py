@@ -1,4 +1,7 @@
-"""Divides the input as Hadoop does, because mappers see their splits: each is one file or a piece of one."""
+"""Splits the input exactly as Hadoop does, because a mapper's output can depend on its split.
+
+Each split is one file, or a byte range of one file.
+"""
 
 from __future__ import annotations
 
@@ -21,24 +24,29 @@ from mrcore.storage.inputs.remote_files import read_at
 
 LOCAL_BLOCK_BYTES = 32 * MIB  # the block size of Hadoop's local mode
 CLUSTER_BLOCK_BYTES = 128 * MIB  # the block size of HDFS
-LARGE_INPUT_BYTES = 8 * GIB  # from here on, the larger blocks keep hundreds of workers busy
-_SCAN_BYTES = MIB  # read at a time to count lines
+LARGE_INPUT_BYTES = 8 * GIB  # from this input size on, even HDFS-sized blocks keep hundreds of workers busy
+_SCAN_BYTES = MIB  # bytes read at a time when counting lines
 _SLOP = 1.1  # the last split of a file may be larger by this factor
 
 
 def split_bytes_of(total_bytes: int, maps: int, least_bytes: int) -> int:
-    """Returns the size of a split, by ``mapreduce.job.maps`` and ``mapreduce.input.fileinputformat.split.minsize``."""
+    """Returns the split size in bytes, by Hadoop's formula.
+
+    Args:
+        maps: the value of ``mapreduce.job.maps``.
+        least_bytes: the value of ``mapreduce.input.fileinputformat.split.minsize``.
+    """
     block_bytes = LOCAL_BLOCK_BYTES if total_bytes < LARGE_INPUT_BYTES else CLUSTER_BLOCK_BYTES
     return max(1, least_bytes, min(total_bytes // max(1, maps), block_bytes))
 
 
 def spans_of(inputs: Sequence[Input], split_bytes: int) -> list[Span]:
-    """Returns the span of each map task, in input order. An empty file has one, too.
+    """Returns the span of each map task, in input order. An empty file also gets a span.
 
-    Hadoop gives the split ``[start, stop)`` the lines that begin in ``(start, stop]``, so its span is one byte later.
+    Hadoop's split ``[start, stop)`` has the lines that begin in ``(start, stop]``, so each span is shifted by one byte.
 
     Args:
-        split_bytes: 0: files are not divided.
+        split_bytes: the split size, or 0 for one split per file.
 
     Raises:
         UsageError: an input is a pipe, or there would be too many tasks.
@@ -49,12 +57,12 @@ def spans_of(inputs: Sequence[Input], split_bytes: int) -> list[Span]:
     for document, source in enumerate(inputs):
         if source.size is None:
             raise UsageError(f"a streaming job cannot read a pipe: {shown(source.path)}: save it as a file")
-        # Mappers get the bytes of a file as they are, also if they begin as UTF-16 does.
+        # Mappers receive a file's bytes without transcoding, even if the file looks like UTF-16.
         packing = "" if source.packing in UNICODE else source.packing
-        borders = [0]
-        while split_bytes and not packing and (source.size - borders[-1]) / split_bytes > _SLOP:
-            borders.append(borders[-1] + split_bytes)
-        for start, stop in zip(borders, [*borders[1:], source.size], strict=True):
+        boundaries = [0]
+        while split_bytes and not packing and (source.size - boundaries[-1]) / split_bytes > _SLOP:
+            boundaries.append(boundaries[-1] + split_bytes)
+        for start, stop in zip(boundaries, [*boundaries[1:], source.size], strict=True):
             spans.append(
                 Span(
                     source.path,
@@ -73,31 +81,35 @@ def spans_of(inputs: Sequence[Input], split_bytes: int) -> list[Span]:
 
 
 def spans_by_lines(inputs: Sequence[Input], lines_per_map: int) -> list[Span]:
-    """Reads the input, and returns the spans of ``NLineInputFormat``. An empty file has none.
+    """Scans the input, and returns spans of ``lines_per_map`` lines as ``NLineInputFormat`` does.
+
+    An empty file gets no span.
 
     Raises:
         UsageError: an input is a pipe or compressed, or there would be too many tasks.
     """
     spans: list[Span] = []
     for file in spans_of(inputs, 0):
-        if file.packing:  # Hadoop counts the line ends among its compressed bytes
+        if file.packing:  # Hadoop would count the line ends in the compressed bytes
             raise UsageError(f"NLineInputFormat cannot split a compressed file: {shown(file.path)}: decompress it")
         later_starts = itertools.islice(_line_ends(file), lines_per_map - 1, None, lines_per_map)
-        borders = [0, *itertools.islice(later_starts, TASKS_MAX + 1)]
-        if borders[-1] < file.size:
-            borders.append(file.size)
-        if len(spans) + len(borders) - 1 > TASKS_MAX:
+        boundaries = [0, *itertools.islice(later_starts, TASKS_MAX + 1)]
+        if boundaries[-1] < file.size:
+            boundaries.append(file.size)
+        if len(spans) + len(boundaries) - 1 > TASKS_MAX:
             remedy = f"raise -D {LINES_PER_MAP}={lines_per_map}"
             raise UsageError(f"more than {TASKS_MAX:,} map tasks: {shown(file.path)}: {remedy}")
-        spans += [msgspec.structs.replace(file, start=start, stop=stop) for start, stop in itertools.pairwise(borders)]
+        spans += [
+            msgspec.structs.replace(file, start=start, stop=stop) for start, stop in itertools.pairwise(boundaries)
+        ]
     return spans
 
 
 def _line_ends(file: Span) -> Iterator[int]:
-    """Yields the offset behind each LF, CR LF and lone CR of a file."""
+    """Yields the offset just after each LF, CR LF and lone CR of a file."""
     with open_input(file.place, file.state) as fd, reading(file.path):
         for start in range(0, file.size, _SCAN_BYTES):
-            # One more byte shows whether an LF follows a last CR. The next block then has that line's end.
+            # Read one extra byte to detect a CR LF that straddles two blocks. The next block yields that line end.
             block = read_at(fd, min(_SCAN_BYTES + 1, file.size - start), start)
             for line_end in LINE_END.finditer(block):
                 if line_end.end() <= _SCAN_BYTES:
@@ -105,9 +117,9 @@ def _line_ends(file: Span) -> Iterator[int]:
 
 
 def extents_of(spans: Sequence[Span], *, is_by_lines: bool = False) -> list[tuple[int, int]]:
-    """Returns the start and the length of each span's split, as Hadoop tells them to a mapper."""
+    """Returns the start and length of each span's split, as Hadoop reports them to a mapper."""
     starts = [max(0, span.start - 1) for span in spans]
-    if is_by_lines:  # even the last split of a file ends a byte early
+    if is_by_lines:  # with NLineInputFormat, even the last split of a file ends a byte early
         return [(start, span.stop - 1 - start) for span, start in zip(spans, starts, strict=True)]
     next_starts = [*starts[1:], 0]
     return [

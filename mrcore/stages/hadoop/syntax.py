@@ -1,4 +1,4 @@
-"""Reads the small languages inside Hadoop's options: commands, key fields and lists of paths."""
+"""Parses the values of Hadoop's options: commands, key fields and lists of paths."""
 
 from __future__ import annotations
 
@@ -18,17 +18,17 @@ _ALTERNATIVES_MAX = 10_000  # the most paths into which a pattern with braces ma
 
 
 def words_of(command: str) -> Words:
-    """Splits a command as Hadoop does: at spaces, and at both ends of a quoted text. Empty words vanish."""
+    """Splits a command as Hadoop does: at spaces, and at both ends of a quoted string. Empty words are dropped."""
     return tuple([os.fsencode(word) for groups in _WORD.findall(command) if (word := "".join(groups))])
 
 
 def key_fields_of(options: str) -> tuple[tuple[KeyField, ...], list[str]]:
-    """Returns the keys of options such as ``-k2,2nr -k1,1``, and the words that Hadoop ignores.
+    """Parses options such as ``-k2,2nr -k1,1``, and returns the key fields and the words that Hadoop ignores.
 
     Raises:
-        ValueError: its argument is an invalid ``-k``.
+        ValueError: a ``-k`` option is invalid. The error's argument is that option.
     """
-    texts: list[str] = []
+    key_specs: list[str] = []
     ignored: list[str] = []
     global_letters = ""
     words = iter(options.split())
@@ -36,15 +36,16 @@ def key_fields_of(options: str) -> tuple[tuple[KeyField, ...], list[str]]:
         if word in ("-n", "-r", "-nr"):
             global_letters += word
         elif word.startswith("-k") and (text := word[2:] or next(words, "")):
-            texts.append(text)
+            key_specs.append(text)
         else:
             ignored.append(word)
-    if options and not texts:
-        texts = ["1"]
-    return tuple([_key_field_of(text, global_letters) for text in texts]), ignored
+    if options and not key_specs:
+        key_specs = ["1"]
+    return tuple([_key_field_of(text, global_letters) for text in key_specs]), ignored
 
 
 def _key_field_of(text: str, global_letters: str) -> KeyField:
+    """Parses the value of one ``-k`` option. ``global_letters`` (n, r) apply if it has no letters of its own."""
     if (match := _KEY_FIELD.fullmatch(text)) is None:
         raise ValueError(f"-k{text}")
     start_field, start_char, start_letters, end_field, end_char, end_letters = match.groups("")
@@ -58,30 +59,31 @@ def _key_field_of(text: str, global_letters: str) -> KeyField:
 
 
 def path_of(text: str) -> str:
-    """Returns the path of a ``file:`` URL, and any other path or URL as it is."""
+    """Converts a ``file:`` URL to a path, and returns any other path or URL unchanged."""
     return re.sub(r"^file:(?://(?:localhost)?)?(?=/)", "", text)
 
 
 def input_paths_of(text: str) -> list[str]:
-    """Returns the paths and patterns of an ``-input``, which commas separate, with their braces expanded.
+    """Splits an ``-input`` value at commas, expands its braces, and returns the resulting paths and patterns.
 
     Raises:
-        UsageError: a path is empty, or the braces stand for too many.
+        UsageError: a path is empty, or the braces expand to too many paths.
     """
-    if os.path.lexists(text):  # its commas and braces are then a part of its name
+    if os.path.lexists(text):  # an existing path is taken literally, including commas and braces
         return [text]
     paths: list[str] = []
     for pattern in map(path_of, _split_at_commas(text)):
         if not pattern:
             raise UsageError(f"-input has an empty path: {shown(text)!r}: remove the comma")
         alternatives = list(dict.fromkeys(_expanded(pattern.replace("[^", "[!"))))
-        # Like a wildcard, braces may stand for names that do not exist.
-        present = [path for path in alternatives if is_url(path) or next(glob.iglob(path), None) is not None]
-        paths += present or alternatives[:1]
+        # As with a wildcard, alternatives that do not exist are dropped.
+        existing_paths = [path for path in alternatives if is_url(path) or next(glob.iglob(path), None) is not None]
+        paths += existing_paths or alternatives[:1]
     return paths
 
 
 def _split_at_commas(text: str) -> list[str]:
+    """Splits ``text`` at the commas that are not inside braces."""
     pieces = [""]
     depth = 0
     for character in text:
@@ -97,6 +99,7 @@ def _split_at_commas(text: str) -> list[str]:
 
 
 def _expanded(pattern: str) -> list[str]:
+    """Expands every ``{a,b}`` in a pattern, innermost first, and returns all alternatives."""
     expanded: list[str] = []
     pending = [pattern]
     while pending:
@@ -106,5 +109,5 @@ def _expanded(pattern: str) -> list[str]:
         else:
             pending += [text[: braces.start()] + word + text[braces.end() :] for word in reversed(braces[1].split(","))]
         if len(expanded) > _ALTERNATIVES_MAX:
-            raise UsageError(f"braces stand for more than {_ALTERNATIVES_MAX:,} paths: {shown(pattern)}: use * or ?")
+            raise UsageError(f"braces expand to more than {_ALTERNATIVES_MAX:,} paths: {shown(pattern)}: use * or ?")
     return expanded

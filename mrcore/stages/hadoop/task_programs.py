@@ -1,4 +1,4 @@
-"""What the programs of one attempt share: a working directory with the shipped files, variables and counters."""
+"""The environment that one attempt's programs share: working directory, shipped files, variables and counters."""
 
 from __future__ import annotations
 
@@ -26,24 +26,24 @@ from mrcore.storage.inputs.attachments import data_file
 from mrcore.storage.intermediate.work_files import PROGRAM_FOLDER
 
 LINE_SHARE = 16
-"""A line may take a sixteenth of a task's memory, because a merge holds several, and each is copied on its way."""
+"""A line may use a sixteenth of a task's memory, because a merge holds several lines, and copies each of them."""
 _COPIED_BYTES_MAX = 1 << 20  # a larger shipped file is linked instead of copied
-_JOB_NUMBER = "0000000000000_0001"  # Hadoop has the time here, on which no output may depend
+_JOB_NUMBER = "0000000000000_0001"  # Hadoop puts a timestamp here, but output must not depend on the time
 _REMEDIES = Remedies(
     missing="ship it with -files, or install it on all workers",
     silent="raise -D mapreduce.task.timeout=MILLISECONDS, or let it write reporter:status: lines",
     flood="let it write less, or add -D mapreduce.task.userlog.limit.kb=1024 to drop the rest",
-    status="if that is no failure, as of grep without a match, add -D stream.non.zero.exit.is.failure=false",
+    status="if that status is not a failure, as for grep without a match, add -D stream.non.zero.exit.is.failure=false",
 )
 _LEFT_INPUT = Kind("programs_ended_early", "programs that ended before they had read all their input")
 
 
 class TaskPrograms:
-    """Starts the programs of an attempt, inside a ``with`` statement.
+    """A context manager that creates an attempt's working directory, and starts its programs there.
 
     Args:
-        place: for errors, such as ``map task 3 of a.txt``.
-        properties: those that only a task of this phase has.
+        place: names the task in error messages, such as ``map task 3 of a.txt``.
+        properties: the Hadoop properties that only tasks of this phase have.
     """
 
     def __init__(self, spec: TaskSpec, env: TaskEnv, phase: str, place: str, properties: dict[str, str]) -> None:
@@ -82,20 +82,24 @@ class TaskPrograms:
         return self
 
     def __exit__(self, *error: object) -> None:
-        end_children()  # those that have cleared their environment; a worker of this job has no others
+        # Also kill child processes that cleared their environment. This job's workers have no unrelated children.
+        end_children()
         remove_tree(self._folder, ignore_errors=True)
 
     @contextlib.contextmanager
     def running(self, role: str, words: Words, ctx: Context | None = None) -> Iterator[Program]:
-        """Yields a program that was started. ``ctx`` takes its counters instead of that of the task."""
+        """Starts the command ``words`` as the mapper, combiner or reducer (``role``), and yields the running program.
+
+        Its counters go to ``ctx`` if given, and otherwise to the task's context.
+        """
         job = self.job
-        shipped = os.path.join(self._folder, words[0])
+        shipped_path = os.path.join(self._folder, words[0])
         command = Command(
             f"the {role}",
             words,
             _REMEDIES,
             self._line_bytes_max,
-            executable=shipped if os.path.isfile(shipped) else None,
+            executable=shipped_path if os.path.isfile(shipped_path) else None,
             folder=self._folder,
             variables=self._variables,
             timeout_s=job.timeout_s,
@@ -115,6 +119,7 @@ class TaskPrograms:
 
 
 def _properties_of_task(task: StreamingTask, phase: str, attempt: int) -> dict[str, str]:
+    """Returns the Hadoop properties that identify a task attempt and its job."""
     name = f"{_JOB_NUMBER}_{phase[0]}_{task.number:06d}"
     return {
         "mapreduce.job.id": f"job_{_JOB_NUMBER}",
@@ -128,10 +133,10 @@ def _properties_of_task(task: StreamingTask, phase: str, attempt: int) -> dict[s
 
 
 def _place_file(source: bytes, path: bytes) -> None:
-    """Puts a shipped file into the working directory, executable, as Hadoop does with all of them.
+    """Puts a shipped file into the working directory and, as Hadoop does, makes it executable.
 
-    A small file is copied, because Python and other interpreters follow a link to a script, and would then not find the
-    modules that were shipped beside it.
+    A small file is copied rather than linked, because Python and other interpreters resolve a link to a script, and
+    would then not find the modules that were shipped next to it.
     """
     os.makedirs(os.path.dirname(path), exist_ok=True)
     if os.path.getsize(source) > _COPIED_BYTES_MAX:

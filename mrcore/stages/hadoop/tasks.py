@@ -1,4 +1,4 @@
-"""Runs the tasks of a streaming job."""
+"""The entry point for the tasks of a Hadoop Streaming job."""
 
 from __future__ import annotations
 

@@ -23,13 +23,14 @@ if TYPE_CHECKING:
 
 PARTITION_BYTES = 32 * config.MIB  # input bytes for each partition
 ROW_BYTES = 64  # the assumed size of a row that an earlier stage has written
+# Upper limit on the number of partitions, and thus of evaluate tasks.
 PARTITIONS_MAX = 64
 
 
 class KeyedTasks(StageTasks):
     """Shuffles rows by key, and runs the keyed step on each partition in time order.
 
-    A stage that only gives rows their times or windows has no shuffle.
+    A stage that only assigns event times or windows to rows has no shuffle.
     """
 
     last_phase = "map"
@@ -49,6 +50,7 @@ class KeyedTasks(StageTasks):
             super().count_maps(maps)
 
     def _write_rows(self) -> list[TaskResult]:
+        """Runs map tasks that apply the sources' steps and write column files, and returns their results."""
         steps = self.steps
         grant = steps.grant
         sources = [source for number in range(len(self.sources)) for source in row_sources(steps, self.index, number)]
@@ -61,12 +63,14 @@ class KeyedTasks(StageTasks):
         return parts
 
     def _run_keyed(self, reducer: KeyedByTime) -> list[TaskResult]:
+        """Runs the ``distribute`` and ``evaluate`` phases, and returns the results of the ``evaluate`` tasks."""
         steps = self.steps
         steps.has_keyed_operators = True
         grant = steps.grant
         encoded_step = msgspec.msgpack.encode(reducer.step)
         partitions = 1 if isinstance(reducer, SerialKeyedByTime) else self._count_partitions()
         target = ShuffleWrite(partitions, compress=steps.sizing.compresses_buckets(steps.options))
+        # Shuffle the events of every input by key.
         specs: list[TaskSpec] = []
         for number in range(len(self.sources)):
             work = KeyedTask("distribute", encoded_step, number, reducer.tracks_latest)
@@ -75,6 +79,7 @@ class KeyedTasks(StageTasks):
         runs, _ = steps.run(self.index, Step("map", specs, reads_input=self.reads_input, stays=True))
         steps.left.hold(self.index, [run.output for run in runs])
         self.count_maps(runs)
+        # Evaluate each partition, passing its task the user function, if there is one.
         plan_files = self.runner.plan_files
         codes = []
         if plan_files is not None:
@@ -91,7 +96,7 @@ class KeyedTasks(StageTasks):
         return parts
 
     def _count_partitions(self) -> int:
-        """Returns the number of partitions. It depends on the input alone, because it decides the order of results."""
+        """Returns the number of partitions. It depends only on the input, because it determines the result order."""
         input_bytes = 0
         for number, source in enumerate(self.sources):
             if isinstance(source.read, MaterializedRows):

@@ -16,11 +16,11 @@ if TYPE_CHECKING:
 
 
 class KeyedByTime(StageKind, frozen=True):
-    """Runs ``process()`` or a join by time. It shuffles by itself.
+    """Runs ``process()`` or a join by time. Its driver runs the shuffle.
 
     Attributes:
         function: the user's :class:`mrcore.KeyedProcess`, if the step has one.
-        tracks_latest: the clocks of its sources report the time of the last event, which timers need.
+        tracks_latest: whether the sources must report their greatest event time, which timers need.
     """
 
     step: AnyKeyedStep
@@ -47,7 +47,7 @@ class KeyedByTime(StageKind, frozen=True):
         return DiskUse(other_bytes=4 * splits.size)
 
     def task_plans(self, graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:
-        """Returns a plan that only carries the user's function to the tasks; none if there is no function."""
+        """Returns a plan whose only purpose is to carry the user function to the tasks, or () if there is none."""
         from mrcore.engine.operators.user_functions import PythonFunction
         from mrcore.engine.task_plan import TaskPlan
 
@@ -65,22 +65,22 @@ class KeyedByTime(StageKind, frozen=True):
 
 
 class SerialKeyedByTime(KeyedByTime, frozen=True):
-    """Evaluates all keys in one partition. It is a class, because a further field would change stored identities."""
+    """Evaluates all keys in one partition. This is a subclass because a new field would change stored fingerprints."""
 
 
 class TimedRows(StageKind, frozen=True):
-    """Writes rows to column files after steps on event time, which only the kernels of a fused stage can run."""
+    """Applies event-time steps, which only a fused stage's kernels can run, and writes the rows to column files."""
 
     folder = "keyed"
 
     def split_input(
         self, graph: StageGraph, index: int, source: Source, inputs: Splits, split_bytes: int | None, slots: int | None
     ) -> Splits:
-        """Ignores the number of slots, because later stages read this stage's parts as they are."""
+        """Splits the input regardless of the number of slots, because later stages inherit these splits."""
         return super().split_input(graph, index, source, inputs, split_bytes, None)
 
     def disk_use(self, stage: Stage, splits: Splits) -> DiskUse:
         return DiskUse(other_bytes=2 * splits.size)
 
     def worker_modules(self, stage: Stage) -> tuple[str, ...]:
-        return ()  # its tasks are the engine's own
+        return ()  # it uses only the engine's generic WriteRows tasks

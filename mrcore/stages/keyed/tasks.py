@@ -42,8 +42,9 @@ if TYPE_CHECKING:
 
 ROW_BITS = 40  # the low bits of an event's position, which number the rows within a task
 BUFFER_BYTES = 2 << 20  # the memory that a task reserves for the batches that it reads and writes
+# Lower bound on the memory that is given to the sort buffer or the operator.
 MEMORY_MIN = 1 << 20
-PARTITIONS_SHARE = 8  # the blocks that wait for their partitions may take an eighth of the memory
+PARTITIONS_SHARE = 8  # the per-partition output buffers may use an eighth of the memory
 
 
 def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -53,13 +54,16 @@ def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     env.drop()  # frees the buffers that were kept for other map tasks
     step = msgspec.msgpack.decode(work.step, type=AnyKeyedStep)
     numbers = itertools.count()
-    folder = RunFolder(lambda: b"%s.merge-%d" % (env.output, next(numbers)), is_lasting=False, disk=env.disk)
+    spill_directory = RunFolder(lambda: b"%s.merge-%d" % (env.output, next(numbers)), is_lasting=False, disk=env.disk)
     if work.phase == "distribute":
-        return _distribute(spec, env, work, step, folder)
-    return _evaluate(spec, env, work, step, folder)
+        return _distribute(spec, env, work, step, spill_directory)
+    return _evaluate(spec, env, work, step, spill_directory)
 
 
-def _distribute(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedStep, folder: RunFolder) -> TaskResult:
+def _distribute(
+    spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedStep, spill_directory: RunFolder
+) -> TaskResult:
+    """Scans a split, sorts its events by time, and writes them to a run file that is partitioned by key hash."""
     source = spec.source
     target = spec.target
     assert isinstance(source, RowSource) and isinstance(target, ShuffleWrite)
@@ -78,11 +82,12 @@ def _distribute(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedSte
     clock = pipeline.clock if work.tracks_latest and has_clock else None
     if clock is not None:
         clock.tracks_latest = True
-    has_rows = work.input < len(step.input_sides)  # the further inputs have the greatest times of clocks
+    # Any further inputs supply only the greatest event times of earlier stages.
+    has_rows = work.input < len(step.input_sides)
     columns = {work.input: columns_after(source.columns, source.steps)} if has_rows else {}
-    buffer = operators.SortBuffer(step, columns, memory * 3 // 4, folder)
+    buffer = operators.SortBuffer(step, columns, memory * 3 // 4, spill_directory)
     sound_rows = SoundRows(source, env.left_out)
-    latest = TIME_MIN
+    latest_time = TIME_MIN
     bytes_in = 0
     for span in map(env.located, source.spans):
         now_reading(None if span.document == NO_DOCUMENT else span.path)
@@ -93,18 +98,19 @@ def _distribute(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedSte
                     if has_rows:
                         buffer.add(work.input, batch, spec.task << ROW_BITS)
                     else:
-                        latest = max([latest, *[time for time in batch.values(0) if time is not None]])
+                        latest_time = max([latest_time, *[time for time in batch.values(0) if time is not None]])
             bytes_in += text.stop - text.start
         except OverflowError as error:
             raise MrcoreError(f"{error}: {shown(span.path)}") from error
         if clock is not None:
-            latest = max(latest, clock.latest)
+            latest_time = max(latest_time, clock.latest)
     with RunWriter(
         env.output, target.partitions, kind="values", sync=spec.sync, disk=env.disk, compress=target.compress
     ) as run:
         _write_partitions(run, buffer.release(TIME_MAX), memory // PARTITIONS_SHARE)
+        # End every partition with the greatest event time, which the evaluate task needs for timers.
         for partition in range(target.partitions):
-            run.segment(partition, [time_key(latest)], lambda: 1)
+            run.segment(partition, [time_key(latest_time)], lambda: 1)
     counters = dict(pipeline.counters())
     if late_rows := buffer.take_late():
         counters["rows_late"] = counters.get("rows_late", 0) + late_rows
@@ -123,47 +129,56 @@ def _distribute(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedSte
 
 
 def _write_partitions(run: RunWriter, blocks: Iterable[bytes], memory: int) -> None:
-    """Writes sorted events. Each partition gets a segment whenever it has a full block, so these are in order."""
+    """Distributes time-sorted events to the partitions of ``run`` by key hash.
+
+    Each partition's buffer is written as a segment whenever it fills a block, so the segments stay in time order.
+    """
     block_bytes = min(BLOCK_BYTES_MAX, max(BLOCK_BYTES_MIN, memory // run.partitions))
-    waiting = [bytearray() for _ in range(run.partitions)]
+    buffers = [bytearray() for _ in range(run.partitions)]
     for block in blocks:
-        divided, sizes = divide_by_hash(block, run.partitions, is_in_value=True)
-        view = memoryview(divided)
+        partitioned_block, sizes = divide_by_hash(block, run.partitions, is_in_value=True)
+        view = memoryview(partitioned_block)
         for partition, (start, end) in enumerate(itertools.pairwise(itertools.accumulate(sizes, initial=0))):
-            waiting[partition] += view[start:end]
-            if len(waiting[partition]) >= block_bytes:
-                run.segment(partition, [memoryview(waiting[partition])], lambda: 1)
-                waiting[partition] = bytearray()
-    for partition, events in enumerate(waiting):
+            buffers[partition] += view[start:end]
+            if len(buffers[partition]) >= block_bytes:
+                run.segment(partition, [memoryview(buffers[partition])], lambda: 1)
+                buffers[partition] = bytearray()
+    for partition, events in enumerate(buffers):
         run.segment(partition, [memoryview(events)], lambda: 1)
 
 
-def _evaluate(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedStep, folder: RunFolder) -> TaskResult:
+def _evaluate(
+    spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedStep, spill_directory: RunFolder
+) -> TaskResult:
+    """Merges one partition's events by time, runs the keyed operator on them, and writes the output rows."""
     assert isinstance(spec.target, PartWrite) and isinstance(spec.source, RowSource)
     function = None
     if work.code is not None:
         from mrcore.engine.keyed.user_calls import function_in
         from mrcore.engine.task_plan import read_plan
 
-        # Programs of 0.11.0 may rely on two differences from other functions: each task starts with the script's own
-        # globals, and it sets no memory limit through env.contain().
+        # Programs written for 0.11.0 may rely on two differences from other user functions: each task starts with a
+        # fresh copy of the script's globals, and sets no memory limit through env.contain().
         if env.definitions is not None:
             env.definitions.load_again()
         function = function_in(read_plan(work.code, env.file(work.code.name), env.definitions))
     skips = _SkippedCalls(env, spec.source.skips)
-    operator = operators.operator_of(step, function, max(MEMORY_MIN, spec.memory - BUFFER_BYTES), folder, skips.skip)
-    latest = TIME_MIN
+    operator = operators.operator_of(
+        step, function, max(MEMORY_MIN, spec.memory - BUFFER_BYTES), spill_directory, skips.skip
+    )
+    latest_time = TIME_MIN
     bytes_in = 0
+    # Each distribute task contributes one sorted run of events, followed by its greatest event time.
     for name in work.runs:
         path = env.run_file(name, spec.task)
         with RunReader(path) as run:
-            *segments, last = run.segments(spec.task)
-            latest = max(latest, time_of(b"".join(run.blocks(last))))
+            *segments, time_segment = run.segments(spec.task)
+            latest_time = max(latest_time, time_of(b"".join(run.blocks(time_segment))))
         if size := sum([segment.raw_bytes for segment in segments]):
             operator.timers.add_run(Run(_blocks_of(path, spec.task, env), size))
             bytes_in += size
     if isinstance(operator, operators.Process):
-        operator.calls.last_event = latest
+        operator.calls.last_event = latest_time
         operator.calls.may_skip = spec.source.skips > 0
     with open_part(env.output, spec.target, sync=spec.sync, disk=env.disk) as part:
         for batch in operator.run((), TIME_MAX):
@@ -184,6 +199,7 @@ def _evaluate(spec: TaskSpec, env: TaskEnv, work: KeyedTask, step: AnyKeyedStep,
 
 
 def _blocks_of(path: bytes, partition: int, env: TaskEnv) -> Iterator[bytes | memoryview]:
+    """Yields a partition's blocks of events, omitting the last segment, which holds only the greatest event time."""
     with RunReader(path) as run:
         for segment in run.segments(partition)[:-1]:
             yield from run.blocks(segment)
@@ -199,6 +215,7 @@ class _SkippedCalls:
         self.count = 0
 
     def skip(self, error: UserCodeError, reason: str, row: object) -> None:
+        """Logs ``row`` as skipped, or raises ``error`` if the limit on skipped rows has been reached."""
         from mrcore.engine.skipped_rows import TEXT_BYTES, SkippedRow
 
         if self.count >= self._limit:

@@ -1,7 +1,8 @@
-"""What the plan says about a join whose strategy is chosen at run time (:mod:`mrcore.stages.operators.join_strategy`).
+"""Determines from the plan which strategies a join may use at run time.
 
-Such a join is planned as a stage that shuffles both inputs. The functions here say what else it may do, and express it
-as native steps on one of its inputs. Inputs are numbered as in ``JOIN_INPUTS``: the right one is the first.
+Such a join is planned as a stage that shuffles both inputs. This module finds the alternatives (a broadcast or a
+runtime filter), and expresses them as native steps on one input. :mod:`mrcore.stages.operators.join_strategy` chooses
+among them. Inputs are numbered as in ``JOIN_INPUTS``: the right input comes first.
 """
 
 from __future__ import annotations
@@ -26,24 +27,24 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
 BUILD_SIDES = {"inner": (RIGHT, LEFT), "left": (RIGHT,), "semi": (RIGHT,), "anti": (RIGHT,), "right": (LEFT,)}
-"""For each join, the inputs that a table can hold: their unmatched rows are not in the result."""
-_BUILD_PREFIX = "\0"  # marks the left columns of a table until the right columns have their new names
+"""For each join type, the inputs that can be the build side, because their unmatched rows are not in the result."""
+_BUILD_PREFIX = "\0"  # prefixes the columns of a left build side until the right columns have been renamed
 
 
 class JoinInput(NamedTuple):
-    """An input of a join whose steps native code takes, and the columns that they make."""
+    """One input of a join: its native steps, and the columns that they produce."""
 
     steps: tuple[RowStep, ...]
     columns: tuple[Column, ...]
-    is_native: bool  # no row needs a Python function, and column files can hold all
+    is_native: bool  # no row needs a Python function, and column files can store all columns
 
 
 class AdaptiveJoin(NamedTuple):
-    """The choices of a join stage.
+    """The strategies that a join stage may choose at run time.
 
     Attributes:
-        after: the steps from the joined rows to the stage's output; None: no input may be broadcast.
-        filters: the input whose keys may filter the other one before a shuffle, if the plan has chosen one.
+        after: the steps from the joined rows to the stage's output, or None if no input may be broadcast.
+        filters: the input whose keys may filter the other input before a shuffle, if the planner chose one.
     """
 
     join: SortMergeJoin
@@ -64,48 +65,56 @@ class AdaptiveJoin(NamedTuple):
         return not others and key_type not in ("string", "binary", "json")
 
     def can_filter(self, number: int) -> bool:
-        """Whether the keys of an input may filter the other one."""
+        """Returns whether the keys of input ``number`` may serve as a runtime filter on the other input."""
         names = {name for _, name in self._key_pairs(number)}
         keys = [column for column in self.inputs[number].columns if column.name in names]
         return can_materialize(keys) and JOIN_INPUTS[1 - number] in SPARED[self.join.how]
 
     def runtime_filter(self, number: int) -> Lookup:
-        """Returns the step that filters the other input by the keys of one. Its side is 0."""
+        """Returns the step that filters the other input by the keys of input ``number``, read as side input 0."""
         return Lookup(0, self.inputs[number].columns, self._key_pairs(number), FILTER)
 
     def broadcast(self, build: int) -> tuple[Lookup, tuple[RowStep, ...]]:
-        """Returns the lookup in a table of one input, whose side is 0, and the steps from there to the output."""
+        """Returns the steps of a broadcast join whose build side is input ``build``.
+
+        These are the hash table lookup, which reads side input 0, and the steps from there to the stage's output.
+        """
         join = self.join
         build_columns = self.inputs[build].columns
         assert self.after is not None
         if build == RIGHT:
             return join.broadcast(0, build_columns), self.after
         types = {column.name: column.type for column in build_columns}
-        probed = {
+        probe_keys = {
             left_name: right_name for left_name, right_name in join.on if types[left_name] != "float"
         }  # equal floats may differ in the sign of a zero
-        taken = tuple([(_BUILD_PREFIX + name, name) for name in types if name not in probed])
-        selected = [(name, Col(probed.get(name, _BUILD_PREFIX + name))) for name in types]
-        selected += [(new, Col(old)) for new, old in join.taken]
-        how = "left" if join.how == "right" else "inner"
-        return Lookup(0, build_columns, self._key_pairs(LEFT), how, taken), (Select(tuple(selected)), *self.after)
+        table_columns = tuple([(_BUILD_PREFIX + name, name) for name in types if name not in probe_keys])
+        output_columns = [(name, Col(probe_keys.get(name, _BUILD_PREFIX + name))) for name in types]
+        output_columns += [(new_name, Col(old_name)) for new_name, old_name in join.taken]
+        join_type = "left" if join.how == "right" else "inner"
+        return Lookup(0, build_columns, self._key_pairs(LEFT), join_type, table_columns), (
+            Select(tuple(output_columns)),
+            *self.after,
+        )
 
     def _key_pairs(self, build: int) -> tuple[tuple[str, str], ...]:
-        """Returns the names of the key columns as pairs of the probe side's and the build side's."""
+        """Returns the key columns as (probe side name, build side name) pairs."""
         if build == RIGHT:
             return self.join.on
         return tuple([(right_name, left_name) for left_name, right_name in self.join.on])
 
 
 def adaptive_join(graph: StageGraph, index: int) -> AdaptiveJoin | None:
-    """Returns the choices of a stage; None if it is no join, or can only shuffle its inputs as they are."""
-    known: dict[int, AdaptiveJoin | None] = graph.__dict__.setdefault("adaptive_joins", {})
-    if index not in known:  # the history and the run ask for it, for this stage and for its inputs
-        known[index] = _find_choices(graph, index)
-    return known[index]
+    """Returns the run-time strategies of a join stage, or None if it is not a join or can only use a plain shuffle."""
+    cache: dict[int, AdaptiveJoin | None] = graph.__dict__.setdefault("adaptive_joins", {})
+    # Cached, because the job history and the runner both ask, for this stage and for its inputs.
+    if index not in cache:
+        cache[index] = _find_choices(graph, index)
+    return cache[index]
 
 
 def _find_choices(graph: StageGraph, index: int) -> AdaptiveJoin | None:
+    """Determines whether a join stage may use a broadcast or a runtime filter. Returns None if it may use neither."""
     stage = graph.stages[index]
     join = stage.join
     if join is None or not (join.build or join.is_unordered) or len(stage.sources) != len(JOIN_INPUTS):
@@ -116,7 +125,7 @@ def _find_choices(graph: StageGraph, index: int) -> AdaptiveJoin | None:
     left_types = {column.name: column.type for column in left.columns}
     right_types = {column.name: column.type for column in right.columns}
     if any(left_types[left_name] != right_types[right_name] for left_name, right_name in join.on):
-        return None  # ints are compared with floats
+        return None  # an int key is compared with a float key
     has_floats = join.how == "right" and any(left_types[left_name] == "float" for left_name, _ in join.on)
     is_native = left.is_native and right.is_native
     may_broadcast = join.is_unordered and join.how in BUILD_SIDES and is_native and not has_floats
@@ -128,7 +137,10 @@ def _find_choices(graph: StageGraph, index: int) -> AdaptiveJoin | None:
 
 
 def join_input(stage: Stage, source: Source) -> JoinInput | None:
-    """Returns an input of a join stage, or of a shuffle that joins share; None if only functions can make its rows."""
+    """Describes one input of a join stage, or of a shuffle that several joins share.
+
+    Returns None if only Python functions can produce its rows.
+    """
     if isinstance(source.read, Shuffled) and source.read.source is not None:
         source = source.read.source
     read = source.read
@@ -136,15 +148,16 @@ def join_input(stage: Stage, source: Source) -> JoinInput | None:
         return None
     if (pairing := pairing_of(stage, source)) is None or (isinstance(read, Rows) and read.sample is not None):
         return None
-    shuffled = columns_after(pairing.columns, pairing.steps)
-    columns = tuple([Column(column.name, column.type, unseen=column.unseen) for column in shuffled])
-    is_native = can_materialize(shuffled)
+    shuffled_columns = columns_after(pairing.columns, pairing.steps)
+    columns = tuple([Column(column.name, column.type, unseen=column.unseen) for column in shuffled_columns])
+    is_native = can_materialize(shuffled_columns)
     if isinstance(read.form, JsonLines) and not read.form.is_closed and scanned(source).is_whole:
-        is_native = False  # a row may have keys that no column has
+        is_native = False  # a row may have JSON keys that are not in the schema
     return JoinInput(pairing.steps, columns, is_native and CARRIED_KEYS not in read.columns)
 
 
 def _steps_after(graph: StageGraph, index: int) -> tuple[RowStep, ...] | None:
+    """Returns the native steps from a join to its stage's output, or None if that output rules out a broadcast."""
     stage = graph.stages[index]
     emit = stage.emit
     if not isinstance(emit, Lines) or emit.format != "rows" or stage.ordered or stage.kept or stage.limit is not None:
@@ -157,7 +170,7 @@ def _steps_after(graph: StageGraph, index: int) -> tuple[RowStep, ...] | None:
 
 
 def may_defer(graph: StageGraph, index: int) -> bool:
-    """Whether the readers of a broadcast join, or of a shuffle that joins share, can do its work in their tasks."""
+    """Returns whether a broadcast join, or a shuffle that joins share, can be deferred to its consumers' tasks."""
     stage = graph.stages[index]
     readers = graph.readers[index]
     if isinstance(stage.emit, Runs):

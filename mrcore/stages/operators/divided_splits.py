@@ -27,9 +27,11 @@ if TYPE_CHECKING:
 
 
 def divide_splits(steps: StageSteps, index: int, specs: Sequence[TaskSpec]) -> list[list[TaskSpec]] | None:
-    """Returns the tasks that replace each of a stage's map tasks, numbered consecutively; None if none is divided.
+    """Divides a stage's map tasks into smaller tasks, so that no slot stays idle.
 
-    Unless the result is ordered, they write pieces for :meth:`mrcore.runtime.stages.stage_steps.StageSteps.join`.
+    Returns a list of replacement tasks for each spec, numbered consecutively across all lists, or None if no task is
+    divided. Unless the result is ordered, the tasks write pieces that
+    :meth:`mrcore.runtime.stages.stage_steps.StageSteps.join` concatenates.
     """
     stage = steps.graph.stages[index]
     if not 0 < len(specs) < steps.sizing.slots or not _is_divisible(steps, index):
@@ -54,7 +56,10 @@ def divide_splits(steps: StageSteps, index: int, specs: Sequence[TaskSpec]) -> l
 
 
 def _is_divisible(steps: StageSteps, index: int) -> bool:
-    """Whether the stage writes a result from splits of a fixed size that neither the user nor a function relies on."""
+    """Returns whether the stage's splits may be subdivided.
+
+    The stage must write a final result from fixed-size splits that neither the user nor a user function relies on.
+    """
     stage = steps.graph.stages[index]
     if index not in steps.deliveries or steps.graph.readers[index] or not isinstance(stage.emit, Lines):
         return False
@@ -69,7 +74,7 @@ def _is_divisible(steps: StageSteps, index: int) -> bool:
 
 
 def _divisible_bytes(spans: Sequence[Span]) -> int:
-    """Returns the bytes of files that can be divided among tasks."""
+    """Returns the total size of the spans, or 0 if any of them cannot be divided among tasks."""
     if any(span.is_stream or span.piece is not None for span in spans):
         return 0
     return sum(span.stop - span.start for span in spans)
@@ -78,16 +83,18 @@ def _divisible_bytes(spans: Sequence[Span]) -> int:
 def _task_counts(sizes: Sequence[int], slots: int, task_bytes_min: int) -> list[int]:
     """Returns the number of tasks for each split: each free slot goes to the split whose tasks are largest."""
     counts = [1] * len(sizes)
-    largest = [(-float(size), split) for split, size in enumerate(sizes)]
-    heapq.heapify(largest)
+    # A max-heap of the splits, ordered by bytes per task.
+    heap = [(-float(size), split) for split, size in enumerate(sizes)]
+    heapq.heapify(heap)
     for _ in range(slots - len(sizes)):
-        while largest and sizes[largest[0][1]] < (counts[largest[0][1]] + 1) * task_bytes_min:
-            heapq.heappop(largest)
-        if not largest:
+        # Drop the splits whose tasks would become too small.
+        while heap and sizes[heap[0][1]] < (counts[heap[0][1]] + 1) * task_bytes_min:
+            heapq.heappop(heap)
+        if not heap:
             break
-        split = largest[0][1]
+        split = heap[0][1]
         counts[split] += 1
-        heapq.heapreplace(largest, (-sizes[split] / counts[split], split))
+        heapq.heapreplace(heap, (-sizes[split] / counts[split], split))
     return counts
 
 

@@ -1,4 +1,4 @@
-"""The tasks of stages that are not fused. Each gets a file with its operators; see :class:`TaskPlan`."""
+"""The driver side of non-fused stages. Each task loads its operators from a plan file; see :class:`TaskPlan`."""
 
 from __future__ import annotations
 
@@ -47,10 +47,12 @@ class OperatorTasks(StageTasks):
         self._files = runner.plan_files
         self.steps.counters.notes = self.graph.counter_notes
         self._compresses = self.steps.sizing.compresses_buckets(self.steps.options)
-        self._changed_reads: dict[int, Sequence[RowSource]] = {}  # by the number of a changed source
+        # Source number -> task inputs, for the sources that a join has changed.
+        self._changed_reads: dict[int, Sequence[RowSource]] = {}
         self._rewritten: set[int] = set()  # the sources whose input an earlier step has read and counted
         self._recounted: set[int] = set()  # the map tasks of those sources, whose input must not count twice
-        self.written_parts: list[TaskResult] | None = None  # its parts, if the join before it has written them
+        # The stage's parts, if the preceding join has already written them.
+        self.written_parts: list[TaskResult] | None = None
 
     @functools.cached_property
     def target(self) -> Target:
@@ -68,7 +70,7 @@ class OperatorTasks(StageTasks):
             "keyed lines" if is_merged_by_key else "lines",
             is_result=self.writes_files,
             limit=stage.limit,
-            head=stage.emit.head if self.writes_files else b"",  # a result in one piece gets it from its delivery
+            head=stage.emit.head if self.writes_files else b"",  # a concatenated result gets its header on delivery
             table=stage.table,
             folders=tuple([column.name for column in stage.emit.folders]),
             text=stage.part_options,
@@ -81,7 +83,7 @@ class OperatorTasks(StageTasks):
         maps = sum(len(self._reads(number)) for number in range(len(self.sources)))
         return max(1, maps) if self.stage.exchange is None else max(maps, self._partitions)
 
-    # ---- changes by a join
+    # ---- changes that a join strategy makes
 
     def read_written(self, number: int, rows: Pipeline) -> None:
         """Replaces an input of a join by a scan of the column files to which its rows have been written."""
@@ -92,7 +94,7 @@ class OperatorTasks(StageTasks):
         self._rewritten.add(number)
 
     def run_shared_shuffle(self, index: int, rows: Pipeline) -> None:
-        """Runs the shuffle of an earlier stage, which was deferred in case all joins that read it were broadcast."""
+        """Runs the shuffle of stage ``index``, which was deferred in case all joins that read it were broadcast."""
         shared = self.runner.tasks(index)
         assert isinstance(shared, OperatorTasks)
         shared.read_written(0, rows)
@@ -104,9 +106,9 @@ class OperatorTasks(StageTasks):
         reads = self._changed_reads.get(number)
         if reads is None:
             reads = row_sources(self.steps, self.index, number)
-        *before, key = source.operators
+        *earlier_operators, key = source.operators
         runtime_filter = replace(runtime_filter, side=len(source.sides))
-        self.sources[number] = replace(source, operators=(*before, runtime_filter, key))
+        self.sources[number] = replace(source, operators=(*earlier_operators, runtime_filter, key))
         self._changed_reads[number] = [replace(read, sides=(*read.sides, table.source)) for read in reads]
 
     @functools.cached_property
@@ -121,36 +123,42 @@ class OperatorTasks(StageTasks):
 
     @functools.cached_property
     def _partitions(self) -> int:
-        """The number of partitions: that of the run files which the stage merges, or one that suits its input's size.
+        """The number of partitions: taken from an earlier stage's run files, or else chosen from the input size.
 
-        If only one stage reads the run files that this one writes, the inputs of both stages count.
+        If this stage writes run files for exactly one other stage, the inputs of both stages count.
         """
         if runs := self.earlier_runs:
             return runs[0].partitions
         readers = self.graph.readers[self.index]
-        last = readers[0] if isinstance(self.stage.emit, Runs) and len(readers) == 1 else self.index
-        stages = dict.fromkeys((self.index, last))
+        reducing_stage = readers[0] if isinstance(self.stage.emit, Runs) and len(readers) == 1 else self.index
+        stages = dict.fromkeys((self.index, reducing_stage))
         inputs = [splits for (stage, _), splits in self.steps.sizing.splits.items() if stage in stages]
         is_known = all(splits.is_known for splits in inputs)
         density = max([splits.density for splits in inputs], default=1)
         read_bytes = sum(splits.size for splits in inputs) + sum(map(self._bytes_besides_input, stages))
-        return python_partitions(self.graph, last, read_bytes, known=is_known, density=density)
+        return python_partitions(self.graph, reducing_stage, read_bytes, known=is_known, density=density)
 
     def _bytes_besides_input(self, index: int) -> int:
         """Returns the bytes that a stage reads from earlier stages, caches and in-memory items.
 
         It counts payload, not file sizes, so that the result does not depend on how the input was split.
         """
-        left = self.steps.left
+        intermediates = self.steps.left
         stage = self.graph.stages[index]
-        earlier = [part.payload for read in stage.reads if left.has(read) for part in left.read_by(index, read)]
+        stage_bytes = [
+            part.payload
+            for read in stage.reads
+            if intermediates.has(read)
+            for part in intermediates.read_by(index, read)
+        ]
         caches = [source.read for source in stage.sources if isinstance(source.read, Stored)]
-        cached = [part.payload for cache in caches for part in cache.parts]
-        return sum(earlier) + sum(cached) + self._files.item_bytes.get(index, 0)
+        cache_bytes = [part.payload for cache in caches for part in cache.parts]
+        return sum(stage_bytes) + sum(cache_bytes) + self._files.item_bytes.get(index, 0)
 
     # ---- map tasks
 
     def _reads(self, number: int) -> Sequence[TextSource | RowSource | ElementSource]:
+        """Returns the input of each map task of source ``number``."""
         if number in self._changed_reads:
             return self._changed_reads[number]
         if isinstance(self.sources[number].read, Objects):
@@ -175,7 +183,10 @@ class OperatorTasks(StageTasks):
         return specs
 
     def _prepare_advice(self, specs: Sequence[TaskSpec]) -> None:
-        """Sets what the user is told if the functions in these map tasks are slow. ``--split`` divides only inputs."""
+        """Prepares the ``--split`` advice that is shown if the user functions in these map tasks turn out slow.
+
+        That option applies only to input files, so there is no advice for other sources.
+        """
         if self.reads_input and self.steps.options.split is None:
             self.steps.execution.control.slow_advice = split_advice(specs, self.steps.sizing.slots)
 
@@ -186,6 +197,7 @@ class OperatorTasks(StageTasks):
         )
 
     def run_without_shuffle(self) -> list[TaskResult]:
+        """Runs the map tasks of a stage without a shuffle, and returns its parts in input order."""
         if self.written_parts is not None:
             return self.written_parts
         if self.index in self.runner.deferred_steps:
@@ -214,7 +226,7 @@ class OperatorTasks(StageTasks):
         return parts
 
     def _run_with_window(self, step: Step) -> list[TaskResult]:
-        """Runs the tasks of a window's last phase, which pass their rows on to the operators."""
+        """Runs the deferred last phase of a window stage, with this stage's operators fused into its tasks."""
         operators = RunOperators(self._codes[0])
         specs = [replace(spec, operators=(operators, spec.operator), target=self.target) for spec in step.tasks]
         parts, _ = self.steps.run(self.index, Step("map", specs, reads_input=step.reads_input))
@@ -254,6 +266,7 @@ class OperatorTasks(StageTasks):
         return list(sampled_for_merge(steps, self.index, with_samples(steps, specs)))
 
     def reduce_half(self, specs: list[TaskSpec]) -> Merge:
+        """Returns the reduce phase, whose specs get the key type that the map tasks report."""
         runs = self.earlier_runs
 
         def specs_with(key_type: str) -> list[TaskSpec]:
@@ -272,7 +285,10 @@ class OperatorTasks(StageTasks):
     # ---- other ways to run
 
     def run_instead(self) -> int | None:
-        """Passes on a cache, skips to a slice, or tries a broadcast join. Returns the number of parts, else None."""
+        """Runs the stage by a shortcut: reusing a cache, seeking to a row slice, or a hash join.
+
+        Returns the number of parts written, or None if the stage must run as planned.
+        """
         self.steps.execution.control.slow_advice = ""
         read = self.stage.sources[0].read
         if isinstance(read, Stored) and read.columns:  # the only source of the stage
@@ -288,6 +304,7 @@ class OperatorTasks(StageTasks):
             return 0
         if isinstance(self.stage.emit, RowSlice) and self.stage.exchange is None:
             return self._run_slice_alone(self.stage.emit)
+        # A sort that only restores a join's input order is unnecessary if a broadcast join has kept that order.
         joined = self.steps.left.deferred(read.stage) if isinstance(read, MaterializedRows) else None
         if joined is not None and self.stage.merge is not None and self.stage.join is None:
             from mrcore.stages.operators.presorted_joins import write_presorted
@@ -304,7 +321,7 @@ class OperatorTasks(StageTasks):
         return JoinStrategy(self).run()
 
     def _run_slice_alone(self, row_slice: RowSlice) -> int | None:
-        """Reads only the rows of a slice, if the input says where they are."""
+        """Reads only the rows of a slice, and returns the number of parts, or None if the input cannot seek to rows."""
         from mrcore.runtime.stages.row_slices import leave_slice, skip_to_slice
 
         specs = skip_to_slice(self.steps, self.index, self._specs_writing(self.target), row_slice)

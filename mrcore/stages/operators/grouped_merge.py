@@ -1,4 +1,4 @@
-"""A reduce task that groups the rows that it makes, as the map tasks of the next stage would.
+"""A reduce task that pre-aggregates its own output rows, in place of the next stage's map tasks.
 
 These rows then need not be written to files and read again. The reduce tasks of the next stage merge the groups.
 """
@@ -32,7 +32,10 @@ _ROWS_SUFFIX = b".merge-999999999"  # appended to the attempt's output path to n
 
 
 def run_grouped_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Runs a reduce task with two operators; see :func:`mrcore.engine.task.run_task`."""
+    """Runs a reduce task that merges rows, pre-aggregates them, and writes the groups to the next stage's shuffle.
+
+    See :func:`mrcore.engine.task.run_task`.
+    """
     env.drop()
     groups = spec.operators[1]
     target = spec.target
@@ -42,17 +45,18 @@ def run_grouped_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     writing = plan.merging[1]
     try:
         return _group_natively(spec, groups, target, plan, env)
-    except (NotRows, OverflowError):  # Python functions then make the rows, or raise a clearer error
+    except (NotRows, OverflowError):  # fall back to Python, which either produces the rows or raises a clearer error
         env.drop()
+    # Write the rows to a temporary column file, and run an ordinary aggregation map task on it.
     path = env.output + _ROWS_SUFFIX
     try:
         rows_target = PartWrite(columns=columns_after(writing.columns, writing.steps))
-        written = write_rows(spec, rows_target, msgspec.structs.replace(plan, merging=None), env, path)
-        span = Span(path, 0, written.bytes_out, written.bytes_out, raw=True)
+        write_result = write_rows(spec, rows_target, msgspec.structs.replace(plan, merging=None), env, path)
+        span = Span(path, 0, write_result.bytes_out, write_result.bytes_out, raw=True)
         source = RowSource((span,), ColumnFiles(), groups.columns, steps=groups.steps)
         operators = (GroupRows(groups.grouping),)
-        grouped = run_group_map(msgspec.structs.replace(spec, source=source, operators=operators), env)
-        return msgspec.structs.replace(grouped, bytes_in=written.bytes_in, records_in=written.records_in)
+        group_result = run_group_map(msgspec.structs.replace(spec, source=source, operators=operators), env)
+        return msgspec.structs.replace(group_result, bytes_in=write_result.bytes_in, records_in=write_result.records_in)
     finally:
         if os.path.exists(path):
             os.unlink(path)
@@ -61,6 +65,11 @@ def run_grouped_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 def _group_natively(
     spec: TaskSpec, groups: GroupRows, target: ShuffleWrite, plan: TaskPlan, env: TaskEnv
 ) -> TaskResult:
+    """Streams the merged rows through native steps into a grouper, and writes the groups to a run file.
+
+    Raises:
+        NotRows: a record can be decoded only in Python.
+    """
     assert plan.merging is not None
     rows, writing = plan.merging
     selection = selection_of(groups.columns)
