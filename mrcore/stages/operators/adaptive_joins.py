@@ -85,9 +85,9 @@ class AdaptiveJoin(NamedTuple):
         if build == RIGHT:
             return join.broadcast(0, build_columns), self.after
         types = {column.name: column.type for column in build_columns}
-        probe_keys = {
-            left_name: right_name for left_name, right_name in join.on if types[left_name] != "float"
-        }  # equal floats may differ in the sign of a zero
+        # The right rows probe a table of the left rows, so a Select must restore the column names and order. Left keys
+        # are copied from the probe side, except for floats: equal floats may differ in the sign of a zero.
+        probe_keys = {left_name: right_name for left_name, right_name in join.on if types[left_name] != "float"}
         table_columns = tuple([(_BUILD_PREFIX + name, name) for name in types if name not in probe_keys])
         output_columns = [(name, Col(probe_keys.get(name, _BUILD_PREFIX + name))) for name in types]
         output_columns += [(new_name, Col(old_name)) for new_name, old_name in join.taken]
