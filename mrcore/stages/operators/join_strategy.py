@@ -1,22 +1,26 @@
-"""Chooses the strategy of a join at run time, from the real size of its smaller input.
+"""Chooses the strategy of a join at run time, from the actual size of its smaller input.
 
-That input is written to column files first. If its table fits in memory, the join is a broadcast hash join, which the
-next join or aggregation runs in its own map tasks. Otherwise both inputs are shuffled, and the keys of the written one
-filter the other. A semi, anti or left join can build its table only from the right input. If the left one is smaller,
-its keys first filter the right one.
+The smaller input is first materialized in column files. If its hash table fits in memory, the join becomes a broadcast
+hash join, which the next join or aggregation probes in its own map tasks (the join is *deferred*). Otherwise both
+inputs are shuffled, and the keys of the materialized input filter the other input. A semi, anti or left join can build
+its table only from the right input. If the left input is smaller, its keys first filter the right input.
 
-Every choice follows from the plan, the results of steps and :func:`table_limit`, so a resumed job has the same steps.
+Every choice depends only on the plan, the results of earlier steps and :func:`table_limit`, so a resumed job runs the
+same steps.
 
-- The graph has the stages of a shuffled join in either case, because the number of part files follows from it, and must
-  not depend on memory.
-- Building the table of a semi, anti or left join from the left input would need a record of matched rows across all
+Design notes:
+
+- The graph always has the stages of a shuffled join, because it determines the number of part files, which must not
+  depend on memory.
+- Building the table of a semi, anti or left join from the left input would require tracking the matched rows across all
   tasks.
 - A runtime filter is a table without values, so one mechanism serves scans, shuffles and joins. A small table with a
-  composite key also gets a filter for each column of ints or dates: a scan can test one column before it decodes the
-  others, whereas the whole key would have to be encoded and hashed for every row.
-- A deferred stage keeps its inputs for a resumed run. After several in a row, a join therefore writes its rows, or a
-  long loop would keep every round.
-- A shuffle that the joins of a loop share runs only when the first of them needs it, and never if all tables fit.
+  composite key also gets a filter for each int or date column: a scan can test one column before it decodes the others,
+  whereas the whole key would have to be encoded and hashed for every row.
+- A deferred stage keeps its input files, in case the job is resumed. So after several consecutive deferred stages, a
+  join materializes its rows. Otherwise a long loop would keep the files of every iteration.
+- A shuffle that the joins of a loop share runs only when the first of them needs it, and never if all their tables fit
+  in memory.
 """
 
 from __future__ import annotations
@@ -49,8 +53,9 @@ if TYPE_CHECKING:
     from mrcore.stages.operators.adaptive_joins import AdaptiveJoin, JoinInput
     from mrcore.stages.operators.driver import OperatorTasks
 
-CHAINED_JOINS_MAX = 32  # joins in one pipeline; each takes a batch of all columns
-STALE_STAGES_MAX = 8  # deferred stages whose files are kept although their rows have been written again
+CHAINED_JOINS_MAX = 32  # maximum joins in one pipeline; each needs memory for a batch of all columns
+# Maximum number of deferred stages whose files are still kept although their rows have since been materialized.
+STALE_STAGES_MAX = 8
 # An input whose estimated size exceeds the table limit by more than this factor is not tried as a build side.
 BUILD_OVERSIZE_FACTOR_MAX = 8
 # A build side in column files is filtered and written again only if it is this many times larger than the other input.
@@ -59,12 +64,15 @@ SHUFFLE_COST = 3  # the approximate cost of shuffling a row, in units of adding 
 TEXT_COST = 6  # the cost of adding a row whose key is text or has several columns, in the same units
 # A table of this many rows is built in about the time that a shuffle takes to start.
 BROADCAST_ALWAYS_ROWS_MAX = 2_000_000
-FILTER_SHARE = 4  # a runtime filter may take a quarter of the limit
+FILTER_SHARE = 4  # a runtime filter may use a quarter of the memory limit for join tables
 STREAM_ROWS = 1e15  # the row count assumed for a pipe, whose size is unknown
 
 
 class JoinStrategy:
-    """Replaces the shuffle of a join stage by a broadcast, or prepares it. Defers a shuffle that joins share."""
+    """Runs a join stage as a broadcast hash join if possible, and otherwise prepares its shuffle.
+
+    It also defers a shuffle that several joins share, until one of them needs it.
+    """
 
     def __init__(self, tasks: OperatorTasks) -> None:
         self._tasks = tasks
@@ -73,14 +81,18 @@ class JoinStrategy:
         self._index = tasks.index
 
     def run(self) -> int | None:
-        """Returns the number of parts written, which is 0 for a deferred stage; None if the shuffle has to run."""
+        """Chooses and runs the strategy of the stage.
+
+        Returns the number of parts written (0 if the stage is deferred), or None if the caller must run the shuffle.
+        """
         stage = self._tasks.stage
-        left = self._steps.left
-        if isinstance(stage.emit, Runs) and may_defer(self._graph, self._index):  # perhaps no join needs the shuffle
+        intermediates = self._steps.left
+        # Defer a shared shuffle, because all joins that read it may turn out to be broadcast.
+        if isinstance(stage.emit, Runs) and may_defer(self._graph, self._index):
             side = join_input(stage, stage.sources[0])
             rows = side and self._pipeline(0, side)
             assert rows is not None
-            left.defer(self._index, self._materialize(rows))
+            intermediates.defer(self._index, self._materialize(rows))
             return 0
         join = adaptive_join(self._graph, self._index)
         if join is None:
@@ -97,10 +109,10 @@ class JoinStrategy:
         self._steps.counters.add_own({"adaptive_broadcasts": 1})
         is_deferred = may_defer(self._graph, self._index) and not self._ends_chain(joined)
         if is_deferred or is_presorted(self._graph, self._index, joined):
-            left.defer(self._index, joined)  # the next stage probes the table in its own map tasks
+            intermediates.defer(self._index, joined)  # the next stage probes the table in its own map tasks
             return 0
         parts = self._write(joined)
-        left.put(self._index, parts)
+        intermediates.put(self._index, parts)
         return len(parts)
 
     @functools.cached_property
@@ -108,17 +120,22 @@ class JoinStrategy:
         return table_limit(self._steps)
 
     def _ends_chain(self, joined: Pipeline) -> bool:
-        """Whether to write the joined rows, so that the files of the deferred stages before them can be removed."""
-        left = self._steps.left
+        """Returns whether to materialize the joined rows, so that earlier deferred stages' files can be deleted."""
+        intermediates = self._steps.left
         lines = self._tasks.stage.lines
-        chain = sum(left.deferred(stage) is not None for stage in dict.fromkeys(left.inputs_of(self._index)))
-        return lines is not None and lines.grouped is None and chain >= len(joined.scan.sides) + STALE_STAGES_MAX
+        deferred_stages = sum(
+            intermediates.deferred(stage) is not None for stage in dict.fromkeys(intermediates.inputs_of(self._index))
+        )
+        return (
+            lines is not None and lines.grouped is None and deferred_stages >= len(joined.scan.sides) + STALE_STAGES_MAX
+        )
 
     def _broadcast(self, join: AdaptiveJoin, inputs: dict[int, Pipeline]) -> Pipeline | None:
         """Returns the pipeline of a broadcast hash join; None if no table fits in memory or a shuffle is faster.
 
-        An input that it writes to column files is replaced in ``inputs``, so that a shuffle need not compute it again.
+        Any input that is materialized here is replaced in ``inputs``, so that a shuffle need not compute it again.
         """
+        # Choose the build side from the estimated sizes.
         small = min(inputs, key=lambda number: _estimated_bytes(inputs[number]))
         limit = self._table_limit
         if _estimated_bytes(inputs[small]) > BUILD_OVERSIZE_FACTOR_MAX * limit:
@@ -135,11 +152,13 @@ class JoinStrategy:
             return None
         if not self._is_broadcast_faster(join, inputs[build], inputs[1 - build]):
             return None
+        # Materializing the build side reveals its actual size, which may call for swapping the sides.
         inputs[build] = self._materialize(inputs[build])
         probe_bytes = _estimated_bytes(inputs[1 - build])
         if len(join.build_sides) > 1 and REWRITE_SIZE_RATIO_MIN * probe_bytes < _estimated_bytes(inputs[build]):
             inputs[1 - build] = self._materialize(inputs[1 - build])  # the estimate was wrong
             build = min(inputs, key=lambda number: _estimated_bytes(inputs[number]))
+        # Build the table, and append the lookup to the probe side's pipeline.
         lookup, after = join.broadcast(build)
         hash_table = build_table(self._steps, self._index, inputs[build], lookup, limit)
         if hash_table is None:
@@ -147,7 +166,7 @@ class JoinStrategy:
         probe = inputs[1 - build]
         is_chain_full = probe.table_bytes + hash_table.size > limit or len(probe.scan.sides) >= CHAINED_JOINS_MAX
         if probe.scan.sides and is_chain_full:
-            probe = self._materialize(probe)  # ends the chain of joins, whose tables a task holds all at once
+            probe = self._materialize(probe)  # start a new chain, because a task holds all tables of a chain at once
         return probe.then((lookup, *after), (hash_table,))
 
     def _is_broadcast_faster(self, join: AdaptiveJoin, build: Pipeline, probe: Pipeline) -> bool:
@@ -156,26 +175,27 @@ class JoinStrategy:
         return build.rows <= max(BROADCAST_ALWAYS_ROWS_MAX, cost * (build.rows + probe.rows) / self._steps.sizing.slots)
 
     def _prepare_shuffle(self, join: AdaptiveJoin, inputs: dict[int, Pipeline]) -> None:
-        """Points the shuffle's map tasks at the inputs that are written already, and adds the runtime filter."""
+        """Redirects the shuffle's map tasks to any already materialized inputs, and adds the runtime filter."""
         sources = self._tasks.stage.sources
-        left = self._steps.left
-        filters = None
+        intermediates = self._steps.left
+        runtime_filter = None
         if join.filters is not None and not join.inputs[join.filters].is_native:
-            filters = self._build_filter_from_keys(join, join.filters, inputs.pop(join.filters))
+            runtime_filter = self._build_filter_from_keys(join, join.filters, inputs.pop(join.filters))
         elif join.filters is not None:
             inputs[join.filters] = self._materialize(inputs[join.filters])
-            filters = self._build_filter(join, join.filters, inputs[join.filters])
+            runtime_filter = self._build_filter(join, join.filters, inputs[join.filters])
         for number, rows in inputs.items():
             read = sources[number].read
             if isinstance(read, Shuffled):
-                if not left.has(read.stage):
+                if not intermediates.has(read.stage):
                     self._tasks.run_shared_shuffle(read.stage, rows)
             elif (rows.is_plain and rows.origin is None) or (
-                isinstance(read, MaterializedRows) and not left.has(read.stage)
+                isinstance(read, MaterializedRows) and not intermediates.has(read.stage)
             ):
+                # The input was materialized by this stage, or comes from a deferred stage, which has no files.
                 self._tasks.read_written(number, self._materialize(rows))
-        if filters is not None and join.filters is not None:
-            self._tasks.add_filter(1 - join.filters, *filters)
+        if runtime_filter is not None and join.filters is not None:
+            self._tasks.add_filter(1 - join.filters, *runtime_filter)
 
     def _build_filter(self, join: AdaptiveJoin, number: int, rows: Pipeline) -> tuple[Lookup, Table]:
         """Builds a runtime filter from the keys of an input; returns the step that applies it, and its table."""
@@ -197,35 +217,38 @@ class JoinStrategy:
         return self._build_filter(join, number, self._materialize(rows, is_counted=False))
 
     def _pipeline(self, number: int, side: JoinInput) -> Pipeline | None:
-        """Returns an input of a stage, up to the columns that are shuffled; None if it is shuffled already."""
-        left = self._steps.left
+        """Returns a pipeline that produces the rows of input ``number``, or None if they are already shuffled."""
+        intermediates = self._steps.left
         source = self._tasks.stage.sources[number]
         read = source.read
         if isinstance(read, Shuffled):
-            return left.deferred(read.stage)
+            return intermediates.deferred(read.stage)
         statistics = None
         if isinstance(read, Rows):
             reads = row_sources(self._steps, self._index, number)
             splits = self._steps.sizing.splits[self._index, number]
-            count = _rows_in(splits, read)
+            row_count = _rows_in(splits, read)
             if source.reads_input and any(isinstance(step, Where) for step in side.steps):
                 statistics = statistics_of_files(splits.inputs, read.form)
             scan = replace(reads[0], spans=(), sides=()) if reads else RowSource((), read.form, scanned(source).columns)
-            rows = Pipeline(scan, tuple([task_source.spans for task_source in reads]), count)
+            rows = Pipeline(scan, tuple([task_source.spans for task_source in reads]), row_count)
         else:
             assert isinstance(read, MaterializedRows)
             columns = scanned(source).columns
-            deferred = left.deferred(read.stage)
+            deferred = intermediates.deferred(read.stage)
             if deferred is not None:
                 rows = deferred.then((selection_of(columns),))
             elif all(map(_is_selection, side.steps)):
-                return stored_rows(left.read_by(self._index, read.stage), side.columns, read.stage)
+                return stored_rows(intermediates.read_by(self._index, read.stage), side.columns, read.stage)
             else:
-                rows = stored_rows(left.read_by(self._index, read.stage), columns, read.stage)
-        return rows.then(side.steps, left.tables.get((self._index, number), ()), statistics)
+                rows = stored_rows(intermediates.read_by(self._index, read.stage), columns, read.stage)
+        return rows.then(side.steps, intermediates.tables.get((self._index, number), ()), statistics)
 
     def _materialize(self, rows: Pipeline, *, is_counted: bool = True) -> Pipeline:
-        """Returns the same rows in column files, which last as long as the stage. Writes them if necessary."""
+        """Writes the rows to column files, unless they are already stored, and returns a pipeline that scans the files.
+
+        The files are kept until the stage ends.
+        """
         if rows.is_plain:
             return rows
         parts = self._write(rows, is_counted=is_counted)
@@ -234,6 +257,11 @@ class JoinStrategy:
         return stored._replace(fraction=min(1.0, rows.fraction * stored.rows / max(1.0, rows.rows)))
 
     def _write(self, rows: Pipeline, *, is_counted: bool = True) -> list[LeftPart]:
+        """Runs a pipeline as a map step that writes column files, and returns these files.
+
+        Args:
+            is_counted: whether the step counts toward the job's progress and counters.
+        """
         steps = self._steps
         target = PartWrite(columns=rows.columns)
         specs = [
@@ -254,7 +282,7 @@ def _rows_in(splits: Splits, read: Rows) -> float:
 
 
 def _is_selection(step: RowStep) -> bool:
-    """Whether a step only leaves out columns, or changes their order."""
+    """Returns whether a step only drops or reorders columns."""
     return isinstance(step, Select) and all(expression == Col(name) for name, expression in step.columns)
 
 

@@ -1,7 +1,11 @@
-"""A map task of a stage that is not fused: runs what it reads through operators, and writes runs or a part file.
+"""The map task of a non-fused stage: runs its input through the operators, and writes a run file or a part file.
 
-The row kernels run the operators that the plan has fused. Everything else goes through a chain of Python functions,
-which the task builds when the first element needs it.
+Native row kernels run the operators that the planner could fuse. Everything else goes through a chain of Python
+functions, which the task builds when the first element needs it.
+
+The output determines the outer function: ``_run_part``, ``_run_pairs`` or ``_run_flat`` creates a *sink*. The input
+determines the inner function: ``_run_text``, ``_run_rows`` or ``_run_elements`` reads records into a *feed*, which
+pushes them through the chain into the sink.
 """
 
 from __future__ import annotations
@@ -71,11 +75,11 @@ if TYPE_CHECKING:
 
     Feed = TextFeed | ElementFeed | RowBatches | RowFeed
 
-TOP_BYTES = 192 << 20  # the memory limit for the groups of a top-N, of which only the needed part is touched
+TOP_BYTES = 192 << 20  # the memory limit for the groups of a top-N; only the pages in use are touched
 
 
 class _OwnRunWriter(RunWriter):
-    """A run writer that ends a child process forked by a user function before it can write to the task's file."""
+    """A run writer that makes any child forked by a user function exit before it can write to the task's file."""
 
     pid: int
 
@@ -85,7 +89,7 @@ class _OwnRunWriter(RunWriter):
 
 
 class MapTask:
-    """One map task while it runs."""
+    """The state of a running map task: its plan, user context, current record and counters."""
 
     def __init__(self, spec: TaskSpec, env: TaskEnv) -> None:
         assert spec.code is not None
@@ -98,7 +102,7 @@ class MapTask:
         self.skipped = 0
         self.pruned = 0
         self.rows: RowTaker | None = None  # runs the operators natively, in place of the Python functions
-        self.output: PythonOutput | None = None  # if it is a table with nested columns, for a frame
+        self.output: PythonOutput | None = None  # set only if the output is a data frame's table with nested columns
         self.progress = RecordProgress(env, spec, has_batches=self.plan.has_batches)
 
     @functools.cached_property
@@ -113,19 +117,22 @@ class MapTask:
         return max(0, source.segments[0].first) if isinstance(source, ElementSource) else 0
 
     def open(self, span: Span, offset: Callable[[], int]) -> None:
-        """Tells the context from which span the next records come."""
+        """Records in the user context that the next records come from ``span``. ``offset`` returns their position."""
         is_intermediate = span.document == NO_DOCUMENT
         path = None if is_intermediate else span.path
         self.ctx.open(path, offset, continues=span.continues, is_left=is_intermediate or bool(span.left))
 
     def native_rows(self) -> RowSource | None:
-        """Returns the source of the rows for native code: files, or the output of a function on batches; else None."""
+        """Returns the row source for native steps: files, or a batch function's output.
+
+        Returns None for other input.
+        """
         if self.plan.row_batches is not None:
             return RowSource((), Csv(), self.plan.row_batches.columns)
         return self.spec.source if isinstance(self.spec.source, RowSource) else None
 
     def where(self) -> str:
-        """Names the current record, for an error message."""
+        """Returns the location of the current record and the task's number, for an error message."""
         record = self.ctx.input
         place = "no record yet"
         if record.path is not None:
@@ -139,21 +146,21 @@ class MapTask:
         return f"{place}, map task {self.spec.task}"
 
     def position(self) -> str:
-        """Names the current record without the task, if the record comes from an input file."""
+        """Returns the current record's location in its input file, or :meth:`where` if it has no such file."""
         record = self.ctx.input
         if record.path is None:
             return self.where()
         return f"{shown(record.path)}, {unit_of(record.path)} {record.position}"
 
     def guard(self) -> UserCode:
-        """Returns the context in which functions are called with records."""
+        """Returns a context manager that attributes an error in a user function to the current record."""
         return UserCode(self.where, self.spec.memory, self.page.read, self.position)
 
     def note_failed(self, path: bytes, feed: Feed, skipped_before: int) -> None:
-        """Logs the records of a file that were skipped because functions had failed on them.
+        """Logs the records of a file that were skipped because user functions had failed on them.
 
         Args:
-            skipped_before: how many records the feed had left out before the span.
+            skipped_before: the feed's count of skipped records before this span.
         """
         if feed.skip and feed.skipped - skipped_before == len(feed.skip):
             is_message = any(span.messages is not None for span in self.spec.spans[:1])
@@ -186,16 +193,16 @@ def run_operator_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def run_on_batches(spec: TaskSpec, env: TaskEnv, columns: tuple[Column, ...], batches: Iterable[Columns]) -> TaskResult:
-    """Runs a task whose operators are all native on rows that the caller makes, as if a column file had them."""
+    """Runs an all-native map task on the caller's ``batches``, as if they had been read from a column file."""
     task = MapTask(spec, env)
     assert task.plan.writing is not None and isinstance(spec.target, PartWrite)
-    wanted = task.plan.writing.columns
-    task.spec = replace(spec, source=RowSource((Span(b"", 0, 0, 0, NO_DOCUMENT),), ColumnFiles(), wanted))
-    if [column.name for column in wanted] != [column.name for column in columns]:
+    needed_columns = task.plan.writing.columns
+    task.spec = replace(spec, source=RowSource((Span(b"", 0, 0, 0, NO_DOCUMENT),), ColumnFiles(), needed_columns))
+    if [column.name for column in needed_columns] != [column.name for column in columns]:
         from mrcore.engine.operators.row_spec import selection_of
         from mrcore.engine.operators.row_steps import RowProgram
 
-        batches = map(RowProgram(columns, (selection_of(wanted),)).run, batches)
+        batches = map(RowProgram(columns, (selection_of(needed_columns),)).run, batches)
     try:
         with task.ctx.as_current(), contextlib.closing(task.page):
             return _run_part(task, spec.target, batches)
@@ -204,7 +211,10 @@ def run_on_batches(spec: TaskSpec, env: TaskEnv, columns: tuple[Column, ...], ba
 
 
 def _run_batches(task: MapTask, batches: Iterable[Columns], sink: Sink) -> tuple[int, int]:
-    """Does what :func:`_run_source` does, with given batches in place of the task's source."""
+    """Runs ``batches`` through the task's native steps, falling back to Python for any batch that they reject.
+
+    Like :func:`_run_source`, returns the bytes read (always 0) and the number of rows.
+    """
     assert task.rows is not None and isinstance(task.spec.source, RowSource)
     names = tuple([column.name for column in task.spec.source.columns])
     feed = ElementFeed(_fallback(task, sink), cell=task.page.cell)
@@ -215,8 +225,8 @@ def _run_batches(task: MapTask, batches: Iterable[Columns], sink: Sink) -> tuple
     for batch in batches:
         rows = batch.rows
         with errors:
-            is_taken = task.rows.take(batch)
-        if not is_taken:
+            ran_natively = task.rows.take(batch)
+        if not ran_natively:
             with task.guard():
                 feed.feed(batch.dicts(names), list(range(position, position + rows)))
         position += rows
@@ -231,14 +241,15 @@ def _run_part(task: MapTask, target: PartWrite, batches: Iterable[Columns] | Non
     with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
         output = PythonOutput(part, task.plan.columns, may_fork=task.plan.calls_user)
         sink = output.sink
+        # If the kernels can run all operators, batches go directly to the output, and Python is only a fallback.
         if (writing := task.plan.writing) is not None and (rows := task.native_rows()):
             from mrcore.engine.python.row_output import RowTaker, writer_to
 
-            take = writer_to(writing, output)
+            write_batch = writer_to(writing, output)
             if target.table and any(column.arrow.startswith(FOR_FRAME) for column in target.table.columns):
                 task.output = output
             ctx = task.ctx if writing.leaves_keys else None
-            task.rows = RowTaker(writing, rows, take, env, _tables(task, writing), ctx)
+            task.rows = RowTaker(writing, rows, write_batch, env, _tables(task, writing), ctx)
         bytes_in = 0
         records_in = 0
         with contextlib.suppress(Enough):
@@ -263,7 +274,7 @@ def _run_part(task: MapTask, target: PartWrite, batches: Iterable[Columns] | Non
 
 
 def _held_by_input(spec: TaskSpec) -> int:
-    """Returns the bytes that decompressors and the pages of columnar files may take."""
+    """Returns the memory in bytes to reserve for decompressors and the pages of columnar files."""
     source = spec.source
     if isinstance(source, RowSource) and isinstance(source.form, Columnar):
         from mrcore.engine.scan.row_reader import held_by_reader
@@ -332,6 +343,7 @@ def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskR
     tables = () if pairing is None else _tables(task, pairing)
     memory = spec.memory - _held_by_input(spec) - sum(table.memory_bytes for table in tables)
     top_bytes = min(TOP_BYTES, memory // 3) if shuffle.best else 0
+    # The buckets get the memory that the top-N groups do not, less a reserve of a sixteenth.
     writer = env.take(BucketWriter, (target.partitions, memory - memory // 16 - top_bytes))
     run = _OwnRunWriter(
         env.output,
@@ -357,7 +369,8 @@ def _run_flat(task: MapTask, target: ShuffleWrite, shuffle: RowShuffle) -> TaskR
                 packer = RowPacker(writer, layout, limit)
             task.rows = RowTaker(pairing, rows, packer.add, env, tables)
             if pairing.first and not shuffle.best:
-                task.rows.keep_first(pairing.keys, limit, top_filter_bytes(memory) // 2)  # within the sixteenth
+                # The filter fits in the reserved sixteenth of the memory.
+                task.rows.keep_first(pairing.keys, limit, top_filter_bytes(memory) // 2)
         # Rows that fall back to Python reach the same writer through the PairPacker.
         bytes_in, records_in = _run_source(task, PairPacker(writer, ValueCodec(dumps, loads), packer))
         if packer is not None:
@@ -396,7 +409,10 @@ def _tables(task: MapTask, native: RowPairing | RowWriting) -> Sequence[LookupTa
 
 
 def _run_source(task: MapTask, sink: Sink) -> tuple[int, int]:
-    """Runs everything that the task reads through its functions; returns the bytes and the records that it read."""
+    """Runs the task's whole input through its operators into ``sink``, including any setup and teardown.
+
+    Returns the numbers of bytes and records read.
+    """
     source = task.spec.source
     ctx = task.ctx
     if isinstance(source, RowSource) and (feed := _native_feed(task, source, sink)) is not None:
@@ -405,6 +421,7 @@ def _run_source(task: MapTask, sink: Sink) -> tuple[int, int]:
     program = task.program
     with UserCode(task.where):
         set_up(program.setup, ctx)
+    # Elements that teardown emits pass only through the steps from this index on.
     teardown_index = len(program.steps) - task.plan.steps_behind_hooks
     with contextlib.closing(task.page):
         if any(kind == MAP_PARTITIONS for kind, _ in program.steps):
@@ -419,7 +436,7 @@ def _run_source(task: MapTask, sink: Sink) -> tuple[int, int]:
 
 
 def _scan(task: MapTask, program: Program, sink: Sink) -> tuple[int, int]:
-    """Pushes what the task reads through the steps of a program."""
+    """Pushes the task's input through the steps of ``program``, and returns the bytes and records read."""
     source = task.spec.source
     ctx = task.ctx
     if isinstance(source, TextSource):
@@ -431,12 +448,16 @@ def _scan(task: MapTask, program: Program, sink: Sink) -> tuple[int, int]:
         return _run_rows(task, source, _row_feed(task, chain))
     from mrcore.engine.python.row_feed import RowFeed
 
-    rest = Chain(program.steps[len(feeding.steps) :], sink, ctx)
-    return _run_rows(task, source, RowFeed(feeding, source, chain, rest, task.page.cell, task.progress))
+    # The kernels run the leading steps. A batch that they reject goes through the whole Python chain instead.
+    remaining_chain = Chain(program.steps[len(feeding.steps) :], sink, ctx)
+    return _run_rows(task, source, RowFeed(feeding, source, chain, remaining_chain, task.page.cell, task.progress))
 
 
 def _run_partition(task: MapTask, teardown_index: int, sink: Sink) -> tuple[int, int]:
-    """Lets the functions of ``map_partitions()`` pull what the task reads."""
+    """Runs a task with ``map_partitions()``, whose functions pull their input from a scan in another thread.
+
+    Returns the numbers of bytes and records read.
+    """
     from mrcore.engine.python.partition_steps import run_partition, teardown_step
     from mrcore.engine.python.scan_thread import ScanThread
 
@@ -444,7 +465,8 @@ def _run_partition(task: MapTask, teardown_index: int, sink: Sink) -> tuple[int,
     steps = list(program.steps)
     if program.teardown is not None:
         steps.insert(teardown_index, teardown_step(program.teardown, task.ctx))
-    native_count = 0 if task.plan.feeding is None else len(task.plan.feeding.steps)  # which the scan takes
+    # The leading steps, which the scan runs natively.
+    native_count = 0 if task.plan.feeding is None else len(task.plan.feeding.steps)
     scan = ScanThread(
         lambda: _scan(task, program._replace(steps=program.steps[:native_count]), scan.elements),
         task.env.progress,
@@ -452,7 +474,7 @@ def _run_partition(task: MapTask, teardown_index: int, sink: Sink) -> tuple[int,
         task.page.cell,
         task.first_offset,
     )
-    # The scan changes its environment, which has to be a copy because a blocked read may outlast the task.
+    # The scan modifies its environment, so give it a copy: a blocked read may outlast the task.
     task.env = copy.copy(task.env)
     task.env.progress = scan.pause
     task.progress = RecordProgress(task.env, task.spec, has_batches=False)
@@ -470,12 +492,12 @@ def _native_feed(task: MapTask, source: RowSource, sink: Sink) -> ElementFeed | 
         return None
     from mrcore.engine.python.row_feed import RowFeed
 
-    rest = Chain((), sink, task.ctx)
-    return RowFeed(plan.feeding, source, _fallback(task, sink), rest, task.page.cell, task.progress)
+    output_chain = Chain((), sink, task.ctx)
+    return RowFeed(plan.feeding, source, _fallback(task, sink), output_chain, task.page.cell, task.progress)
 
 
 def _fallback(task: MapTask, sink: Sink) -> Chain:
-    """Returns the chain for the rows that the kernels turn down. It loads the functions only if there is such a row."""
+    """Returns the Python chain for rows that the kernels reject. It compiles the functions on the first such row."""
 
     @functools.cache
     def functions() -> Chain:
@@ -486,32 +508,36 @@ def _fallback(task: MapTask, sink: Sink) -> Chain:
 
 
 def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches | RowFeed) -> tuple[int, int]:
+    """Reads the task's rows in batches, and passes them to the native steps or else to ``feed``.
+
+    Returns the numbers of bytes and records read.
+    """
     from mrcore.engine.scan.row_reader import reader_of
 
-    # Rows may wait for their batch to be full after the reader has counted them.
+    # With a batch function, rows that the reader has counted may still be waiting for their batch to fill.
     on_read = task.progress.on_read_ahead if task.plan.has_batches else task.progress.on_processed
     reader = reader_of(source, task.spec.memory, on_read, task.env.left_out, task.env.folder)
     task.ctx.open(None, lambda: feed.offset)
     bytes_in = 0
     errors = UserErrors(task.where, task.spec.memory, task.page.read)
     native = task.rows if isinstance(feed, ElementFeed) else None
-    taker = native or (None if task.plan.feeding is None else cast("RowFeed", feed))
-    is_filtered = isinstance(source.form, Parquet)
-    if is_filtered and taker is not None:
-        taker.push_down(reader)
+    pushdown_source = native or (None if task.plan.feeding is None else cast("RowFeed", feed))
+    is_parquet = isinstance(source.form, Parquet)
+    if is_parquet and pushdown_source is not None:
+        pushdown_source.push_down(reader)
     if native and task.output and task.plan.writing and hasattr(reader, "pass_arrays"):
         from mrcore.engine.python.passed_arrays import pass_arrays
 
         reader.pass_arrays = functools.partial(pass_arrays, task.plan.writing, task.output)
     try:
         for span in map(task.env.located, source.spans):
-            is_left = span.document == NO_DOCUMENT
+            is_intermediate = span.document == NO_DOCUMENT
             task.open(span, lambda: feed.offset)
             task.page.open(span.path)
             feed.skip = offsets_of(span.path, task.env.skip)
-            skipped = feed.skipped
+            skipped_before = feed.skipped
             with task.progress.reading(span, on_read), sequential(span, source, task.env, task.progress.resize) as text:
-                # Native code is fast enough for the reader's own count.
+                # Native steps are fast enough that the reader's byte count suffices as progress.
                 places = row_places(text, source.form) if native is None else range(0)
                 task.progress.open(text.start, text.stop, places)
                 for columns in reader.batches(text):
@@ -519,6 +545,7 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
                         with errors:
                             if native.take(columns):
                                 continue
+                    # The operators are not all native, or the kernels rejected this batch.
                     with task.guard():
                         if isinstance(feed, ElementFeed):
                             feed.feed(*reader.rows_at())
@@ -526,18 +553,18 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
                             feed.take(reader, columns)
                 _finish_batches(task, feed)
             bytes_in += text.stop - text.start
-            if not is_left:
-                task.note_failed(span.path, feed, skipped)
+            if not is_intermediate:
+                task.note_failed(span.path, feed, skipped_before)
     finally:
         task.skipped = feed.skipped + reader.skipped
         task.pruned = reader.pruned
     _report_python_rows(task, feed)
-    filtered = cast("ParquetReader", reader).filtered if is_filtered else 0
-    return bytes_in, feed.records + filtered + (0 if native is None else native.rows)
+    filtered_rows = cast("ParquetReader", reader).filtered if is_parquet else 0
+    return bytes_in, feed.records + filtered_rows + (0 if native is None else native.rows)
 
 
 def _report_python_rows(task: MapTask, feed: ElementFeed | RowBatches | RowFeed) -> None:
-    """Tells the driver how many rows fell back to Python. Rows that only become the objects of a result did not."""
+    """Reports how many rows fell back to Python. Merely converting result rows to Python objects does not count."""
     plan = task.plan
     if plan.calls_user or not plan.operators:
         return
@@ -552,7 +579,7 @@ def _report_python_rows(task: MapTask, feed: ElementFeed | RowBatches | RowFeed)
 
 
 def _row_feed(task: MapTask, chain: Chain) -> ElementFeed | RowBatches:
-    """Returns the feed that takes the rows or elements of a task, one by one or in batches."""
+    """Returns the feed that passes the task's rows or elements to ``chain``, singly or through a batch function."""
     if not isinstance(task.program.batches, BatchFunction):
         return SteppedElementFeed(chain, task.progress, cell=task.page.cell)
     from mrcore.engine.python.row_batches import RowBatches
@@ -562,6 +589,7 @@ def _row_feed(task: MapTask, chain: Chain) -> ElementFeed | RowBatches:
 
 
 def _finish_batches(task: MapTask, feed: ElementFeed | RowBatches | RowFeed) -> None:
+    """Passes the last, partial batch to the task's batch function, if it has one."""
     if task.plan.row_batches is not None:
         with task.guard():
             cast("RowBatches", feed).finish()
@@ -592,7 +620,7 @@ def _run_text(task: MapTask, program: Program, source: TextSource, output: Sink)
 
 
 def _mapper_feed(task: MapTask, source: TextSource, chain: Chain) -> MapperFeed | None:
-    """Returns a feed that runs the translated functions; None if they cannot be translated in this process."""
+    """Returns a feed that runs the user's functions as native code, or None if this process cannot translate them."""
     from mrcore.engine.text.keys import table_keys
     from mrcore.engine.tracers import is_traced
     from mrcore.engine.translation.assembler import Untranslatable
@@ -619,15 +647,16 @@ def _mapper_feed(task: MapTask, source: TextSource, chain: Chain) -> MapperFeed 
 
 
 def _run_span(task: MapTask, feed: TextFeed, keys: KeyFeed, span: Span, source: TextSource) -> int:
+    """Feeds the text of one span through the task's functions, and returns the bytes read."""
     task.open(span, lambda: feed.offset)
     task.page.open(span.path)
     feed.skip = offsets_of(span.path, task.env.skip)
-    skipped = feed.skipped
-    # Text is counted when it is read, and rows after they are processed.
+    skipped_before = feed.skipped
+    # Text counts as progress when it is read, but rows only after they are processed.
     on_read = task.progress.on_read_ahead if source.rows is None else task.progress.on_processed
     with task.progress.reading(span, on_read), task.guard():
         try:
-            size = feed_text(keys, span, source, task.env, copied=True, on_open=task.progress.open)
+            bytes_read = feed_text(keys, span, source, task.env, copied=True, on_open=task.progress.open)
         except UnicodeDecodeError as error:
             if not raised_by_us(error):
                 raise
@@ -640,17 +669,18 @@ def _run_span(task: MapTask, feed: TextFeed, keys: KeyFeed, span: Span, source: 
     if feed.skip and span.document != NO_DOCUMENT:
         if source.rows is None:
             task.env.left_out.begin(span.path, goes_on=False)
-        task.note_failed(span.path, feed, skipped)
-    return size
+        task.note_failed(span.path, feed, skipped_before)
+    return bytes_read
 
 
 def _run_elements(task: MapTask, chain: Chain) -> tuple[int, int]:
+    """Feeds Python objects from intermediate files through ``chain``, and returns the bytes and records read."""
     feed = _row_feed(task, chain)
     bytes_in = 0
     assert isinstance(task.spec.source, ElementSource)
-    first = task.first_offset
-    is_left = task.spec.source.segments[0].first < 0
-    task.ctx.open(None, lambda: first + feed.offset, is_left=is_left)
+    first_offset = task.first_offset
+    is_intermediate = task.spec.source.segments[0].first < 0
+    task.ctx.open(None, lambda: first_offset + feed.offset, is_left=is_intermediate)
     try:
         for source in task.spec.source.segments:
             path = task.env.file(source.name)

@@ -1,7 +1,7 @@
-"""Answers for the stages that are not fused: chains of operators, around the shuffle of pairs or without a shuffle.
+"""The stage kind of non-fused stages: chains of operators, with or without a shuffle of key-value pairs.
 
-The reducer of such a stage is a :class:`GroupPairs`, which its tasks get as a part of their plan. So unlike the other
-kinds, :class:`OperatorChain` is no reducer, and has no fields.
+The reducer of such a stage is a :class:`GroupPairs`, which its tasks receive as part of their plan. So unlike the other
+kinds, :class:`OperatorChain` is not a reducer, and has no fields.
 """
 
 from __future__ import annotations
@@ -38,8 +38,9 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.sizing import Sizing
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
 
-PYTHON_LEAST = 8 * config.MIB  # least memory of a task with Python functions, besides what these hold
-PART_BYTES = 16 * config.MIB  # input bytes per partition that does not become a part file, for functions
+PYTHON_LEAST = 8 * config.MIB  # minimum memory of a task with Python functions, excluding their own objects
+# Input bytes per partition, for partitions that are reduced in Python and do not become part files.
+PART_BYTES = 16 * config.MIB
 
 
 class OperatorChain(StageKind, frozen=True):
@@ -57,7 +58,8 @@ class OperatorChain(StageKind, frozen=True):
         if slots is not None and self.has_visible_splits(graph, index):
             slots = None
         stage = graph.stages[index]
-        # The splits of collected rows follow the columns that are read. Jobs that can resume must keep their splits.
+        # If the rows are collected, size the splits by the columns that are read. Other jobs can be resumed, so their
+        # splits must not change.
         is_collected = len(graph.stages) == 1 and stage.exchange is None and stage.emit == Elements()
         if is_collected and inputs.scan is not None and not stage.calls_user:
             inputs = inputs._replace(work_bytes=input_splits.scan_work_bytes(inputs, stage, source, is_collected=True))
@@ -65,10 +67,10 @@ class OperatorChain(StageKind, frozen=True):
         return split_inputs(inputs, source.read, split_bytes, slots, is_native=is_native, in_order=source.is_in_order)
 
     def has_visible_splits(self, graph: StageGraph, index: int) -> bool:
-        """Searches the stage and its readers for one that sees the bounds of tasks.
+        """Returns whether the result can depend on the task boundaries of this stage, directly or through its readers.
 
-        See :mod:`mrcore.stages.operators.task_bounds`. The search is a loop, because a chain of stages may be too long
-        for recursion.
+        See :mod:`mrcore.stages.operators.task_bounds`. The search is iterative, because a chain of stages may be too
+        long for recursion.
         """
         pending = [index]
         seen = {index}
@@ -80,7 +82,7 @@ class OperatorChain(StageKind, frozen=True):
                     return True
             elif functions_see_tasks(stage):
                 return True
-            elif stage.exchange is None:  # each task leaves a part, and each part is the split of a reader
+            elif stage.exchange is None:  # each task writes one part, which becomes one split of the next stage
                 if stage.cell is not None or stage.limit is not None or shows_parts(stage):
                     return True
                 pending += [reader for reader in graph.readers[index] if reader not in seen]
@@ -123,7 +125,7 @@ class OperatorChain(StageKind, frozen=True):
             return StageIdentity(has_rows, choices, [stage.work_repr(stage.reducer)])
         from mrcore.engine.python.fingerprint import fingerprint
 
-        # The steps before a function of batches are the scan's, and in no program.
+        # The steps before a batch function run in the scan, so no program's fingerprint covers them.
         scan_steps = [repr(source.leading_steps) for source in stage.sources if source.row_batches is not None]
         programs = [fingerprint(plan.compile()) for plan in task_plans(graph, index)]
         return StageIdentity(has_rows, choices, scan_steps + programs)
@@ -149,15 +151,16 @@ class OperatorChain(StageKind, frozen=True):
         tier = _show_tier(stage)
         if all(decision.sources for decision in decisions):
             tier = "translated: native code runs the mapper, and Python takes unusual records"
-        # If the kernels run all operators, Python only makes the objects or lines of the output.
+        # If the kernels run all operators, Python only builds the output objects or lines.
         is_output_alone = tier.startswith("python") and not any(IN_PYTHON in text for text in (*maps, reduce or ""))
         return StageText(tier, maps, reduce, marked(stage.emit.describe(), is_output_alone), tuple(remarks))
 
 
 def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: bool, density: int = 1) -> int:
-    """Returns the number of partitions of a stage, once the driver knows how much it reads.
+    """Returns the number of shuffle partitions of a non-fused stage, once its input size is known.
 
-    The number of part files follows from the bytes alone. Other partitions are as many as keep the workers busy.
+    If the partitions become part files, their number depends only on the input size. Otherwise it is chosen to keep the
+    workers busy.
 
     Args:
         read_bytes: the bytes that the stage reads; only valid if ``known``.
@@ -183,7 +186,10 @@ def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: 
 
 
 def _join_strategies(graph: StageGraph, index: int) -> list[str]:
-    """Returns what a stage may do instead of its plain shuffle. That decides its steps, and later stages decide it."""
+    """Returns the fingerprint text for the join strategies that a stage may use instead of a plain shuffle.
+
+    These strategies determine the stage's steps, and depend on later stages.
+    """
     joins = graph.readers[index] if isinstance(graph.stages[index].emit, Runs) else [index]
     if all(graph.stages[join].join is None for join in joins):
         return []
@@ -194,7 +200,10 @@ def _join_strategies(graph: StageGraph, index: int) -> list[str]:
 
 
 def _has_stateful_functions(stage: Stage) -> bool:
-    """Whether a stage has a ``teardown``, or passes groups to further functions. In 0.11.0, either could miscount."""
+    """Returns whether a stage has a ``teardown``, or passes groups on to further user functions.
+
+    In 0.11.0, such a stage could miscount, so its fingerprint must differ from that version's.
+    """
     if any(isinstance(operator, PythonFunction | GroupPairs) and operator.teardown for operator in stage.operators):
         return True
     reducer = stage.reducer
@@ -204,7 +213,7 @@ def _has_stateful_functions(stage: Stage) -> bool:
 
 
 def _computes_rows(stage: Stage) -> bool:
-    """Whether an operator of a stage works on rows. Text, pairs and other objects of Python are no rows."""
+    """Returns whether any operator of a stage processes rows, as opposed to text, pairs or other Python objects."""
     from mrcore.engine.functions.builtins import AGGREGATES, ELEMENTS, Builtin
 
     operators = [*[operator for source in stage.sources for operator in source.operators], *stage.after]
@@ -223,6 +232,7 @@ def _computes_rows(stage: Stage) -> bool:
 
 
 def _show_source(stage: Stage, source: Source, *, is_translated: bool) -> str:
+    """Returns the ``explain()`` text of one source, marking the operators that run in Python."""
     from mrcore.plan.physical.explain import marked, show_source
 
     read = source.read
@@ -238,7 +248,7 @@ def _show_source(stage: Stage, source: Source, *, is_translated: bool) -> str:
 
 
 def _count_native(stage: Stage, source: Source) -> int:
-    """Returns how many leading operators of a source the kernels run, counting a function of batches among them."""
+    """Returns how many leading operators of a source run natively. A batch function between them also counts."""
     if fusion.native_map(stage, source) is not None:
         return len(source.operators)
     if source.row_batches is not None:
@@ -248,11 +258,13 @@ def _count_native(stage: Stage, source: Source) -> int:
 
 
 def _show_reduce(stage: Stage) -> str:
+    """Returns the ``explain()`` text of a stage's shuffle and reduce operators."""
     from mrcore.plan.physical.explain import joined, marked
 
     assert stage.exchange is not None and stage.reducer is not None
     in_python = fusion.native_reduce(stage) is None
-    if stage.merge is None and stage.after and stage.after[0].method == "sort":  # whose one partition is divided
+    # A sort's single partition is divided into key ranges.
+    if stage.merge is None and stage.after and stage.after[0].method == "sort":
         texts = ["sort", *[operator.describe() for operator in stage.after]]
         return joined(["by key range", *[marked(text, in_python) for text in texts]])
     operators = stage.after if stage.merge is not None else (stage.reducer, *stage.after)
@@ -260,6 +272,7 @@ def _show_reduce(stage: Stage) -> str:
 
 
 def _show_tier(stage: Stage) -> str:
+    """Returns the ``explain()`` text that states whether a stage runs natively or in Python, and why."""
     if isinstance(stage.sources[0].read, Stored) and stage.sources[0].read.columns:
         return "no tasks: the rows are already available"
     from mrcore.plan.physical.python_causes import planned_cause
@@ -269,7 +282,7 @@ def _show_tier(stage: Stage) -> str:
 
 
 def _remarks(graph: StageGraph, index: int) -> tuple[tuple[str, str], ...]:
-    """Returns the lines about what may happen at run time, each with its label."""
+    """Returns the (label, text) lines of ``explain()`` about run-time fallbacks and join strategies."""
     from mrcore.plan.physical.python_causes import reads_unknown_keys
 
     stage = graph.stages[index]

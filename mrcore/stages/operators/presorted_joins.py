@@ -1,8 +1,8 @@
 """Skips the sort that restores the order of a join's input, if the join has kept that order after all.
 
-Whether a large input of ``join(maintain_order=)`` fits a table is known only at run time, so the plan numbers the rows
-and sorts by these numbers. A broadcast join that probes with the numbered rows gives them in order. It then leaves its
-work to the stage of the sort, which only has to write the rows.
+Whether a large input of ``join(maintain_order=)`` fits in a hash table is known only at run time, so the plan numbers
+the rows and sorts the joined rows by these numbers. But a broadcast join that probes with the numbered rows already
+outputs them in order. It is then deferred to the sort stage, which only has to write the rows.
 """
 
 from __future__ import annotations
@@ -29,18 +29,21 @@ if TYPE_CHECKING:
 
 
 def is_presorted(graph: StageGraph, index: int, joined: Pipeline) -> bool:
-    """Whether the only reader of a join stage sorts by positions, and a broadcast has left the rows in that order."""
+    """Returns whether a join's only consumer sorts by row number, and the broadcast join has kept that order."""
     if len(graph.readers[index]) != 1 or index in graph.ends:
         return False
     return _pipeline_without_sort(graph, graph.readers[index][0], joined) is not None
 
 
 def write_presorted(steps: StageSteps, index: int, joined: Pipeline) -> int:
-    """Does the work of a sort stage for which :func:`is_presorted` was true; returns the number of its parts."""
+    """Writes the output of a sort stage without sorting, and returns its number of parts.
+
+    :func:`is_presorted` must have returned True for the join.
+    """
     rows = _pipeline_without_sort(steps.graph, index, joined)
     assert rows is not None
     sources = rows.sources(steps.sizing.slots)
-    if has_visible_parts(steps.graph, index):  # the sort would have left one file
+    if has_visible_parts(steps.graph, index):  # the sort would have written a single file
         sources = [replace(sources[0], spans=tuple([span for source in sources for span in source.spans]))]
     target = PartWrite(columns=steps.graph.stages[index].left_columns)
     grant = steps.grant
@@ -55,7 +58,7 @@ def write_presorted(steps: StageSteps, index: int, joined: Pipeline) -> int:
 
 
 def _pipeline_without_sort(graph: StageGraph, index: int, joined: Pipeline) -> Pipeline | None:
-    """Returns the output of a sort stage as steps on the joined rows; None if these have to be sorted."""
+    """Returns a pipeline that produces a sort stage's output directly from ``joined``, or None if it must sort."""
     stage = graph.stages[index]
     sort = stage.merge
     if not isinstance(sort, RowSort) or not sort.is_by_position or len(stage.sources) > 1:
@@ -64,19 +67,21 @@ def _pipeline_without_sort(graph: StageGraph, index: int, joined: Pipeline) -> P
     is_plain_output = type(stage.emit) is Lines and stage.left_columns is not None and stage.limit is None
     if not is_plain_output or not stage.ordered or not isinstance(source.read, MaterializedRows) or source.sides:
         return None
-    before = native_map(stage, source)
-    after = native_reduce(stage)
-    if before is None or after is None:
+    map_side = native_map(stage, source)
+    reduce_side = native_reduce(stage)
+    if map_side is None or reduce_side is None:
         return None
-    keyed = joined.then((selection_of(scanned(source).columns), *before.steps))
-    # The second key is the position in the table, which gives the partners of each row in that order.
-    if not _is_scanned_position(keyed, sort.key.by[0].name) or not all(map(_only_selects, after[1].steps)):
+    rows_with_keys = joined.then((selection_of(scanned(source).columns), *map_side.steps))
+    # Only the first sort key needs checking. The second is the build-side position, and matches come in that order.
+    if not _is_scanned_position(rows_with_keys, sort.key.by[0].name) or not all(
+        map(_only_selects, reduce_side[1].steps)
+    ):
         return None
-    return keyed.then(after[1].steps)
+    return rows_with_keys.then(reduce_side[1].steps)
 
 
 def _is_scanned_position(rows: Pipeline, name: str) -> bool:
-    """Whether a column has the numbers that the scan gives its rows, and no step changes their order."""
+    """Returns whether column ``name`` holds the row numbers that the scan assigns, and no step reorders the rows."""
     for step in reversed(rows.scan.steps):
         if isinstance(step, Select):
             value = dict(step.columns).get(name, Col(name))
@@ -89,4 +94,5 @@ def _is_scanned_position(rows: Pipeline, name: str) -> bool:
 
 
 def _only_selects(step: object) -> bool:
+    """Returns whether a step only selects or renames columns."""
     return isinstance(step, Select) and all(isinstance(value, Col) for _, value in step.columns)

@@ -1,4 +1,4 @@
-"""A reduce task of a stage that is not fused: merges one partition of every run, runs operators, and writes a part."""
+"""The reduce task of a non-fused stage: merges one partition of all runs, applies operators, and writes a part."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def run_operator_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     plan = read_plan(spec.code, env.file(spec.code.name), env.definitions)
     env.contain(spec.code)  # limits the memory of user functions
     if plan.merging is not None and spec.target.form == "lines" and not env.skip:
-        # Try the kernels first. If they meet a record that only Python can decode, the task starts over in Python.
+        # Try the kernels first. If they read a record that only Python can decode, the task starts over in Python.
         with contextlib.suppress(NotRows):
             return write_rows(spec, spec.target, plan, env)
     return write_rows(spec, spec.target, replace(plan, merging=None), env)
@@ -72,7 +72,7 @@ def write_rows(
         path: the file to write; by default the output of this task attempt.
 
     Raises:
-        NotRows: the kernels have met a record that only Python can decode. Call it again without ``merging``.
+        NotRows: the kernels read a record that only Python can decode. Call it again without ``merging``.
     """
     ctx = Context.of_task(spec, env, "reduce")
     with (
@@ -112,6 +112,7 @@ def write_rows(
 
 
 def _teardown_of(plan: TaskPlan, env: TaskEnv) -> contextlib.AbstractContextManager[Callable[[Context], Any] | None]:
+    """Returns a context manager that yields the reducer's ``teardown`` function, or None if there is none."""
     if plan.reducer is None or plan.reducer.teardown is None:
         return contextlib.nullcontext()
     from mrcore.engine.python.task_globals import globals_emitted_once
@@ -128,22 +129,25 @@ def _reduce(
     output: PythonOutput,
     teardown: Callable[[Context], Any] | None,
 ) -> int:
-    """Reduces the partition's groups, and returns how many it skipped."""
+    """Runs the Python reducer and the subsequent operators on a partition. Returns the number of skipped groups."""
     program = plan.compile()
     grouping = plan.reducer or GroupPairs()
-    codes: list[object] = [code for _, code in program.after]
-    for code in codes:
-        if isinstance(code, HoldsRows):
-            code.held = HeldRows(records.spill, records.held_max)
-    folder_rows = [code for code in codes if isinstance(code, FolderRow)]
+    # Connect the functions that buffer rows to the spill file, and those that partition the output to the writer.
+    functions: list[object] = [function for _, function in program.after]
+    for function in functions:
+        if isinstance(function, HoldsRows):
+            function.held = HeldRows(records.spill, records.held_max)
+    folder_rows = [function for function in functions if isinstance(function, FolderRow)]
     for row in folder_rows:
         row.end_folder = output.end_folder
+    # map_partitions() pulls elements from the reducer. Otherwise the reducer pushes them through the chain.
     is_pulled = any(kind == MAP_PARTITIONS for kind, _ in program.after)
     calls = Calls(len(program.after) + 1) if _passes_groups(plan) else None  # one more step for teardown
     chain = Chain(() if is_pulled else program.after, output.sink, ctx, calls)
     page = env.page or RecordPage.private()
     reducer = _reducer(spec, program, grouping, ctx, env, records, chain, output, page, calls)
-    if any(operator.calls_user for operator in plan.after):  # which may not know that a shuffle is before them
+    # These functions may ask the context for their input, unaware that a shuffle precedes them.
+    if any(operator.calls_user for operator in plan.after):
         ctx.open(None, lambda: 0, is_left=True)
     with UserCode(lambda: f"reduce task {spec.task}"):
         set_up(unwrap(grouping.setup), ctx)
@@ -172,7 +176,7 @@ def _reduce(
 
 
 def _passes_groups(plan: TaskPlan) -> bool:
-    """Whether the user's functions may get the values of groups."""
+    """Returns whether a user function may receive a group's values."""
     grouping = plan.reducer
     if grouping is None or grouping.is_ungrouped or plan.row_shuffle is not None:
         return False
@@ -182,7 +186,11 @@ def _passes_groups(plan: TaskPlan) -> bool:
 
 
 def _rereads_groups(plan: TaskPlan) -> bool:
-    """Whether a function that reads a group may be followed by another, or leaves the group in its element."""
+    """Returns whether a group's values may be read more than once.
+
+    That can happen if several user functions receive the group, or if ``filter`` or ``key_by`` reads it and passes it
+    on.
+    """
     if plan.reducer is None or not _passes_groups(plan):
         return False
     methods = [operator.method for operator in (plan.reducer, *plan.after) if operator.calls_user]
@@ -207,9 +215,11 @@ def _reducer(
     values = ValueCodec(dumps, loads)
     aggregate: Any = shuffle.aggregate
     check = None
-    if program.verify and is_tried(shuffle):  # map tasks have tested only the values that each of them had
+    # Verify the combiner again, because each map task could test it only on its own values.
+    if program.verify and is_tried(shuffle):
         check = functools.partial(tried_again, shuffle, ctx=ctx)
     fields = grouping.order.grouping_fields
+    # Choose how a group's values are folded, and detect a plain sum, which the kernel can compute by itself.
     fold: Any = None
     fold_adds = False
     if type(aggregate) is Reduce and check is None:
