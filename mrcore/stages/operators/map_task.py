@@ -521,7 +521,10 @@ def _run_rows(task: MapTask, source: RowSource, feed: ElementFeed | RowBatches |
     bytes_in = 0
     errors = UserErrors(task.where, task.spec.memory, task.page.read)
     native = task.rows if isinstance(feed, ElementFeed) else None
-    pushdown_source = native or (None if task.plan.feeding is None else cast("RowFeed", feed))
+    # Push the predicates of any native steps down into the Parquet reader.
+    pushdown_source: RowTaker | RowFeed | None = native
+    if not native and task.plan.feeding is not None:
+        pushdown_source = cast("RowFeed", feed)
     is_parquet = isinstance(source.form, Parquet)
     if is_parquet and pushdown_source is not None:
         pushdown_source.push_down(reader)

@@ -179,7 +179,9 @@ def python_partitions(graph: StageGraph, index: int, read_bytes: int, *, known: 
     is_native = fusion.native_reduce(stage) is not None
     if stage.ordered and stage.lines is not None and is_native:
         return 1  # native code writes no keys to merge by; the reduce tasks divide the partition into key ranges
-    return inner_parts(read_bytes, ROWS_PART_BYTES if is_native else PART_BYTES) if known else STREAM_RANGES
+    if not known:
+        return STREAM_RANGES
+    return inner_parts(read_bytes, ROWS_PART_BYTES if is_native else PART_BYTES)
 
 
 # ---- identity
