@@ -6,13 +6,13 @@
 #include "base/mr_cpu.h"
 #include "formats/mr_thrift.h"
 
-#define DELTA_STEP 256 /* deltas that are unpacked at once */
+#define DELTA_STEP 256 /* deltas unpacked at a time */
 
-static inline uint64_t least_of(uint64_t a, uint64_t b)
+static inline uint64_t min_u64(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
-static inline uint32_t larger_of(uint32_t a, uint32_t b)
+static inline uint32_t max_u32(uint32_t a, uint32_t b)
 {
     return a > b ? a : b;
 }
@@ -25,7 +25,7 @@ uint32_t mr_unpack_scalar(const uint8_t *packed, unsigned width, size_t groups, 
 #pragma GCC unroll 8
         for (unsigned i = 0; i < 8; i++) {
             out[i] = (uint32_t)(mr_bytes_load(packed + i * width / 8, 8) >> i * width % 8) & mask;
-            largest = larger_of(largest, out[i]);
+            largest = max_u32(largest, out[i]);
         }
     }
     return largest;
@@ -34,8 +34,8 @@ uint32_t mr_unpack_scalar(const uint8_t *packed, unsigned width, size_t groups, 
 #if defined(__x86_64__)
 #include <immintrin.h>
 
-/* Each half of a register takes four values: a shuffle gives each its four bytes, and a shift aligns it. That holds a
- * value of up to 25 bits at any bit offset. */
+/* Unpacks four values per 128-bit half: a shuffle gathers the four bytes that contain each value, and a shift aligns
+ * it. Four bytes cover up to 25 bits at any bit offset, so wider values fall back to scalar code. */
 MR_TARGET_AVX2 uint32_t mr_unpack_avx2(const uint8_t *packed, unsigned width, size_t groups, uint32_t *out)
 {
     if (width > 25)
@@ -58,222 +58,228 @@ MR_TARGET_AVX2 uint32_t mr_unpack_avx2(const uint8_t *packed, unsigned width, si
 }
 #endif
 
-/* Returns one packed value of 1 to 64 bits, all of which are before `end`. */
+/* Returns the packed value with this index. `width` is 1 to 64, and the whole value must lie before `end`. */
 static inline uint64_t value_at(const uint8_t *packed, const uint8_t *end, unsigned width, uint64_t index)
 {
-    const uint8_t *at = packed + index * width / 8;
+    const uint8_t *bytes = packed + index * width / 8;
     unsigned shift = (unsigned)(index * width % 8);
-    uint64_t value = (end - at >= 8 ? mr_bytes_load(at, 8) : mr_bytes_load(at, (size_t)(end - at))) >> shift;
+    uint64_t value =
+        (end - bytes >= 8 ? mr_bytes_load(bytes, 8) : mr_bytes_load(bytes, (size_t)(end - bytes))) >> shift;
     if (shift + width > 64)
-        value |= (uint64_t)at[8] << (64 - shift);
+        value |= (uint64_t)bytes[8] << (64 - shift);
     return value & UINT64_MAX >> (64 - width);
 }
 
-/* Unpacks whole groups that end at `end` or before it. */
+/* Unpacks groups of 8 values without reading past `end`, by copying the last groups to a padded buffer. Returns the
+ * largest value. */
 static inline uint32_t unpack_groups(mr_unpack_fn unpack, const uint8_t *packed, const uint8_t *end, unsigned width,
                                      size_t groups, uint32_t *out)
 {
     size_t size = (size_t)(end - packed);
     if (groups * width + MR_UNPACK_SLACK <= size)
         return unpack(packed, width, groups, out);
-    size_t safe = size > MR_UNPACK_SLACK ? (size - MR_UNPACK_SLACK) / width : 0;
+    size_t safe_groups = size > MR_UNPACK_SLACK ? (size - MR_UNPACK_SLACK) / width : 0;
     uint8_t padded[3 * MR_UNPACK_SLACK] = {0};
-    memcpy(padded, packed + safe * width, (groups - safe) * width);
-    return larger_of(unpack(packed, width, safe, out), unpack(padded, width, groups - safe, out + 8 * safe));
+    memcpy(padded, packed + safe_groups * width, (groups - safe_groups) * width);
+    return max_u32(unpack(packed, width, safe_groups, out),
+                   unpack(padded, width, groups - safe_groups, out + 8 * safe_groups));
 }
 
-/* Unpacks `count` values of 1 to 32 bits from index `first` on. Returns the largest. */
+/* Unpacks `count` values of 1 to 32 bits, starting at index `first`. Returns the largest value. */
 static inline uint32_t unpack_values(mr_unpack_fn unpack, const uint8_t *packed, const uint8_t *end, unsigned width,
                                      uint64_t first, size_t count, uint32_t *out)
 {
     uint32_t largest = 0;
     size_t done = 0;
+    /* Unpack single values up to a group boundary, then whole groups, then the remainder. */
     for (; done < count && (first + done) % 8; done++)
-        largest = larger_of(largest, out[done] = (uint32_t)value_at(packed, end, width, first + done));
+        largest = max_u32(largest, out[done] = (uint32_t)value_at(packed, end, width, first + done));
     size_t groups = (count - done) / 8;
     if (groups) {
-        const uint8_t *at = packed + (first + done) / 8 * width;
-        largest = larger_of(largest, unpack_groups(unpack, at, end, width, groups, out + done));
+        const uint8_t *first_group = packed + (first + done) / 8 * width;
+        largest = max_u32(largest, unpack_groups(unpack, first_group, end, width, groups, out + done));
     }
     for (done += 8 * groups; done < count; done++)
-        largest = larger_of(largest, out[done] = (uint32_t)value_at(packed, end, width, first + done));
+        largest = max_u32(largest, out[done] = (uint32_t)value_at(packed, end, width, first + done));
     return largest;
 }
 
-mr_hybrid mr_hybrid_of(const uint8_t *at, size_t size, unsigned width, mr_unpack_fn unpack)
+mr_hybrid mr_hybrid_of(const uint8_t *data, size_t size, unsigned width, mr_unpack_fn unpack)
 {
-    return (mr_hybrid){.at = at, .end = at + size, .unpack = unpack, .width = width};
+    return (mr_hybrid){.at = data, .end = data + size, .unpack = unpack, .width = width};
 }
 
-mr_hybrid mr_hybrid_of_bits(const uint8_t *at, size_t size, mr_unpack_fn unpack)
+mr_hybrid mr_hybrid_of_bits(const uint8_t *data, size_t size, mr_unpack_fn unpack)
 {
     return (mr_hybrid){
-        .at = at + size, .end = at + size, .unpack = unpack, .width = 1, .packed = at, .count = 8 * size};
+        .at = data + size, .end = data + size, .unpack = unpack, .width = 1, .packed = data, .count = 8 * size};
 }
 
-/* Moves to the next run, which may be empty. Returns 0 if there is none. */
-static inline int next_run(mr_hybrid *from)
+/* Advances to the next run, which may be empty. Returns 0 if the input has no further valid run. */
+static inline int next_run(mr_hybrid *decoder)
 {
-    mr_thrift in = {from->at, from->end, MR_OK};
-    uint64_t head = in.at < in.end && *in.at < 0x80 ? *in.at++ : mr_thrift_varint(&in);
-    size_t left = (size_t)(in.end - in.at), size = (from->width + 7) / 8;
-    if (in.status != MR_OK || head > UINT32_MAX)
+    mr_thrift in = {decoder->at, decoder->end, MR_OK};
+    uint64_t header = in.at < in.end && *in.at < 0x80 ? *in.at++ : mr_thrift_varint(&in);
+    size_t remaining = (size_t)(in.end - in.at), size = (decoder->width + 7) / 8;
+    if (in.status != MR_OK || header > UINT32_MAX)
         return 0;
-    from->packed = NULL;
-    from->next = from->value = 0;
-    if (head & 1) {
-        from->count = (head >> 1) * 8;
-        size = (head >> 1) * from->width;
-        if (size > left) { /* some writers leave out the padding of the last group */
-            size = left;
-            from->count = 8 * left / from->width;
+    decoder->packed = NULL;
+    decoder->next = decoder->value = 0;
+    if (header & 1) {
+        decoder->count = (header >> 1) * 8;
+        size = (header >> 1) * decoder->width;
+        if (size > remaining) { /* some writers omit the padding of the last group */
+            size = remaining;
+            decoder->count = 8 * remaining / decoder->width;
         }
-        from->packed = from->width ? in.at : NULL;
+        decoder->packed = decoder->width ? in.at : NULL;
     } else {
-        if (size > left)
+        if (size > remaining)
             return 0;
-        from->count = head >> 1;
+        decoder->count = header >> 1;
         for (size_t byte = 0; byte < size; byte++)
-            from->value |= (uint32_t)in.at[byte] << 8 * byte;
+            decoder->value |= (uint32_t)in.at[byte] << 8 * byte;
     }
-    from->at = in.at + size;
+    decoder->at = in.at + size;
     return 1;
 }
 
-mr_status mr_hybrid_read(mr_hybrid *from, size_t count, uint32_t *out, uint32_t *largest)
+mr_status mr_hybrid_read(mr_hybrid *decoder, size_t count, uint32_t *out, uint32_t *largest)
 {
-    mr_hybrid runs = *from; /* a copy stays in registers */
-    uint32_t most = 0;
+    mr_hybrid runs = *decoder; /* a local copy can stay in registers */
+    uint32_t max_value = 0;
     while (count) {
         while (runs.next == runs.count)
             if (!next_run(&runs))
                 return MR_CORRUPT;
-        size_t step = least_of(count, runs.count - runs.next);
+        size_t step = min_u64(count, runs.count - runs.next);
         if (runs.packed) {
-            most = larger_of(most, unpack_values(runs.unpack, runs.packed, runs.end, runs.width, runs.next, step, out));
+            max_value =
+                max_u32(max_value, unpack_values(runs.unpack, runs.packed, runs.end, runs.width, runs.next, step, out));
         } else {
             const uint32_t value = runs.value, four[4] = {value, value, value, value};
             for (size_t i = 0; i < step; i += MR_HYBRID_SLACK) {
                 memcpy(out + i, four, sizeof four);
                 memcpy(out + i + 4, four, sizeof four);
             }
-            most = larger_of(most, value);
+            max_value = max_u32(max_value, value);
         }
         runs.next += step;
         out += step;
         count -= step;
     }
-    *from = runs;
-    *largest = most;
+    *decoder = runs;
+    *largest = max_value;
     return MR_OK;
 }
 
-mr_status mr_hybrid_skip(mr_hybrid *from, size_t count)
+mr_status mr_hybrid_skip(mr_hybrid *decoder, size_t count)
 {
-    while (count > from->count - from->next) {
-        count -= from->count - from->next;
-        if (!next_run(from))
+    while (count > decoder->count - decoder->next) {
+        count -= decoder->count - decoder->next;
+        if (!next_run(decoder))
             return MR_CORRUPT;
     }
-    from->next += count;
+    decoder->next += count;
     return MR_OK;
 }
 
-int mr_hybrid_skip_equal(mr_hybrid *from, size_t count, uint32_t value)
+int mr_hybrid_skip_equal(mr_hybrid *decoder, size_t count, uint32_t value)
 {
-    mr_hybrid runs = *from;
+    mr_hybrid runs = *decoder;
     if (runs.next == runs.count && !next_run(&runs))
         return 0;
     if (runs.packed || runs.value != value || count > runs.count - runs.next)
         return 0;
     runs.next += count;
-    *from = runs;
+    *decoder = runs;
     return 1;
 }
 
-mr_status mr_delta_begin(mr_delta *from, const uint8_t *at, size_t size, size_t count_max, mr_unpack_fn unpack)
+mr_status mr_delta_begin(mr_delta *decoder, const uint8_t *data, size_t size, size_t count_max, mr_unpack_fn unpack)
 {
-    *from = (mr_delta){.at = at, .end = at + size, .unpack = unpack};
+    *decoder = (mr_delta){.at = data, .end = data + size, .unpack = unpack};
     if (!size) /* a page of nulls may have no header */
         return MR_OK;
-    mr_thrift in = {at, at + size, MR_OK};
+    mr_thrift in = {data, data + size, MR_OK};
     uint64_t block_values = mr_thrift_varint(&in), miniblocks = mr_thrift_varint(&in);
-    from->left = mr_thrift_varint(&in);
-    from->value = (uint64_t)mr_thrift_zigzag(&in);
-    if (in.status != MR_OK || from->left > count_max || block_values > INT32_MAX)
+    decoder->left = mr_thrift_varint(&in);
+    decoder->value = (uint64_t)mr_thrift_zigzag(&in);
+    if (in.status != MR_OK || decoder->left > count_max || block_values > INT32_MAX)
         return MR_CORRUPT;
     if (!miniblocks || miniblocks > block_values || block_values % (8 * miniblocks))
         return MR_CORRUPT;
-    from->at = in.at;
-    from->is_first = from->left > 0;
-    from->miniblocks = (uint32_t)miniblocks;
-    from->miniblock_values = (uint32_t)(block_values / miniblocks);
+    decoder->at = in.at;
+    decoder->is_first = decoder->left > 0;
+    decoder->miniblocks = (uint32_t)miniblocks;
+    decoder->miniblock_values = (uint32_t)(block_values / miniblocks);
     return MR_OK;
 }
 
-/* Moves to the next miniblock. Returns 0 if the input lacks it. */
-static int next_miniblock(mr_delta *from)
+/* Advances to the next miniblock, reading a block header if needed. Returns 0 if the input is truncated or corrupt. */
+static int next_miniblock(mr_delta *decoder)
 {
-    if (from->widths == from->widths_end) {
-        mr_thrift in = {from->at, from->end, MR_OK};
-        from->least_delta = (uint64_t)mr_thrift_zigzag(&in);
-        const uint8_t *widths = mr_thrift_bytes(&in, from->miniblocks);
+    if (decoder->widths == decoder->widths_end) {
+        mr_thrift in = {decoder->at, decoder->end, MR_OK};
+        decoder->least_delta = (uint64_t)mr_thrift_zigzag(&in);
+        const uint8_t *widths = mr_thrift_bytes(&in, decoder->miniblocks);
         if (in.status != MR_OK)
             return 0;
-        from->widths = widths;
-        from->at = from->widths_end = in.at;
+        decoder->widths = widths;
+        decoder->at = decoder->widths_end = in.at;
     }
-    from->width = *from->widths++;
-    from->next = 0;
-    from->count = (uint32_t)least_of(from->left, from->miniblock_values);
-    size_t left = (size_t)(from->end - from->at);
-    if (from->width > 64 || (uint64_t)from->count * from->width > 8 * left)
+    decoder->width = *decoder->widths++;
+    decoder->next = 0;
+    decoder->count = (uint32_t)min_u64(decoder->left, decoder->miniblock_values);
+    size_t bytes_left = (size_t)(decoder->end - decoder->at);
+    if (decoder->width > 64 || (uint64_t)decoder->count * decoder->width > 8 * bytes_left)
         return 0;
-    from->packed = from->at;
-    from->at += least_of(left, (uint64_t)from->miniblock_values / 8 * from->width);
+    decoder->packed = decoder->at;
+    decoder->at += min_u64(bytes_left, (uint64_t)decoder->miniblock_values / 8 * decoder->width);
     return 1;
 }
 
-mr_status mr_delta_read(mr_delta *from, size_t count, uint64_t *out)
+mr_status mr_delta_read(mr_delta *decoder, size_t count, uint64_t *out)
 {
-    if (count > from->left)
+    if (count > decoder->left)
         return MR_CORRUPT;
-    uint64_t value = from->value;
-    if (count && from->is_first) {
+    uint64_t value = decoder->value;
+    if (count && decoder->is_first) {
         *out++ = value;
-        from->is_first = 0;
-        from->left--;
+        decoder->is_first = 0;
+        decoder->left--;
         count--;
     }
     while (count) {
-        if (from->next == from->count && !next_miniblock(from))
+        if (decoder->next == decoder->count && !next_miniblock(decoder))
             return MR_CORRUPT;
-        const size_t step = least_of(least_of(count, DELTA_STEP), from->count - from->next);
-        const uint64_t least = from->least_delta;
-        if (!from->width) {
+        const size_t step = min_u64(min_u64(count, DELTA_STEP), decoder->count - decoder->next);
+        const uint64_t min_delta = decoder->least_delta;
+        if (!decoder->width) {
             for (size_t i = 0; i < step; i++)
-                out[i] = value += least;
-        } else if (from->width <= 32) {
+                out[i] = value += min_delta;
+        } else if (decoder->width <= 32) {
             uint32_t deltas[DELTA_STEP];
-            unpack_values(from->unpack, from->packed, from->end, from->width, from->next, step, deltas);
+            unpack_values(decoder->unpack, decoder->packed, decoder->end, decoder->width, decoder->next, step, deltas);
             for (size_t i = 0; i < step; i++)
-                out[i] = value += least + deltas[i];
+                out[i] = value += min_delta + deltas[i];
         } else {
             for (size_t i = 0; i < step; i++)
-                out[i] = value += least + value_at(from->packed, from->end, from->width, from->next + i);
+                out[i] = value +=
+                    min_delta + value_at(decoder->packed, decoder->end, decoder->width, decoder->next + i);
         }
-        from->next += (uint32_t)step;
-        from->left -= step;
+        decoder->next += (uint32_t)step;
+        decoder->left -= step;
         out += step;
         count -= step;
     }
-    from->value = value;
+    decoder->value = value;
     return MR_OK;
 }
 
-const uint8_t *mr_delta_end(const mr_delta *from)
+const uint8_t *mr_delta_end(const mr_delta *decoder)
 {
-    mr_delta rest = *from;
+    mr_delta rest = *decoder;
     for (rest.left -= (uint64_t)rest.is_first + (rest.count - rest.next); rest.left; rest.left -= rest.count)
         if (!next_miniblock(&rest))
             return NULL;

@@ -1,8 +1,11 @@
-/* Assembles cells (mr_cell.h) from the leaves of a nested Parquet column (Melnik et al., Dremel, VLDB 2010, section 4).
+/* Assembles the values of a nested Parquet column from its leaves (Melnik et al., Dremel, VLDB 2010, section 4).
  *
- * A leaf is a sequence of entries, each with a repetition level, a definition level and perhaps a value. The entries of
- * some rows are first copied out of their pages, because a row may span pages. The values are laid out as in the cell
- * of a list, so that such a cell takes one copy: those of a fixed width are packed, and all others are members.
+ * Each result is a cell: a list or struct encoded as one byte string (mr_cell.h).
+ *
+ * A leaf is a sequence of entries, each with a repetition level, a definition level and an optional value. A row may
+ * span pages, so the entries of a window of rows are first copied out of their pages. Their values are stored in the
+ * format of list elements, so that a list takes a single copy: fixed-width values are packed, and other values have a
+ * size prefix.
  */
 #ifndef MR_PARQUET_NESTED_H
 #define MR_PARQUET_NESTED_H
@@ -10,44 +13,50 @@
 #include "formats/mr_parquet_page.h"
 #include "values/mr_cell.h"
 
-#define MR_NESTED_SLACK 64 /* bytes behind the values of a leaf that may be read and written */
+#define MR_NESTED_SLACK 64 /* bytes after a leaf's values that may be read and written */
 
 typedef struct {
-    uint32_t offset; /* of its value, which ends where that of the next entry begins */
+    uint32_t offset; /* start of the entry's value, which ends at the next entry's offset */
     uint16_t repetition, definition;
 } mr_nested_entry;
 
 typedef struct {
-    mr_nested_entry *entries; /* `count`, and one more for the end of the values */
+    mr_nested_entry *entries; /* `count` entries, plus a sentinel that marks the end of the values */
     uint8_t *values;
     uint32_t count, size;
-    uint32_t rows, first_row;                         /* how many rows have begun, and the first of the window */
-    uint32_t next, stop;                              /* the entries that are left of the row in assembly */
-    uint32_t row_starts[2 * MR_BATCH + 1];            /* the first entry of each row, and then `count` */
-    uint32_t definitions[MR_BATCH + MR_HYBRID_SLACK]; /* for mr_parquet_page */
+    uint32_t rows, first_row;                         /* number of rows started; first row of the window */
+    uint32_t next, stop;                              /* remaining entries of the row being assembled */
+    uint32_t row_starts[2 * MR_BATCH + 1];            /* first entry of each row, followed by `count` */
+    uint32_t definitions[MR_BATCH + MR_HYBRID_SLACK]; /* buffer for mr_parquet_page.definitions */
 } mr_nested_leaf;
 
-/* What the file says of a node of the layout. */
+/* The Parquet levels of one node of an mr_layout. */
 typedef struct {
-    uint32_t definition;  /* a lower level is a null; of a list, this level is an empty one */
-    uint32_t repetition;  /* the number of lists around it */
-    mr_nested_leaf *leaf; /* the first one below it */
+    uint32_t definition;  /* a lower level means null; for a list, exactly this level means empty */
+    uint32_t repetition;  /* number of enclosing lists */
+    mr_nested_leaf *leaf; /* the first leaf under this node */
 } mr_nested_node;
 
 /* Returns how many bytes mr_nested_add() may append to the values. */
 size_t mr_nested_size(const mr_column *values, size_t count);
 
-/* Appends the entries of a page's window, given its values, to a leaf with at most MR_BATCH rows.
- * MR_CORRUPT: the levels are invalid. MR_OVERFLOW: `checks_times` is set, and a time has no year from 1 to 9999. */
+/* Appends the entries of the page's current window, with their decoded `values`, to a leaf of at most MR_BATCH rows.
+ *
+ * Returns MR_CORRUPT if the levels are invalid, and MR_OVERFLOW if `checks_times` is set and a time is outside the
+ * years 1 to 9999.
+ */
 mr_status mr_nested_add(mr_nested_leaf *leaf, const mr_layout *layout, mr_parquet_page *page, const mr_column *values,
                         int checks_times);
 
-/* Drops the rows before the window. At most one row may be left. */
+/* Discards the rows before the window. At most one row may remain. */
 void mr_nested_compact(mr_nested_leaf *leaf);
 
-/* Writes rows of the window to a column, as mr_parquet_page_fetch() does, from number *done on, and advances *done.
- * MR_NEED_ROOM: that cell does not fit. MR_CORRUPT: the levels contradict each other. */
+/* Assembles selected rows of the window into a column, as mr_parquet_page_fetch() does for flat columns.
+ *
+ * Resumes at selected row *done and advances it. Returns MR_NEED_ROOM if that row does not fit in `buffer`, and
+ * MR_CORRUPT if the levels are inconsistent.
+ */
 mr_status mr_nested_fetch(const mr_layout *layout, const mr_nested_node *node, const uint16_t *selection, size_t count,
-                          mr_column *into, size_t at, size_t *done, mr_room_left *room);
+                          mr_column *output, size_t out_row, size_t *done, mr_room_left *buffer);
 
 #endif

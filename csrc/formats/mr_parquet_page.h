@@ -9,7 +9,7 @@
  * mr_parquet_page_decode() finds the nulls and the codes or values of a window, and mr_parquet_page_fetch() converts
  * selected rows of it into a column. Rows between windows are skipped without being converted.
  *
- * Every length, count and code is checked. MR_CORRUPT comes with a description in `fault`.
+ * Every length, count and dictionary code is validated. On MR_CORRUPT, page->fault describes the problem.
  */
 #ifndef MR_PARQUET_PAGE_H
 #define MR_PARQUET_PAGE_H
@@ -38,9 +38,9 @@ typedef enum {
 typedef struct {
     size_t header_size;
     uint32_t type;
-    uint32_t stored_size, size; /* of the body in the file, and decompressed */
-    uint32_t count;             /* of rows, or of a dictionary's entries */
-    uint32_t encoding;          /* PLAIN_DICTIONARY is given as PLAIN or RLE_DICTIONARY, whichever it means */
+    uint32_t stored_size, size; /* size of the body in the file, and after decompression */
+    uint32_t count;             /* number of rows, or of dictionary entries */
+    uint32_t encoding;          /* PLAIN_DICTIONARY is translated to PLAIN or RLE_DICTIONARY, by page type */
     uint32_t level_encoding;
     uint32_t repetition_size, levels_size; /* version 2: bytes of the repetition levels, and of all levels */
     int is_compressed;
@@ -48,34 +48,34 @@ typedef struct {
     uint32_t crc; /* CRC-32 of the body in the file */
 } mr_parquet_header;
 
-/* Parses a page header. MR_NEED_INPUT: it has more than `size` bytes. */
-mr_status mr_parquet_header_read(mr_parquet_header *header, const uint8_t *at, size_t size);
+/* Parses a page header. Returns MR_NEED_INPUT if the header extends past `size` bytes. */
+mr_status mr_parquet_header_read(mr_parquet_header *header, const uint8_t *data, size_t size);
 
 typedef struct {
     /* Set by the caller. */
     mr_parquet_leaf leaf;
     mr_unpack_fn unpack;
     const struct mr_vector *vector;
-    mr_parquet_dictionary dictionary; /* before it begins a page of codes */
+    mr_parquet_dictionary dictionary; /* must be loaded before a dictionary-encoded page begins */
     int is_cut;                       /* becomes true when nanoseconds are dropped */
-    uint32_t max_repetition;          /* if not 0, a row here is an entry of mr_parquet_nested.h */
-    uint32_t *definitions;            /* if not NULL, takes the levels of a window that has nulls */
+    uint32_t max_repetition;          /* if nonzero, each "row" here is an entry of a leaf (mr_parquet_nested.h) */
+    uint32_t *definitions;            /* if not NULL, receives the definition levels of a window that has nulls */
 
-    /* The page. */
+    /* The current page. */
     const char *fault;
     uint32_t encoding;
     size_t rows, next_row;
     mr_hybrid repetitions, levels, runs;
-    mr_delta deltas, prefixes; /* `deltas` has integers, or the lengths of strings or suffixes */
-    const uint8_t *at, *end;   /* the bytes of the next value */
-    uint8_t *room;             /* DELTA_BYTE_ARRAY: the last value in `longest` bytes, then those of the windows */
+    mr_delta deltas, prefixes; /* `deltas` decodes integers, or the lengths of strings or suffixes */
+    const uint8_t *at, *end;   /* the unread value bytes */
+    uint8_t *room;             /* DELTA_BYTE_ARRAY: `longest` bytes for the previous string, then decoded strings */
     size_t room_size, room_used, longest;
     int has_room_for_all;
 
-    /* The window. */
+    /* The current window of rows. */
     size_t window_rows, nulls;
-    mr_parquet_values values;                   /* without the nulls */
-    uint32_t codes[MR_BATCH + MR_HYBRID_SLACK]; /* for each row, if the page has codes */
+    mr_parquet_values values;                   /* the non-null values */
+    uint32_t codes[MR_BATCH + MR_HYBRID_SLACK]; /* one per row, if the page is dictionary-encoded */
     uint8_t null[MR_BATCH];                     /* valid only if there are nulls */
     union {
         mr_string strings[MR_BATCH];
@@ -84,32 +84,39 @@ typedef struct {
     } decoded;
 } mr_parquet_page;
 
-/* Begins a data page. `levels` is the start of the body of version 2, and `values` the decompressed rest; of version 1
- * it is the whole decompressed body. MR_NEED_ROOM: call mr_parquet_page_expand() with `room_size` bytes next. */
+/* Starts decoding a data page.
+ *
+ * For version 2, `levels` is the start of the body and `values` is the decompressed remainder. For version 1, `values`
+ * is the whole decompressed body. On MR_NEED_ROOM, call mr_parquet_page_expand() with a buffer of page->room_size
+ * bytes.
+ */
 mr_status mr_parquet_page_begin(mr_parquet_page *page, const mr_parquet_header *header, const uint8_t *levels,
                                 const uint8_t *values, size_t size);
 
-/* Gives a page the room in which it puts its values together. */
-void mr_parquet_page_expand(mr_parquet_page *page, uint8_t *room);
+/* Provides the buffer in which a DELTA_BYTE_ARRAY or BYTE_STREAM_SPLIT page reconstructs its values. */
+void mr_parquet_page_expand(mr_parquet_page *page, uint8_t *buffer);
 
-/* Returns how many rows the next window of a DELTA_BYTE_ARRAY page may have, so that their strings fit the room. That
- * is at least 1 unless the strings of earlier windows must be kept. */
+/* Returns the maximum rows in the next window of a DELTA_BYTE_ARRAY page whose strings are sure to fit in its buffer.
+ * The result is at least 1, unless `keeps_strings` preserves the strings of earlier windows. */
 size_t mr_parquet_page_capacity(mr_parquet_page *page, int keeps_strings);
 
-/* Makes `rows` rows from `first_row` on the window. They lie in the page, behind the last window. */
+/* Decodes `rows` rows, starting at `first_row`, as the new window. They must be within the page and after the previous
+ * window. */
 mr_status mr_parquet_page_decode(mr_parquet_page *page, size_t first_row, size_t rows);
 
-/* Whether the window's `codes` refer to a dictionary that kernels may use. */
+/* Returns whether the window's `codes` refer to a dictionary that kernels may use. */
 static inline int mr_parquet_page_has_codes(const mr_parquet_page *page)
 {
     return page->encoding == MR_PARQUET_RLE_DICTIONARY && page->dictionary.is_sound;
 }
 
-/* Writes `count` rows of the window to a column from its row `at` on: those of `selection`, which ascend, or the first
- * ones if it is NULL. The column keeps a dictionary as long as all its rows have codes, which go to `codes`, MR_BATCH
- * of them; NULL: none are wanted. MR_OVERFLOW: the column's type cannot hold the value in the window's row `bad_row`.
+/* Converts `count` rows of the window into `output`, starting at its row `out_row`.
+ *
+ * `selection` lists the rows in ascending order; NULL selects the first `count`. If `codes` is not NULL, it must hold
+ * MR_BATCH entries and receives the dictionary codes, and the column keeps its dictionary as long as all its rows have
+ * codes. Returns MR_OVERFLOW, and sets *bad_row to the row in the window, if a value does not fit the column's type.
  */
-mr_status mr_parquet_page_fetch(mr_parquet_page *page, const uint16_t *selection, size_t count, mr_column *into,
-                                size_t at, uint32_t *codes, size_t *bad_row);
+mr_status mr_parquet_page_fetch(mr_parquet_page *page, const uint16_t *selection, size_t count, mr_column *output,
+                                size_t out_row, uint32_t *codes, size_t *bad_row);
 
 #endif

@@ -6,7 +6,7 @@
 #include "strings/mr_utf8_strings.h"
 #include "values/mr_time.h"
 
-#define JULIAN_EPOCH 2440588                   /* the Julian day of 1970-01-01, from which INT96 counts */
+#define JULIAN_EPOCH 2440588                   /* 1970-01-01 as a Julian day number, the unit of INT96 */
 #define GREGORIAN_START_DAY ((int64_t)-141427) /* 1582-10-15 */
 #define YEAR_1900_DAY ((int64_t)-25567)
 
@@ -45,25 +45,26 @@ size_t mr_parquet_width(const mr_parquet_leaf *leaf)
     return leaf->physical == MR_PARQUET_FIXED_LEN_BYTE_ARRAY ? leaf->length : widths[leaf->physical];
 }
 
-static inline uint32_t load32(const uint8_t *at)
+static inline uint32_t load32(const uint8_t *bytes)
 {
     uint32_t value;
-    memcpy(&value, at, sizeof value);
+    memcpy(&value, bytes, sizeof value);
     return value;
 }
 
-static inline uint64_t double_of_float(const uint8_t *at)
+/* Loads a float and returns the bit pattern of the equal double. */
+static inline uint64_t double_of_float(const uint8_t *bytes)
 {
     float narrow;
     uint64_t bits;
-    memcpy(&narrow, at, sizeof narrow);
+    memcpy(&narrow, bytes, sizeof narrow);
     double wide = narrow;
     memcpy(&bits, &wide, sizeof bits);
     return bits;
 }
 
-/* Sets each of `count` numbers to an expression of `at`, the address of its value. Without indices the loop
- * vectorizes. */
+/* Sets each of `count` numbers to `expression`, in which `at` is the address of the source value. The loop without
+ * indices vectorizes. */
 #define CONVERT_EACH(width, expression)                               \
     do {                                                              \
         for (size_t i = 0; indices && i < count; i++) {               \
@@ -92,6 +93,7 @@ static void widen(const mr_parquet_leaf *leaf, const uint8_t *restrict fixed, co
     }
 }
 
+/* Returns the bytes of the value at `position`, or at indices[position] if there are indices. */
 static inline mr_string string_at(mr_parquet_values values, size_t width, const uint32_t *indices, size_t position)
 {
     size_t index = indices ? indices[position] : position;
@@ -110,18 +112,20 @@ static inline int read_big_endian(mr_string bytes, uint64_t *number)
     }
     size_t upper = bytes.size - 8;
     *number = __builtin_bswap64(mr_bytes_load(bytes.at + upper, 8));
+    /* All bytes before the last 8 must be sign extension. */
     uint64_t sign = 0 - (*number >> 63), differs = 0;
     for (; upper > 8; upper -= 8)
         differs |= mr_bytes_load(bytes.at + upper - 8, 8) ^ sign;
     return !differs && (!upper || !((mr_bytes_load(bytes.at, 8) ^ sign) << (64 - 8 * upper)));
 }
 
+/* Converts big-endian decimals to int64. Returns the position of the first that does not fit, or `count`. */
 static size_t convert_decimals(const mr_parquet_leaf *leaf, mr_parquet_values values, const uint32_t *indices,
                                size_t count, uint64_t *numbers)
 {
     const size_t width = leaf->length;
     size_t done = 0;
-    if (!values.strings && !indices && width < 8) /* all but the last few values have 8 bytes to read */
+    if (!values.strings && !indices && width < 8) /* an 8-byte load is safe for all but the last few values */
         for (; (count - done) * width >= 8; done++) {
             int64_t upper = (int64_t)__builtin_bswap64(mr_bytes_load(values.fixed + done * width, 8));
             numbers[done] = (uint64_t)(upper >> (64 - 8 * width));
@@ -131,43 +135,49 @@ static size_t convert_decimals(const mr_parquet_leaf *leaf, mr_parquet_values va
     return done;
 }
 
-/* An INT96 has the nanoseconds of its day, then the Julian day. The sum wraps around, as it did in Spark, which writes
- * these: both parts are negative for its latest years. The caller checks the year. */
-static void convert_int96(const uint8_t *fixed, const uint32_t *indices, size_t count, uint64_t *numbers, int *is_cut)
+/* Converts INT96 timestamps (nanoseconds of the day, then the Julian day) to microseconds since 1970.
+ *
+ * The sum wraps around, as it does in Spark, which writes both parts as negative numbers for its latest years. The
+ * caller checks the range.
+ */
+static void convert_int96(const uint8_t *fixed, const uint32_t *indices, size_t count, uint64_t *numbers,
+                          int *lost_nanos)
 {
     for (size_t i = 0; i < count; i++) {
-        const uint8_t *at = fixed + 12 * (indices ? indices[i] : i);
-        int64_t nanoseconds = (int64_t)mr_bytes_load(at, 8);
-        int64_t day = (int32_t)load32(at + 8);
+        const uint8_t *bytes = fixed + 12 * (indices ? indices[i] : i);
+        int64_t nanoseconds = (int64_t)mr_bytes_load(bytes, 8);
+        int64_t day = (int32_t)load32(bytes + 8);
         numbers[i] = (uint64_t)(day - JULIAN_EPOCH) * (uint64_t)MR_DAY_US + (uint64_t)(nanoseconds / 1000);
-        *is_cut |= nanoseconds % 1000 != 0;
+        *lost_nanos |= nanoseconds % 1000 != 0;
     }
 }
 
-static void cut_nanoseconds(uint64_t *numbers, size_t count, int *is_cut)
+/* Rounds nanoseconds down to microseconds in place, and sets *lost_nanos if any precision is lost. */
+static void nanos_to_micros(uint64_t *numbers, size_t count, int *lost_nanos)
 {
-    int64_t cut = 0;
+    int64_t remainders = 0;
     for (size_t i = 0; i < count; i++) {
-        int64_t nanoseconds = (int64_t)numbers[i], rest = nanoseconds % 1000;
-        numbers[i] = (uint64_t)(nanoseconds / 1000 - (rest < 0));
-        cut |= rest;
+        int64_t nanoseconds = (int64_t)numbers[i], remainder = nanoseconds % 1000;
+        numbers[i] = (uint64_t)(nanoseconds / 1000 - (remainder < 0));
+        remainders |= remainder;
     }
-    *is_cut |= cut != 0;
+    *lost_nanos |= remainders != 0;
 }
 
-/* Returns how many numbers at the start are from `least` to `most`, which are less than 2^63 apart. */
-static size_t count_within(const uint64_t *numbers, size_t count, int64_t least, int64_t most)
+/* Returns the number of leading values in [min, max]. The bounds must be less than 2^63 apart. */
+static size_t count_within(const uint64_t *numbers, size_t count, int64_t min, int64_t max)
 {
+    /* First check all values without branches: a value out of range sets the sign bit. */
     uint64_t signs = 0;
     for (size_t i = 0; i < count; i++)
-        signs |= (numbers[i] - (uint64_t)least) | ((uint64_t)most - numbers[i]);
+        signs |= (numbers[i] - (uint64_t)min) | ((uint64_t)max - numbers[i]);
     size_t within = signs >> 63 ? 0 : count;
-    while (within < count && (int64_t)numbers[within] >= least && (int64_t)numbers[within] <= most)
+    while (within < count && (int64_t)numbers[within] >= min && (int64_t)numbers[within] <= max)
         within++;
     return within;
 }
 
-/* Returns how many numbers at the start have a product. */
+/* Multiplies the numbers in place. Returns the position of the first overflow, or `count`. */
 static size_t multiply(uint64_t *numbers, size_t count, int64_t multiplier)
 {
     for (size_t i = 0; i < count; i++) {
@@ -179,7 +189,7 @@ static size_t multiply(uint64_t *numbers, size_t count, int64_t multiplier)
     return count;
 }
 
-/* Returns the day that has, in the Gregorian calendar, the date that a day has in the Julian one. */
+/* Returns the day number whose Gregorian date equals the Julian-calendar date of `day`. */
 static int64_t rebased_day(int64_t day)
 {
     int64_t since_march_of_year_0 = day + MR_DATE_EPOCH + 2;
@@ -187,55 +197,59 @@ static int64_t rebased_day(int64_t day)
     return day + 2 - year / 100 + year / 400; /* the calendars differ by the leap days of centuries */
 }
 
-/* Does what scale() does behind the nanoseconds, for times that are rebased or clipped. A day has `day_units`. */
-static size_t correct_times(const mr_parquet_leaf *leaf, uint64_t *numbers, size_t count, int64_t day_units)
+/* Scales dates or timestamps to the column's unit, then rebases them from the Julian calendar and clamps them as the
+ * leaf requires. Returns the position of the first value that cannot be read, or `count`. */
+static size_t correct_times(const mr_parquet_leaf *leaf, uint64_t *numbers, size_t count, int64_t units_per_day)
 {
-    const int64_t least = MR_DATE_MIN * day_units;
-    const int64_t most = (MR_DATE_MAX + 1) * day_units - leaf->multiplier; /* the last that the file's unit has */
-    if (leaf->multiplier == 1 && count_within(numbers, count, YEAR_1900_DAY * day_units, most) == count)
+    const int64_t min = MR_DATE_MIN * units_per_day;
+    /* The latest time that the file's unit can express. */
+    const int64_t max = (MR_DATE_MAX + 1) * units_per_day - leaf->multiplier;
+    if (leaf->multiplier == 1 && count_within(numbers, count, YEAR_1900_DAY * units_per_day, max) == count)
         return count;
     for (size_t i = 0; i < count; i++) {
         int64_t time;
         if (__builtin_mul_overflow((int64_t)numbers[i], leaf->multiplier, &time))
             time = (int64_t)numbers[i] < 0 ? INT64_MIN : INT64_MAX;
-        if (leaf->calendar == MR_PARQUET_JULIAN_LOCAL && time < YEAR_1900_DAY * day_units)
+        if (leaf->calendar == MR_PARQUET_JULIAN_LOCAL && time < YEAR_1900_DAY * units_per_day)
             return i;
-        if (leaf->calendar == MR_PARQUET_JULIAN && time < GREGORIAN_START_DAY * day_units) {
-            int64_t day = time / day_units - (time % day_units < 0);
-            time += (rebased_day(day) - day) * day_units;
+        if (leaf->calendar == MR_PARQUET_JULIAN && time < GREGORIAN_START_DAY * units_per_day) {
+            int64_t day = time / units_per_day - (time % units_per_day < 0);
+            time += (rebased_day(day) - day) * units_per_day;
         }
-        if ((time < least || time > most) && !leaf->is_clipped)
+        if ((time < min || time > max) && !leaf->is_clipped)
             return i;
-        numbers[i] = (uint64_t)(time < least ? least : time > most ? most : time);
+        numbers[i] = (uint64_t)(time < min ? min : time > max ? max : time);
     }
     return count;
 }
 
+/* Returns whether the leaf's dates or timestamps must be rebased or clamped. */
 static int has_corrections(const mr_parquet_leaf *leaf)
 {
     return leaf->calendar != MR_PARQUET_GREGORIAN || leaf->is_clipped;
 }
 
-/* Brings integers to the unit of the leaf's type. Returns how many at the start the type can hold. */
-static size_t scale(const mr_parquet_leaf *leaf, uint64_t *numbers, size_t count, int *is_cut)
+/* Scales integers in place to the unit of the leaf's type. Returns the position of the first value that the type cannot
+ * hold, or `count`. */
+static size_t scale(const mr_parquet_leaf *leaf, uint64_t *numbers, size_t count, int *lost_nanos)
 {
     if (leaf->is_unsigned && leaf->physical == MR_PARQUET_INT64)
         count = count_within(numbers, count, 0, INT64_MAX);
     if (leaf->is_nanoseconds && leaf->physical == MR_PARQUET_INT64)
-        cut_nanoseconds(numbers, count, is_cut);
+        nanos_to_micros(numbers, count, lost_nanos);
     const int is_time = leaf->type == MR_TYPE_DATE || leaf->type == MR_TYPE_TIMESTAMP;
-    const int64_t day = leaf->type == MR_TYPE_DATE ? 1 : MR_DAY_US;
+    const int64_t units_per_day = leaf->type == MR_TYPE_DATE ? 1 : MR_DAY_US;
     if (is_time && has_corrections(leaf))
-        return correct_times(leaf, numbers, count, day);
+        return correct_times(leaf, numbers, count, units_per_day);
     if (leaf->multiplier > 1)
         count = multiply(numbers, count, leaf->multiplier);
     if (!is_time)
         return count;
-    return count_within(numbers, count, MR_DATE_MIN * day, (MR_DATE_MAX + 1) * day - 1);
+    return count_within(numbers, count, MR_DATE_MIN * units_per_day, (MR_DATE_MAX + 1) * units_per_day - 1);
 }
 
 size_t mr_parquet_convert(const mr_parquet_leaf *leaf, mr_parquet_values values, const uint32_t *indices, size_t count,
-                          uint64_t *numbers, mr_string *strings, int *is_cut)
+                          uint64_t *numbers, mr_string *strings, int *lost_nanos)
 {
     if (mr_type_is_text(leaf->type)) {
         if (indices || !values.strings)
@@ -248,44 +262,46 @@ size_t mr_parquet_convert(const mr_parquet_leaf *leaf, mr_parquet_values values,
     if (leaf->physical >= MR_PARQUET_BYTE_ARRAY)
         count = convert_decimals(leaf, values, indices, count, numbers);
     else if (leaf->physical == MR_PARQUET_INT96)
-        convert_int96(values.fixed, indices, count, numbers, is_cut);
+        convert_int96(values.fixed, indices, count, numbers, lost_nanos);
     else
         widen(leaf, values.fixed, indices, count, numbers);
-    return scale(leaf, numbers, count, is_cut);
+    return scale(leaf, numbers, count, lost_nanos);
 }
 
-const uint8_t *mr_parquet_split(const uint8_t *at, const uint8_t *end, size_t count, mr_string *strings)
+const uint8_t *mr_parquet_split(const uint8_t *cursor, const uint8_t *end, size_t count, mr_string *strings)
 {
-    /* Each length says where the next one is, which makes a chain of loads. Where a length equals the one before it, as
-     * those of codes and identifiers do, the processor predicts that and does not wait for the load. */
-    size_t done = 0, left = (size_t)(end - at);
+    /* Each length gives the position of the next, which forms a chain of dependent loads. While lengths are equal, as
+     * in codes and identifiers, the first loop lets the CPU predict the next position instead of waiting for the load.
+     */
+    size_t done = 0, left = (size_t)(end - cursor);
     if (count && left >= 4) {
-        const size_t size = load32(at);
-        for (; done < count && left >= 4 + size && load32(at) == size; done++, at += 4 + size, left -= 4 + size)
-            strings[done] = (mr_string){at + 4, size};
+        const size_t size = load32(cursor);
+        for (; done < count && left >= 4 + size && load32(cursor) == size; done++, cursor += 4 + size, left -= 4 + size)
+            strings[done] = (mr_string){cursor + 4, size};
     }
     for (; done < count; done++) {
-        if (left < 4 || load32(at) > left - 4)
+        if (left < 4 || load32(cursor) > left - 4)
             return NULL;
-        /* A large page has left the cache while it was decompressed, and the chain would wait for each line. */
-        __builtin_prefetch((const void *)((uintptr_t)at + 2048));
-        __builtin_prefetch((const void *)((uintptr_t)at + 2048 + 64));
-        size_t size = load32(at);
-        strings[done] = (mr_string){at + 4, size};
-        at += 4 + size;
+        /* A large page is evicted from the cache during decompression, so the chain would stall on each cache line. */
+        __builtin_prefetch((const void *)((uintptr_t)cursor + 2048));
+        __builtin_prefetch((const void *)((uintptr_t)cursor + 2048 + 64));
+        size_t size = load32(cursor);
+        strings[done] = (mr_string){cursor + 4, size};
+        cursor += 4 + size;
         left -= 4 + size;
     }
-    return at;
+    return cursor;
 }
 
-/* Whether a dictionary's page has its numbers as a column has them. */
+/* Returns whether the numbers in a dictionary page can be used in place, without conversion. */
 static int is_verbatim(const mr_parquet_leaf *leaf)
 {
     int is_wide = leaf->physical == MR_PARQUET_INT64 || leaf->physical == MR_PARQUET_DOUBLE;
     return is_wide && leaf->multiplier == 1 && !leaf->is_nanoseconds && !has_corrections(leaf);
 }
 
-static size_t room_for_strings(const mr_parquet_leaf *leaf, size_t count)
+/* Returns the bytes of a dictionary's mr_string array, including the null entry, or 0 if it needs no such array. */
+static size_t string_array_size(const mr_parquet_leaf *leaf, size_t count)
 {
     return leaf->physical == MR_PARQUET_BYTE_ARRAY || mr_type_is_text(leaf->type) ? (count + 1) * sizeof(mr_string) : 0;
 }
@@ -293,33 +309,34 @@ static size_t room_for_strings(const mr_parquet_leaf *leaf, size_t count)
 size_t mr_parquet_dictionary_room(const mr_parquet_leaf *leaf, size_t count)
 {
     int has_numbers = !mr_type_is_text(leaf->type) && !is_verbatim(leaf);
-    return room_for_strings(leaf, count) + (has_numbers ? (count + 1) * sizeof(uint64_t) : 0);
+    return string_array_size(leaf, count) + (has_numbers ? (count + 1) * sizeof(uint64_t) : 0);
 }
 
 mr_status mr_parquet_dictionary_load(mr_parquet_dictionary *dictionary, const mr_parquet_leaf *leaf, uint8_t *page,
-                                     size_t size, uint32_t count, void *room, int *is_cut)
+                                     size_t size, uint32_t count, void *buffer, int *lost_nanos)
 {
     if (leaf->physical == MR_PARQUET_BOOLEAN || count > size / mr_parquet_width(leaf))
         return MR_CORRUPT;
     *dictionary = (mr_parquet_dictionary){.entries.count = count, .values.fixed = page};
     if (leaf->physical == MR_PARQUET_BYTE_ARRAY) {
-        if (!mr_parquet_split(page, page + size, count, room))
+        if (!mr_parquet_split(page, page + size, count, buffer))
             return MR_CORRUPT;
-        dictionary->values = (mr_parquet_values){.strings = room};
+        dictionary->values = (mr_parquet_values){.strings = buffer};
     }
-    size_t sound;
+    size_t converted;
     if (mr_type_is_text(leaf->type)) {
-        mr_string *strings = room;
-        sound = mr_parquet_convert(leaf, dictionary->values, NULL, count, NULL, strings, is_cut);
+        mr_string *strings = buffer;
+        converted = mr_parquet_convert(leaf, dictionary->values, NULL, count, NULL, strings, lost_nanos);
         strings[count] = (mr_string){page, 0};
         dictionary->entries.strings = strings;
     } else {
-        uint64_t *numbers = is_verbatim(leaf) ? (void *)page : (uint8_t *)room + room_for_strings(leaf, count);
-        sound = is_verbatim(leaf) ? scale(leaf, numbers, count, is_cut)
-                                  : mr_parquet_convert(leaf, dictionary->values, NULL, count, numbers, NULL, is_cut);
+        uint64_t *numbers = is_verbatim(leaf) ? (void *)page : (uint8_t *)buffer + string_array_size(leaf, count);
+        converted = is_verbatim(leaf)
+                        ? scale(leaf, numbers, count, lost_nanos)
+                        : mr_parquet_convert(leaf, dictionary->values, NULL, count, numbers, NULL, lost_nanos);
         numbers[count] = 0;
         dictionary->entries.numbers = numbers;
     }
-    dictionary->is_sound = sound == count;
+    dictionary->is_sound = converted == count;
     return MR_OK;
 }
