@@ -1,7 +1,7 @@
 #include "formats/mr_parquet_nested.h"
 
-#define PREFIX_MAX 5 /* maximum bytes in a varint size prefix */
-#define SHORT_TEXT 16
+#define PREFIX_MAX 5  /* maximum bytes in a varint size prefix */
+#define SHORT_TEXT 16 /* strings up to this size are copied with one fixed-size move */
 #define INLINE static inline __attribute__((always_inline)) /* so that only nested members cost a call */
 
 size_t mr_nested_size(const mr_column *values, size_t count)
@@ -164,7 +164,9 @@ static mr_status put_nested_member(const mr_layout *layout, const mr_nested_node
 {
     uint8_t *start = buffer->at;
     const mr_status status = mr_room_put_byte(buffer, 0) ? put_cell(layout, node, buffer) : MR_NEED_ROOM;
-    return status ? status : mr_member_end(buffer, start) ? MR_OK : MR_NEED_ROOM;
+    if (status)
+        return status;
+    return mr_member_end(buffer, start) ? MR_OK : MR_NEED_ROOM;
 }
 
 mr_status mr_nested_fetch(const mr_layout *layout, const mr_nested_node *node, const uint16_t *selection, size_t count,

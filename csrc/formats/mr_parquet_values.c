@@ -218,7 +218,11 @@ static size_t correct_times(const mr_parquet_leaf *leaf, uint64_t *numbers, size
         }
         if ((time < min || time > max) && !leaf->is_clipped)
             return i;
-        numbers[i] = (uint64_t)(time < min ? min : time > max ? max : time);
+        if (time < min)
+            time = min;
+        else if (time > max)
+            time = max;
+        numbers[i] = (uint64_t)time;
     }
     return count;
 }
