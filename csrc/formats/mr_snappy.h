@@ -13,7 +13,7 @@
 
 #include "base/mr_status.h"
 
-/* Decompresses a block that has exactly `out_size` bytes. It touches no byte outside of the two buffers. */
+/* Decompresses a block that must expand to exactly `out_size` bytes. Never accesses memory outside the two buffers. */
 mr_status mr_snappy_decompress(const uint8_t *in, size_t in_size, uint8_t *out, size_t out_size);
 
 #endif

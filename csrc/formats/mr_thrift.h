@@ -5,8 +5,8 @@
  *   list   := (count << 4 | type) value* | (F0 | type) varint(count) value*
  *   binary := varint(size) bytes
  *
- * Errors are sticky: after the first one, every function returns 0 and every loop ends, so a caller checks `status`
- * once, at the end. A value of another type than the caller expects is an error.
+ * Errors are sticky: after the first error, every function returns 0 and every loop ends, so the caller checks `status`
+ * once, at the end. A value whose type differs from the expected type is an error.
  *
  *   for (mr_thrift_field field = {0}; mr_thrift_next(&in, &field);)
  *       if (field.id == 1) rows = mr_thrift_int(&in, field.type); else mr_thrift_skip(&in, field.type);
@@ -20,7 +20,7 @@
 #include "base/mr_column.h"
 #include "base/mr_status.h"
 
-#define MR_THRIFT_DEPTH_MAX 32 /* of skipped values; Parquet's own structs nest less than 10 deep */
+#define MR_THRIFT_DEPTH_MAX 32 /* nesting limit for skipped values; Parquet's own structs nest less than 10 deep */
 
 typedef enum {
     MR_THRIFT_TRUE = 1,
@@ -47,7 +47,7 @@ typedef struct {
     int id, type;
 } mr_thrift_field;
 
-/* Records an error, unless there is one already. Returns 0. */
+/* Records an error unless one is already recorded, and discards the remaining input. Returns 0. */
 static inline int mr_thrift_fail(mr_thrift *in, mr_status status)
 {
     if (in->status == MR_OK)
@@ -56,7 +56,7 @@ static inline int mr_thrift_fail(mr_thrift *in, mr_status status)
     return 0;
 }
 
-/* Returns the next `size` bytes, or NULL. */
+/* Consumes and returns the next `size` bytes, or returns NULL if the input is too short. */
 static inline const uint8_t *mr_thrift_bytes(mr_thrift *in, uint64_t size)
 {
     if (size > (size_t)(in->end - in->at)) {
@@ -103,7 +103,7 @@ static inline int mr_thrift_next(mr_thrift *in, mr_thrift_field *field)
     return in->status == MR_OK;
 }
 
-/* Returns whether a value is a struct, whose fields come next. */
+/* Returns 1 if `type` is a struct, whose fields come next. Otherwise records an error and returns 0. */
 static inline int mr_thrift_struct(mr_thrift *in, int type)
 {
     return type == MR_THRIFT_STRUCT || mr_thrift_fail(in, MR_CORRUPT);
@@ -126,17 +126,17 @@ static inline int mr_thrift_bool(mr_thrift *in, int type)
 static inline mr_string mr_thrift_binary(mr_thrift *in, int type)
 {
     uint64_t size = type == MR_THRIFT_BINARY ? mr_thrift_varint(in) : (uint64_t)mr_thrift_fail(in, MR_CORRUPT);
-    const uint8_t *at = mr_thrift_bytes(in, size);
-    return at ? (mr_string){at, (size_t)size} : (mr_string){in->end, 0};
+    const uint8_t *bytes = mr_thrift_bytes(in, size);
+    return bytes ? (mr_string){bytes, (size_t)size} : (mr_string){in->end, 0};
 }
 
-/* A bool inside a list or a map takes a byte. */
+/* Returns the type that an item of a list or map is read as: a bool takes a whole byte there. */
 static inline int mr_thrift_item_type(int type)
 {
     return type == MR_THRIFT_TRUE || type == MR_THRIFT_FALSE ? MR_THRIFT_I8 : type;
 }
 
-/* Reads the head of a list. Returns the number of its items, which is at most that of the bytes that are left. */
+/* Reads a list header and sets *item_type. Returns the item count, which never exceeds the remaining bytes. */
 static inline size_t mr_thrift_list(mr_thrift *in, int type, int *item_type)
 {
     *item_type = 0;
@@ -148,6 +148,7 @@ static inline size_t mr_thrift_list(mr_thrift *in, int type, int *item_type)
     return count <= (size_t)(in->end - in->at) ? (size_t)count : (size_t)mr_thrift_fail(in, MR_NEED_INPUT);
 }
 
+/* Skips a value of any type recursively. Fails when `depth` reaches MR_THRIFT_DEPTH_MAX. */
 static inline void mr_thrift_skip_nested(mr_thrift *in, int type, unsigned depth)
 {
     int item_type;

@@ -4,19 +4,21 @@
 #include "expr/mr_nulls.h"
 #include "aggregates/mr_top.h"
 
-#define SLACK 32       /* bytes behind a record that may be written or read */
-#define STATE_BYTES 48 /* most that the state of one row takes, besides a string */
-#define AHEAD 8        /* rows ahead whose strings are prefetched: a dictionary may be large */
-#define COUNT_BYTES 11 /* most bytes of the value of a record in a series */
+#define SLACK 32       /* bytes after a record that may be written or read */
+#define STATE_BYTES 48 /* maximum size of one row's encoded state, excluding a string */
+#define AHEAD 8        /* prefetch distance for strings, in rows; a dictionary may be large */
+#define COUNT_BYTES 11 /* maximum size of the value of a series record */
 
-static uint8_t *begin(mr_group_records *records)
+/* Empties the batch and returns the start of its buffer. */
+static uint8_t *begin_batch(mr_group_records *records)
 {
     records->count = records->next = records->want = 0;
     return records->text;
 }
 
-/* Whether the batch takes another record of at most `size` bytes at `out`. */
-static inline int has_room(mr_group_records *records, const uint8_t *out, size_t size)
+/* Returns whether another record of up to `size` bytes fits at `out`. If even the first record does not fit, sets
+ * records->want to the capacity needed. */
+static inline int record_fits(mr_group_records *records, const uint8_t *out, size_t size)
 {
     if (size + SLACK <= (size_t)(records->text + records->room - out))
         return records->count < MR_GROUP_RECORDS;
@@ -24,17 +26,19 @@ static inline int has_room(mr_group_records *records, const uint8_t *out, size_t
     return 0;
 }
 
-static inline uint8_t *add(mr_group_records *records, const uint8_t *key, size_t group_size, const uint8_t *value,
-                           uint8_t *end)
+/* Registers the record whose key is [key, value) and whose value is [value, end). Returns `end`. */
+static inline uint8_t *add_record(mr_group_records *records, const uint8_t *key, size_t group_size,
+                                  const uint8_t *value, uint8_t *end)
 {
-    const size_t at = records->count++;
-    records->key[at] = key;
-    records->group_size[at] = group_size;
-    records->key_size[at] = (size_t)(value - key);
-    records->value_size[at] = (size_t)(end - value);
+    const size_t index = records->count++;
+    records->key[index] = key;
+    records->group_size[index] = group_size;
+    records->key_size[index] = (size_t)(value - key);
+    records->value_size[index] = (size_t)(end - value);
     return end;
 }
 
+/* Writes the value of a series record, a 0 byte and the occurrence count. Returns the end of the output. */
 static uint8_t *put_count(uint8_t *out, uint64_t times)
 {
     *out = 0;
@@ -46,63 +50,70 @@ static uint8_t *put_count(uint8_t *out, uint64_t times)
 void mr_group_records_of_table(mr_group_records *records, const mr_grouping_table *table, size_t *next)
 {
     const int can_encode_cells = table->has_partials && mr_partials_can_encode(&table->partials);
-    for (uint8_t *out = begin(records); *next < table->used; ++*next) {
-        const int is_in_cell = can_encode_cells && *next >= table->zeroed;
+    for (uint8_t *out = begin_batch(records); *next < table->used; ++*next) {
+        /* A group whose full states were never touched is encoded directly from its partial aggregates. */
+        const int has_only_partials = can_encode_cells && *next >= table->zeroed;
         const uint64_t *states =
-            is_in_cell ? table->cells + (*next + 1) * table->partials.words : mr_grouping_states(table, *next);
-        const size_t value_room = is_in_cell      ? table->states->count * MR_PARTIALS_STATE_BYTES
-                                  : table->series ? COUNT_BYTES
-                                                  : mr_states_size(table->states, states);
-        if (!has_room(records, out, mr_grouping_key_room(table, *next) + value_room))
+            has_only_partials ? table->cells + (*next + 1) * table->partials.words : mr_grouping_states(table, *next);
+        const size_t max_value_size = has_only_partials ? table->states->count * MR_PARTIALS_STATE_BYTES
+                                      : table->series   ? COUNT_BYTES
+                                                        : mr_states_size(table->states, states);
+        if (!record_fits(records, out, mr_grouping_key_room(table, *next) + max_value_size))
             return;
         uint8_t *value = mr_grouping_put_key(table, *next, 0, table->key_count, out);
-        uint8_t *end = is_in_cell      ? mr_partials_encode(&table->partials, states, value)
-                       : table->series ? put_count(value, states[0])
-                                       : mr_states_encode(table->states, states, value);
-        out = add(records, out, table->series ? (size_t)states[1] : (size_t)(value - out), value, end);
+        uint8_t *end = has_only_partials ? mr_partials_encode(&table->partials, states, value)
+                       : table->series   ? put_count(value, states[0])
+                                         : mr_states_encode(table->states, states, value);
+        out = add_record(records, out, table->series ? (size_t)states[1] : (size_t)(value - out), value, end);
     }
 }
 
 void mr_group_records_of_values(mr_group_records *records, const mr_grouping_table *table, uint32_t series,
                                 size_t *next)
 {
-    const uint32_t last = table->by_count - 1;
-    for (uint8_t *out = begin(records); *next < table->used; ++*next) {
-        if (!has_room(records, out, mr_grouping_key_room(table, *next) + MR_ORDERED_NUMBER_MAX + COUNT_BYTES))
+    const uint32_t series_column = table->by_count - 1;
+    for (uint8_t *out = begin_batch(records); *next < table->used; ++*next) {
+        if (!record_fits(records, out, mr_grouping_key_room(table, *next) + MR_ORDERED_NUMBER_MAX + COUNT_BYTES))
             return;
-        uint8_t *number = mr_grouping_put_key(table, *next, 0, last, out), *place = mr_ordered_put_int(number, series);
-        uint8_t *value = mr_grouping_put_key(table, *next, last, last + 1, place);
-        if (*place == MR_ORDERED_NULL)
+        uint8_t *group_end = mr_grouping_put_key(table, *next, 0, series_column, out),
+                *suffix = mr_ordered_put_int(group_end, series);
+        uint8_t *value = mr_grouping_put_key(table, *next, series_column, series_column + 1, suffix);
+        if (*suffix == MR_ORDERED_NULL)
             continue;
         const uint64_t times = *next < table->zeroed
                                    ? *mr_grouping_states(table, *next)
                                    : mr_partials_rows(table->cells + (*next + 1) * table->partials.words);
-        out = add(records, out, (size_t)(number - out), value, put_count(value, times));
+        out = add_record(records, out, (size_t)(group_end - out), value, put_count(value, times));
     }
 }
 
 /* ---- rows ------------------------------------------------------------------------------ */
 
+/* Writes the encoded sum state of a single double. Returns the end of the output. */
 static inline uint8_t *put_float_sum(uint64_t bits, uint8_t *out)
 {
-    const uint64_t size = bits & ~MR_SUM_SIGN;
-    if (__builtin_expect(size - 1 < MR_SUM_INFINITY - 1, 1)) {
+    const uint64_t magnitude = bits & ~MR_SUM_SIGN;
+    /* A finite, nonzero value is stored after the flag byte. Any other value needs only the flags. */
+    if (__builtin_expect(magnitude - 1 < MR_SUM_INFINITY - 1, 1)) {
         *out = 1 << 3;
         return mr_double_put(out + 1, bits);
     }
-    *out = size > MR_SUM_INFINITY ? MR_SUM_HAS_NAN
-           : !size                ? 0
-           : bits == size         ? MR_SUM_HAS_PLUS_INFINITY
-                                  : MR_SUM_HAS_MINUS_INFINITY;
+    *out = magnitude > MR_SUM_INFINITY ? MR_SUM_HAS_NAN
+           : !magnitude                ? 0
+           : bits == magnitude         ? MR_SUM_HAS_PLUS_INFINITY
+                                       : MR_SUM_HAS_MINUS_INFINITY;
     return out + 1;
 }
 
+/* Returns a row's int or float as a factor for an exact product. */
 static mr_factor factor_of(const mr_column *column, size_t row)
 {
     const uint64_t number = column->numbers[row];
     return column->type == MR_TYPE_FLOAT ? mr_factor_of_double(number) : mr_factor_of_int((int64_t)number);
 }
 
+/* Writes the encoded aggregate state of one non-null row, for any kind except counts and sums. Returns the end of the
+ * output. */
 static uint8_t *put_other_state(const mr_state *state, const mr_column *column, const mr_column *other, size_t row,
                                 uint8_t *out)
 {
@@ -135,15 +146,15 @@ static uint8_t *put_other_state(const mr_state *state, const mr_column *column, 
                          state->kind >= MR_STATE_FIRST ? number : mr_float_of_ordered(mr_ordered_of_float(number)));
 }
 
-/* Rows whose records are written column by column, each into a place of its own, so that a loop has one kind of
- * value. */
+/* Records under construction. Each has its own reserved space, so they can be written column by column, with one type
+ * per loop. */
 typedef struct {
     size_t count;
     uint32_t row[MR_GROUP_RECORDS];
-    uint8_t *at[MR_GROUP_RECORDS]; /* where each goes on */
+    uint8_t *at[MR_GROUP_RECORDS]; /* the write position of each record */
 } open_records;
 
-/* Appends what mr_states_encode() writes for one state of a group of one row. */
+/* Appends one aggregate state to each open record, encoded as mr_states_encode() would for a single-row group. */
 static void put_state_of_rows(const mr_state *state, const mr_column *columns, open_records *restrict open)
 {
     const size_t count = open->count;
@@ -166,7 +177,7 @@ static void put_state_of_rows(const mr_state *state, const mr_column *columns, o
     } else {
         const int is_float = state->type == MR_TYPE_FLOAT;
         for (size_t i = 0; i < count; i++) {
-            /* a null is 0 */
+            /* Nulls add 0. */
             const uint64_t number = mr_is_null(&other, open->row[i]) ? 0 : column.numbers[open->row[i]];
             uint8_t *out = open->at[i];
             if (is_float) {
@@ -180,6 +191,7 @@ static void put_state_of_rows(const mr_state *state, const mr_column *columns, o
     }
 }
 
+/* Appends one key column to each open record, as a normalized key (mr_ordered.h). */
 static void put_key_of_rows(const mr_column column, int is_last, open_records *restrict open)
 {
     const size_t count = open->count;
@@ -195,39 +207,41 @@ static void put_key_of_rows(const mr_column column, int is_last, open_records *r
     }
 }
 
-/* Gives the next rows that make a record a place of the most bytes that it can have, and advances *next. */
-static void place_rows(mr_group_records *records, const mr_grouping_table *table, const mr_column *columns, size_t rows,
-                       size_t *next, open_records *open)
+/* Starts a batch and reserves worst-case space for the record of each row from *next, while they fit. Advances *next. A
+ * series skips rows whose value is null. */
+static void reserve_records(mr_group_records *records, const mr_grouping_table *table, const mr_column *columns,
+                            size_t rows, size_t *next, open_records *open)
 {
     const mr_series *series = table->series;
-    const uint32_t by_count = table->by_count, read = by_count + (series ? 1 : table->states->count);
-    const mr_string *texts[read];
-    size_t text_count = 0, fixed = SLACK / 2, row = *next;
-    for (uint32_t i = 0; i < read; i++) {
+    const uint32_t by_count = table->by_count, part_count = by_count + (series ? 1 : table->states->count);
+    const mr_string *texts[part_count];
+    size_t text_count = 0, fixed_size = SLACK / 2, row = *next;
+    /* Sum the fixed sizes of the key columns and the states, and list the text columns, whose size varies by row. */
+    for (uint32_t i = 0; i < part_count; i++) {
         const mr_state *state = i < by_count || series ? 0 : &table->states->state[i - by_count];
-        fixed += i < by_count                    ? MR_ORDERED_NUMBER_MAX
-                 : series                        ? MR_SERIES_KEY_MAX + COUNT_BYTES
-                 : state->kind <= MR_STATE_NULLS ? 1
-                 : state->kind == MR_STATE_SUM   ? COUNT_BYTES
-                                                 : STATE_BYTES;
+        fixed_size += i < by_count                    ? MR_ORDERED_NUMBER_MAX
+                      : series                        ? MR_SERIES_KEY_MAX + COUNT_BYTES
+                      : state->kind <= MR_STATE_NULLS ? 1
+                      : state->kind == MR_STATE_SUM   ? COUNT_BYTES
+                                                      : STATE_BYTES;
         if (state && state->kind < MR_STATE_MIN)
             continue;
         const mr_column *column = &columns[state ? state->column : i < by_count ? table->by[i] : series->column];
         if (mr_type_is_text(column->type))
             texts[text_count++] = column->strings;
     }
-    for (uint8_t *out = begin(records); row < rows; row++) {
-        size_t most = fixed;
+    for (uint8_t *out = begin_batch(records); row < rows; row++) {
+        size_t max_size = fixed_size;
         for (size_t i = 0; i < text_count; i++)
-            most += 2 * texts[i][row].size;
-        if (!has_room(records, out, most))
+            max_size += 2 * texts[i][row].size;
+        if (!record_fits(records, out, max_size))
             break;
         if (series && mr_is_null(&columns[series->column], row))
             continue;
         open->row[records->count] = (uint32_t)row;
         records->key[records->count] = open->at[records->count] = out;
         records->count++;
-        out += most;
+        out += max_size;
     }
     open->count = records->count;
     *next = row;
@@ -238,7 +252,7 @@ void mr_group_records_of_rows(mr_group_records *records, const mr_grouping_table
 {
     const mr_series *series = table->series;
     open_records open;
-    place_rows(records, table, columns, rows, next, &open);
+    reserve_records(records, table, columns, rows, next, &open);
     for (uint32_t b = 0; b < table->by_count; b++)
         put_key_of_rows(columns[table->by[b]], b + 1 == table->by_count && !table->apart, &open);
     for (size_t i = 0; i < open.count; i++)
@@ -259,22 +273,23 @@ void mr_group_records_of_rows(mr_group_records *records, const mr_grouping_table
 void mr_group_records_of_log(mr_group_records *records, const mr_grouping_table *table, const mr_value_log *log,
                              uint32_t series, mr_type type, mr_tally *tallies, mr_list_cursor *cursor)
 {
-    for (uint8_t *out = begin(records); cursor->group < table->used; cursor->group++, cursor->at = 0) {
+    for (uint8_t *out = begin_batch(records); cursor->group < table->used; cursor->group++, cursor->at = 0) {
         const size_t first = cursor->group ? log->ends[cursor->group - 1] : 0,
                      values = log->ends[cursor->group] - first;
         if (!values)
             continue;
         if (!cursor->at)
             cursor->tallied = mr_value_tally(log->sorted + first, values, tallies);
-        size_t size;
-        const uint8_t *group = mr_grouping_key(table, cursor->group, &size);
+        size_t key_size;
+        const uint8_t *group_key = mr_grouping_key(table, cursor->group, &key_size);
+        /* A group with few distinct values gets one counted record per value. Other groups are written as packs. */
         while (cursor->at < (cursor->tallied ? cursor->tallied : values)) {
-            const size_t left = values - cursor->at;
-            const size_t count = cursor->tallied ? 1 : left < MR_PACK_VALUES ? left : MR_PACK_VALUES;
-            if (!has_room(records, out, size + STATE_BYTES + 8 * count))
+            const size_t remaining = values - cursor->at;
+            const size_t count = cursor->tallied ? 1 : remaining < MR_PACK_VALUES ? remaining : MR_PACK_VALUES;
+            if (!record_fits(records, out, key_size + STATE_BYTES + 8 * count))
                 return;
-            mr_bytes_copy(out, group, size);
-            uint8_t *value = mr_ordered_put_int(out + size, series), *end;
+            mr_bytes_copy(out, group_key, key_size);
+            uint8_t *value = mr_ordered_put_int(out + key_size, series), *end;
             if (cursor->tallied) {
                 const uint64_t number = mr_value_of_word(type, tallies[cursor->at].value);
                 value = type == MR_TYPE_FLOAT ? mr_ordered_put_float(value, number)
@@ -283,7 +298,7 @@ void mr_group_records_of_log(mr_group_records *records, const mr_grouping_table 
             } else {
                 end = mr_pack_put(log->sorted + first + cursor->at, count, put_count(value, 0));
             }
-            out = add(records, out, size, value, end);
+            out = add_record(records, out, key_size, value, end);
             cursor->at += count;
         }
     }
@@ -291,7 +306,8 @@ void mr_group_records_of_log(mr_group_records *records, const mr_grouping_table 
 
 /* ---- into buckets ---------------------------------------------------------------------- */
 
-static uint32_t range_of(const mr_string *splitters, uint32_t count, const uint8_t *key, size_t size)
+/* Returns the number of splitters that are less than or equal to `key`, by binary search. */
+static uint32_t find_range_partition(const mr_string *splitters, uint32_t count, const uint8_t *key, size_t size)
 {
     uint32_t low = 0;
     while (low < count) {
@@ -315,7 +331,8 @@ void mr_group_records_partition(mr_group_records *records, uint32_t partitions, 
         mr_hyperloglog_add(sketch, MR_GROUP_SKETCH_PRECISION, hashes[i]);
     for (size_t i = 0; i < count; i++) {
         if (splitters || partitions == 1)
-            records->partition[i] = range_of(splitters, partitions - 1, records->key[i], records->group_size[i]);
+            records->partition[i] =
+                find_range_partition(splitters, partitions - 1, records->key[i], records->group_size[i]);
         else
             records->partition[i] =
                 (uint32_t)(partitions & (partitions - 1) ? hashes[i] % partitions : hashes[i] & (partitions - 1));
@@ -324,13 +341,13 @@ void mr_group_records_partition(mr_group_records *records, uint32_t partitions, 
 
 int mr_group_records_distribute(mr_group_records *records, mr_buckets_buffer *buffer)
 {
-    mr_buckets_buffer held = *buffer; /* a copy, which the bytes that are written cannot alias */
+    mr_buckets_buffer local = *buffer; /* a local copy, which byte stores cannot alias */
     const size_t count = records->count;
     size_t i = records->next;
-    while (i < count && mr_buckets_add(&held, records->partition[i], records->key[i], records->key_size[i],
+    while (i < count && mr_buckets_add(&local, records->partition[i], records->key[i], records->key_size[i],
                                        records->key[i] + records->key_size[i], records->value_size[i]))
         i++;
-    *buffer = held;
+    *buffer = local;
     records->next = i;
     return i == count;
 }
