@@ -225,7 +225,7 @@ static void set_big(mr_big *big, mr_type type, uint64_t number)
  * (or `a` if `part` is 0), so that an infinity dominates any finite number. */
 static uint64_t interpolate(mr_type type, uint64_t a, uint64_t b, uint64_t part, uint64_t whole)
 {
-    mr_big one, other, weight, before, behind;
+    mr_big big_a, big_b, weight, weighted_a, weighted_b, numerator, unit, denominator;
     double left, right;
     memcpy(&left, &a, sizeof left);
     memcpy(&right, &b, sizeof right);
@@ -242,18 +242,19 @@ static uint64_t interpolate(mr_type type, uint64_t a, uint64_t b, uint64_t part,
         memcpy(&a, &left, sizeof a);
         return a;
     }
-    set_big(&one, type, a);
-    set_big(&other, type, b);
+    /* Compute (a * (whole - part) + b * part) / (whole * decimal unit) exactly, and round once. */
+    set_big(&big_a, type, a);
+    set_big(&big_b, type, b);
     mr_big_set_word(&weight, whole - part, 0);
-    mr_big_multiply(&before, &one, &weight);
+    mr_big_multiply(&weighted_a, &big_a, &weight);
     mr_big_set_word(&weight, part, 0);
-    mr_big_multiply(&behind, &other, &weight);
-    behind.negative = !behind.negative;
-    mr_big_subtract(&one, &before, &behind);
-    mr_big_set_word(&before, whole, 0);
-    mr_big_set_word(&behind, mr_decimal_unit(type), 0);
-    mr_big_multiply(&weight, &before, &behind);
-    return mr_big_nearest(&one, &weight, 0) | (one.count && one.negative ? MR_SUM_SIGN : 0);
+    mr_big_multiply(&weighted_b, &big_b, &weight);
+    weighted_b.negative = !weighted_b.negative;
+    mr_big_subtract(&numerator, &weighted_a, &weighted_b);
+    mr_big_set_word(&weight, whole, 0);
+    mr_big_set_word(&unit, mr_decimal_unit(type), 0);
+    mr_big_multiply(&denominator, &weight, &unit);
+    return mr_big_nearest(&numerator, &denominator, 0) | (numerator.count && numerator.negative ? MR_SUM_SIGN : 0);
 }
 
 /* Updates result `r` with the next value of its series, which is encoded in [suffix, end) and occurs `times` times. */

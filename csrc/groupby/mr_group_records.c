@@ -55,15 +55,23 @@ void mr_group_records_of_table(mr_group_records *records, const mr_grouping_tabl
         const int has_only_partials = can_encode_cells && *next >= table->zeroed;
         const uint64_t *states =
             has_only_partials ? table->cells + (*next + 1) * table->partials.words : mr_grouping_states(table, *next);
-        const size_t max_value_size = has_only_partials ? table->states->count * MR_PARTIALS_STATE_BYTES
-                                      : table->series   ? COUNT_BYTES
-                                                        : mr_states_size(table->states, states);
+        size_t max_value_size;
+        if (has_only_partials)
+            max_value_size = table->states->count * MR_PARTIALS_STATE_BYTES;
+        else if (table->series)
+            max_value_size = COUNT_BYTES;
+        else
+            max_value_size = mr_states_size(table->states, states);
         if (!record_fits(records, out, mr_grouping_key_room(table, *next) + max_value_size))
             return;
         uint8_t *value = mr_grouping_put_key(table, *next, 0, table->key_count, out);
-        uint8_t *end = has_only_partials ? mr_partials_encode(&table->partials, states, value)
-                       : table->series   ? put_count(value, states[0])
-                                         : mr_states_encode(table->states, states, value);
+        uint8_t *end;
+        if (has_only_partials)
+            end = mr_partials_encode(&table->partials, states, value);
+        else if (table->series)
+            end = put_count(value, states[0]);
+        else
+            end = mr_states_encode(table->states, states, value);
         out = add_record(records, out, table->series ? (size_t)states[1] : (size_t)(value - out), value, end);
     }
 }
@@ -98,10 +106,12 @@ static inline uint8_t *put_float_sum(uint64_t bits, uint8_t *out)
         *out = 1 << 3;
         return mr_double_put(out + 1, bits);
     }
-    *out = magnitude > MR_SUM_INFINITY ? MR_SUM_HAS_NAN
-           : !magnitude                ? 0
-           : bits == magnitude         ? MR_SUM_HAS_PLUS_INFINITY
-                                       : MR_SUM_HAS_MINUS_INFINITY;
+    if (magnitude > MR_SUM_INFINITY)
+        *out = MR_SUM_HAS_NAN;
+    else if (!magnitude)
+        *out = 0;
+    else
+        *out = bits == magnitude ? MR_SUM_HAS_PLUS_INFINITY : MR_SUM_HAS_MINUS_INFINITY;
     return out + 1;
 }
 
@@ -219,14 +229,25 @@ static void reserve_records(mr_group_records *records, const mr_grouping_table *
     /* Sum the fixed sizes of the key columns and the states, and list the text columns, whose size varies by row. */
     for (uint32_t i = 0; i < part_count; i++) {
         const mr_state *state = i < by_count || series ? 0 : &table->states->state[i - by_count];
-        fixed_size += i < by_count                    ? MR_ORDERED_NUMBER_MAX
-                      : series                        ? MR_SERIES_KEY_MAX + COUNT_BYTES
-                      : state->kind <= MR_STATE_NULLS ? 1
-                      : state->kind == MR_STATE_SUM   ? COUNT_BYTES
-                                                      : STATE_BYTES;
+        if (i < by_count)
+            fixed_size += MR_ORDERED_NUMBER_MAX;
+        else if (series)
+            fixed_size += MR_SERIES_KEY_MAX + COUNT_BYTES;
+        else if (state->kind <= MR_STATE_NULLS)
+            fixed_size += 1;
+        else if (state->kind == MR_STATE_SUM)
+            fixed_size += COUNT_BYTES;
+        else
+            fixed_size += STATE_BYTES;
         if (state && state->kind < MR_STATE_MIN)
             continue;
-        const mr_column *column = &columns[state ? state->column : i < by_count ? table->by[i] : series->column];
+        const mr_column *column;
+        if (state)
+            column = &columns[state->column];
+        else if (i < by_count)
+            column = &columns[table->by[i]];
+        else
+            column = &columns[series->column];
         if (mr_type_is_text(column->type))
             texts[text_count++] = column->strings;
     }
@@ -285,7 +306,8 @@ void mr_group_records_of_log(mr_group_records *records, const mr_grouping_table 
         /* A group with few distinct values gets one counted record per value. Other groups are written as packs. */
         while (cursor->at < (cursor->tallied ? cursor->tallied : values)) {
             const size_t remaining = values - cursor->at;
-            const size_t count = cursor->tallied ? 1 : remaining < MR_PACK_VALUES ? remaining : MR_PACK_VALUES;
+            const size_t pack_count = remaining < MR_PACK_VALUES ? remaining : MR_PACK_VALUES;
+            const size_t count = cursor->tallied ? 1 : pack_count;
             if (!record_fits(records, out, key_size + STATE_BYTES + 8 * count))
                 return;
             mr_bytes_copy(out, group_key, key_size);

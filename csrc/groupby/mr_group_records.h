@@ -15,12 +15,12 @@
 #include "groupby/mr_grouping.h"
 #include "groupby/mr_value_log.h"
 
-#define MR_GROUP_RECORDS 256
-#define MR_GROUP_SKETCH_PRECISION 12
+#define MR_GROUP_RECORDS 256         /* maximum records per batch */
+#define MR_GROUP_SKETCH_PRECISION 12 /* log2 of the number of HyperLogLog registers for counting groups */
 
 typedef struct {
     uint8_t *text;
-    size_t room, want;
+    size_t room, want;                    /* capacity of `text`, and the capacity that the next record needs */
     size_t count, next;                   /* number of records in the batch; first record not yet distributed */
     const uint8_t *key[MR_GROUP_RECORDS]; /* each key is directly followed by its value */
     size_t group_size[MR_GROUP_RECORDS];  /* length of the key prefix that determines the partition */
