@@ -4,17 +4,17 @@
 
 #include "groupby/mr_grouping_keys.h"
 
-#define FREE_SIZE (1 << 15) /* positions that any table may have */
-#define SPARSITY 32         /* more positions for each group */
-#define ROW_CREDIT 16       /* positions that each row pays for: a cache line */
-#define GROUP_COST 8        /* of entering a group into a complete index, in positions */
-#define RETRY_ROWS 4096     /* rows between a plan that failed and the next one */
+#define BASE_POSITIONS (1 << 15) /* positions allowed regardless of the number of rows and groups */
+#define POSITIONS_PER_GROUP 32   /* additional positions allowed per group */
+#define ROW_CREDIT 16            /* rebuild budget earned per row, in positions: one cache line */
+#define GROUP_COST 8             /* cost of entering a group into a complete index, in positions */
+#define RETRY_ROWS 4096          /* rows to wait after a rejected rebuild */
 #define TOO_LARGE ((uint64_t)1 << 31)
 
 void mr_group_index_clear(mr_group_index *index)
 {
     index->size = 0;
-    index->credit = FREE_SIZE;
+    index->credit = BASE_POSITIONS;
     index->retry_credit = 0;
 }
 
@@ -28,7 +28,8 @@ static int has_ints(const mr_column *column)
     return column->type != MR_TYPE_FLOAT && !mr_type_is_text(column->type);
 }
 
-/* Appends a digit to the positions, which the first one sets. Returns 0 if a row has no such digit. */
+/* Appends one column's digit to each row's mixed-radix position; with `is_first`, initializes the positions. Returns 0
+ * if the dictionary has changed or a value is out of range. */
 static inline __attribute__((always_inline)) int add_digit(const mr_group_digit *digit, const mr_column *column,
                                                            size_t from, size_t count, uint32_t *restrict positions,
                                                            int is_first)
@@ -43,7 +44,7 @@ static inline __attribute__((always_inline)) int add_digit(const mr_group_digit 
         return 1;
     }
     const uint64_t *numbers = column->numbers + from, first = digit->first, size = digit->size;
-    uint64_t outside = 0; /* its sign */
+    uint64_t outside = 0; /* the sign bit is set if any value is out of range */
     if (column->nulls) {
         const uint8_t *nulls = column->null + from;
         for (size_t i = 0; i < count; i++) {
@@ -61,6 +62,7 @@ static inline __attribute__((always_inline)) int add_digit(const mr_group_digit 
     return !(outside >> 63);
 }
 
+/* Computes each row's position in the current index. Returns 0 if the index does not cover every row. */
 static int find_positions(const mr_grouping_table *table, const mr_column *columns, size_t from, size_t count,
                           uint32_t *positions)
 {
@@ -75,8 +77,8 @@ static int find_positions(const mr_grouping_table *table, const mr_column *colum
     return 1;
 }
 
-/* Enters the groups that a complete index has not seen. */
-static void cover_groups(mr_grouping_table *table)
+/* Enters the groups created since the last update into an index of int ranges, skipping keys outside those ranges. */
+static void index_new_groups(mr_grouping_table *table)
 {
     mr_group_index *index = &table->index;
     while (index->covered < table->used) {
@@ -94,25 +96,25 @@ static void cover_groups(mr_grouping_table *table)
     }
 }
 
-/* Returns a range for the ints of some rows and of an earlier range, if there is one. Where that has to grow, it gets a
- * margin of its width divided by 2^shift. */
-static mr_group_digit range_of(const mr_column *column, size_t from, size_t count, const mr_group_digit *before,
-                               unsigned shift)
+/* Returns a range that covers the ints in rows [from, from + count) and the `previous` range, if any. Each side that
+ * grows gets a margin of the width divided by 2^shift. */
+static mr_group_digit covering_range(const mr_column *column, size_t from, size_t count, const mr_group_digit *previous,
+                                     unsigned shift)
 {
-    int64_t least = INT64_MAX, most = INT64_MIN;
+    int64_t min = INT64_MAX, max = INT64_MIN;
     for (size_t i = from; i < from + count; i++) {
         int64_t value = (int64_t)column->numbers[i];
         if (column->nulls && column->null[i])
             continue;
-        least = value < least ? value : least;
-        most = value > most ? value : most;
+        min = value < min ? value : min;
+        max = value > max ? value : max;
     }
-    if (least > most)
-        return before ? *before : (mr_group_digit){0};
-    __int128 first = least, last = most;
+    if (min > max)
+        return previous ? *previous : (mr_group_digit){0};
+    __int128 first = min, last = max;
     int grows_down = 1, grows_up = 1;
-    if (before && before->size) {
-        __int128 old_first = (int64_t)before->first, old_last = old_first + before->size - 1;
+    if (previous && previous->size) {
+        __int128 old_first = (int64_t)previous->first, old_last = old_first + previous->size - 1;
         grows_down = first<old_first, grows_up = last> old_last;
         first = grows_down ? first : old_first, last = grows_up ? last : old_last;
     }
@@ -122,20 +124,21 @@ static mr_group_digit range_of(const mr_column *column, size_t from, size_t coun
     return (mr_group_digit){0, (uint64_t)first, last - first < TOO_LARGE ? (uint64_t)(last - first + 1) : TOO_LARGE};
 }
 
-/* Writes digits for some rows behind the present ones. Returns the size of their index, or TOO_LARGE. */
-static uint64_t plan(const mr_grouping_table *table, const mr_column *columns, size_t from, size_t count,
-                     int prefers_codes, unsigned shift)
+/* Chooses candidate digits that cover the rows, and stores them after the current digits in index->digit. Returns the
+ * number of positions that they need, or TOO_LARGE. */
+static uint64_t plan_digits(const mr_grouping_table *table, const mr_column *columns, size_t from, size_t count,
+                            int prefers_codes, unsigned shift)
 {
     const mr_group_index *index = &table->index;
     uint64_t size = 1;
     for (uint32_t k = 0; k < table->by_count && size < TOO_LARGE; k++) {
         const mr_column *column = &columns[table->by[k]];
-        const mr_group_digit *before = index->size && !index->digit[k].serial ? &index->digit[k] : 0;
+        const mr_group_digit *previous = index->size && !index->digit[k].serial ? &index->digit[k] : 0;
         mr_group_digit *digit = &index->digit[table->by_count + k];
         if (column->dictionary && (prefers_codes || !has_ints(column)))
             *digit = (mr_group_digit){column->dictionary->serial, 0, column->dictionary->count};
         else if (has_ints(column))
-            *digit = range_of(column, from, count, before, before || shift ? shift : 4);
+            *digit = covering_range(column, from, count, previous, previous || shift ? shift : 4);
         else
             return TOO_LARGE;
         size *= digit->size + 1;
@@ -143,14 +146,17 @@ static uint64_t plan(const mr_grouping_table *table, const mr_column *columns, s
     return size < TOO_LARGE ? size : TOO_LARGE;
 }
 
-/* Replaces the index by one that has positions for some rows, if that pays. Ranges are preferred, since they outlast
- * dictionaries; and they double, so that ascending keys cause few replacements. */
-static int replace(mr_grouping_table *table, const mr_column *columns, size_t from, size_t count)
+/* Rebuilds the index to cover the rows, if its size and cost are acceptable. Returns whether it did.
+ *
+ * It tries three layouts: int ranges that double, so that ascending keys cause few rebuilds; ranges with a margin of
+ * 1/16; and dictionary codes. Ranges come first because they stay valid when dictionaries change.
+ */
+static int try_rebuild(mr_grouping_table *table, const mr_column *columns, size_t from, size_t count)
 {
     mr_group_index *index = &table->index;
     for (int attempt = 0; attempt < 3; attempt++) {
-        uint64_t size = plan(table, columns, from, count, attempt == 2, attempt ? 4 : 0);
-        if (size > index->room || size > FREE_SIZE + SPARSITY * table->used)
+        uint64_t size = plan_digits(table, columns, from, count, attempt == 2, attempt ? 4 : 0);
+        if (size > index->room || size > BASE_POSITIONS + POSITIONS_PER_GROUP * table->used)
             continue;
         const mr_group_digit *planned = index->digit + table->by_count;
         int is_complete = 1;
@@ -174,10 +180,10 @@ int mr_group_index_locate(mr_grouping_table *table, const mr_column *columns, si
 {
     mr_group_index *index = &table->index;
     if (!index->size || !find_positions(table, columns, from, count, positions))
-        if (index->credit < index->retry_credit || !replace(table, columns, from, count) ||
+        if (index->credit < index->retry_credit || !try_rebuild(table, columns, from, count) ||
             !find_positions(table, columns, from, count, positions))
             return 0;
     if (index->is_complete)
-        cover_groups(table);
+        index_new_groups(table);
     return 1;
 }

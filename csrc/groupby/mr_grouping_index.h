@@ -1,11 +1,11 @@
-/* The index of a group table: an array with the group of each key, for keys that have few possible values.
+/* The direct index of a group table: an array of group ids, for keys with few possible values.
  *
- * Each column of the key gives a digit: its code, or its int less the first of a range. The position of a row is the
- * number with these digits, in a mixed radix. So a key is hashed once for each dictionary instead of once for each row,
- * and keys of ints are never hashed. Ranges are learned from the rows and widened as needed.
+ * Each key column contributes a digit: its dictionary code, or its int minus the start of a range. A row's position is
+ * the mixed-radix number with these digits. A dictionary-encoded key is therefore hashed once per dictionary instead of
+ * once per row, and int keys are never hashed. Ranges are learned from the rows and widened as needed.
  *
- * An index costs the time to zero it. It is made only if the rows so far pay for that, and if it is not much larger
- * than the groups. Private to mr_grouping*.c.
+ * Building an index costs the time to zero it. It is built only if the rows added so far amortize that cost, and if it
+ * is not much larger than the number of groups. Private to mr_grouping*.c.
  */
 #ifndef MR_GROUPING_INDEX_H
 #define MR_GROUPING_INDEX_H
@@ -15,11 +15,11 @@
 /* Discards the index. */
 void mr_group_index_clear(mr_group_index *index);
 
-/* Notes that rows were added. */
+/* Increases the budget for rebuilding the index, in proportion to the rows that were added. */
 void mr_group_index_credit(mr_group_index *index, size_t rows);
 
-/* Writes the positions of `count` rows from `from` on, after replacing the index if that is needed and pays. Returns 0
- * if the rows have to be hashed. */
+/* Computes the index positions of rows [from, from + count), rebuilding the index first if that is necessary and
+ * worthwhile. Returns 0 if the rows must be hashed instead. */
 int mr_group_index_locate(mr_grouping_table *table, const mr_column *columns, size_t from, size_t count,
                           uint32_t *positions);
 

@@ -1,13 +1,14 @@
-/* Keys as a group table keeps them: words of a fixed width, which are hashed and compared without looking at types.
+/* The key format of a group table: fixed-width words, which are hashed and compared regardless of type.
  *
- *   key    := value of each column, a bit for each column of ints that is set for a null (in whole words)
- *   int    := the number; of a null KEY_NULL, so that it has another hash than 0
- *   float  := its integer of mr_ordered.h; of a null KEY_NULL, which is a NaN that this code does not have
- *   string := 15 bytes, padded with zeros, and its size in a byte                     up to 15 bytes
- *           | its hash, KEY_LONG with the address of its mr_string                 longer ones
- *           | KEY_NULL, KEY_NULL
+ *   key    := the value of each column, then a null bitmap for int columns, in whole words
+ *   int    := the number; KEY_NULL for null, so that null and 0 hash differently
+ *   float  := its order-preserving integer (mr_ordered.h); KEY_NULL for null, a NaN that the encoding never yields
+ *   string := 15 zero-padded bytes, then a size byte                 up to 15 bytes
+ *           | its hash, KEY_LONG + the address of its mr_string      longer strings
+ *           | KEY_NULL, KEY_NULL                                     null
  *
- * Keys with equal words are equal. Keys with long strings may be equal otherwise, too. Private to mr_grouping*.c.
+ * Keys with equal words are equal. Keys with long strings can also be equal when their addresses differ. Private to
+ * mr_grouping*.c.
  */
 #ifndef MR_GROUPING_KEYS_H
 #define MR_GROUPING_KEYS_H
@@ -15,12 +16,13 @@
 #include "groupby/mr_grouping.h"
 #include "values/mr_ordered.h"
 
-#define KEY_NULL 0xFFFA6B3D9C51E7FEull /* neither of its end bytes is the size of a short string */
+#define KEY_NULL 0xFFFA6B3D9C51E7FEull /* neither its first nor its last byte is a valid short-string size */
 #define KEY_SHORT 15
 #define KEY_LONG ((uint64_t)0xFD << 56)
-#define KEY_VALUE_MAX (2 * KEY_SHORT + 2) /* most bytes of mr_ordered.h for a value, besides long strings */
+/* Maximum size of a normalized value (mr_ordered.h), except for long strings. */
+#define KEY_VALUE_MAX (2 * KEY_SHORT + 2)
 
-/* Converts between a number and the word that has its lowest byte first in memory. */
+/* Converts a word between host and little-endian byte order. */
 static inline uint64_t key_little(uint64_t word)
 {
 #if __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__
@@ -29,17 +31,19 @@ static inline uint64_t key_little(uint64_t word)
     return word;
 }
 
-/* `words` are those of a string. */
+/* Returns whether the two key words of a string refer to a long string, which is stored out of line. */
 static inline int key_is_long(const uint64_t *words)
 {
     return key_little(words[1]) >> 56 == KEY_LONG >> 56;
 }
 
+/* Returns the out-of-line string that the two key words of a long string point to. */
 static inline const mr_string *key_long_string(const uint64_t *words)
 {
     return (const mr_string *)(uintptr_t)(key_little(words[1]) ^ KEY_LONG);
 }
 
+/* Returns the string that two key words hold or point to. */
 static inline mr_string key_string(const uint64_t *words)
 {
     if (key_is_long(words))
@@ -47,7 +51,7 @@ static inline mr_string key_string(const uint64_t *words)
     return (mr_string){(const uint8_t *)words, (size_t)(key_little(words[1]) >> 56)};
 }
 
-/* Whether column k of a key is null. */
+/* Returns whether column `k` of a key is null. */
 static inline int key_is_null(const mr_grouping_table *table, const uint64_t *key, uint32_t k)
 {
     const mr_group_column *column = &table->key_column[k];
@@ -56,13 +60,13 @@ static inline int key_is_null(const mr_grouping_table *table, const uint64_t *ke
     return key[column->at] == KEY_NULL && (column->type == MR_TYPE_FLOAT || key[table->null_at + k / 64] >> k % 64 & 1);
 }
 
-/* Returns the key of a group, by its number inside the table. */
-static inline uint64_t *key_of(const mr_grouping_table *table, uint64_t number)
+/* Returns the key words of the group with this 1-based id. */
+static inline uint64_t *key_of(const mr_grouping_table *table, uint64_t group_id)
 {
-    return table->key_words + number * table->width;
+    return table->key_words + group_id * table->width;
 }
 
-/* Returns the hash that decides the partition of a group with this key. */
+/* Returns the partitioning hash of a normalized key, which excludes its last table->inner columns. */
 uint64_t mr_key_partition_hash(const mr_grouping_table *table, const uint8_t *key, size_t size);
 
 #endif

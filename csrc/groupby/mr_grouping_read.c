@@ -52,10 +52,11 @@ const uint64_t *mr_grouping_states(const mr_grouping_table *table, uint64_t grou
     const uint64_t *row = table->rows + (group + 1) * words;
     if (!table->has_partials)
         return row;
+    /* Merge the partial aggregates into a copy of the state row. */
     mr_state_arena limbs = {table->merged + words, table->merged + words + table->states->limbs};
-    static const uint64_t none[4];
-    for (size_t w = 0; w < words; w += 4) /* short rows, for which the C library is slow (mr_bytes.h) */
-        mr_bytes_copy((uint8_t *)(table->merged + w), (const uint8_t *)(group < table->zeroed ? row + w : none),
+    static const uint64_t zeros[4];
+    for (size_t w = 0; w < words; w += 4) /* the C library is slow for such short copies (mr_bytes.h) */
+        mr_bytes_copy((uint8_t *)(table->merged + w), (const uint8_t *)(group < table->zeroed ? row + w : zeros),
                       (words - w < 4 ? words - w : 4) * sizeof *row);
     mr_partials_merge(&table->partials, table->cells + (group + 1) * table->partials.words, table->merged, &limbs, 1);
     return table->merged;
@@ -79,20 +80,20 @@ void mr_grouping_column(const mr_grouping_table *table, uint32_t k, uint64_t fir
 
 size_t mr_grouping_sample(const mr_grouping_table *table, uint64_t *words, size_t n)
 {
-    size_t found = 0, size;
-    for (uint64_t group = 0; group < table->used && found < n; group += table->used / n + 1) {
+    size_t count = 0, size;
+    for (uint64_t group = 0; group < table->used && count < n; group += table->used / n + 1) {
         const uint8_t *key = mr_grouping_key(table, group, &size);
-        words[found++] = mr_word_padded(key, size);
+        words[count++] = mr_word_padded(key, size);
     }
-    return found;
+    return count;
 }
 
 size_t mr_grouping_keys_size(const mr_grouping_table *table)
 {
-    size_t each = sizeof(uint64_t);
+    size_t bytes_per_key = sizeof(uint64_t);
     for (uint32_t k = 0; table->used && k < table->key_count; k++)
-        each += mr_type_is_text(table->key_column[k].type) ? KEY_VALUE_MAX : MR_ORDERED_NUMBER_MAX;
-    return table->used * each + 2 * table->long_bytes + MR_GROUPING_SLACK;
+        bytes_per_key += mr_type_is_text(table->key_column[k].type) ? KEY_VALUE_MAX : MR_ORDERED_NUMBER_MAX;
+    return table->used * bytes_per_key + 2 * table->long_bytes + MR_GROUPING_SLACK;
 }
 
 void mr_grouping_entries(const mr_grouping_table *table, mr_entry *entries, uint8_t *keys)
@@ -111,10 +112,10 @@ void mr_grouping_entries(const mr_grouping_table *table, mr_entry *entries, uint
     }
 }
 
-/* Adds a group to each of its windows, whose start and end take the place of the first two columns of its key.
- * Continues where it has stopped for want of room. */
+/* Adds one record per time window of a group to the sort buffer. The window's start and end replace the first two key
+ * columns. After MR_NEED_ROOM, the next call resumes at the same window. */
 static mr_status add_to_windows(mr_grouping_table *table, mr_radix *radix, uint64_t group, const uint8_t *value,
-                                size_t value_size, uint32_t *want)
+                                size_t value_size, uint32_t *chunks_needed)
 {
     const uint64_t *ends = key_of(table, group + 1);
     if (!table->begun)
@@ -125,7 +126,7 @@ static mr_status add_to_windows(mr_grouping_table *table, mr_radix *radix, uint6
         out = mr_grouping_put_key(table, group, 2, table->key_count, out);
         size_t len = (size_t)(out - table->keys);
         uint64_t hash = radix->hashed > 1 ? mr_hash_xxh3(table->keys, len, 0) : 0;
-        if (mr_radix_add(radix, table->keys, len, &hash, value, value_size, want))
+        if (mr_radix_add(radix, table->keys, len, &hash, value, value_size, chunks_needed))
             return MR_NEED_ROOM;
     }
     table->begun = 0;
@@ -140,6 +141,7 @@ uint64_t mr_key_partition_hash(const mr_grouping_table *table, const uint8_t *ke
     return mr_hash_xxh3(key, (size_t)(end - key), 0);
 }
 
+/* Writes a record's value: the encoded aggregate states, or the count for a series. Returns the end of the output. */
 static uint8_t *put_value(const mr_grouping_table *table, const uint64_t *row, uint8_t *out)
 {
     if (!table->series)
@@ -149,28 +151,28 @@ static uint8_t *put_value(const mr_grouping_table *table, const uint64_t *row, u
 }
 
 mr_status mr_grouping_take(mr_grouping_table *table, mr_radix *radix, uint64_t *group, uint64_t stop, uint8_t *out,
-                           size_t room, uint32_t *want, size_t *want_bytes)
+                           size_t capacity, uint32_t *chunks_needed, size_t *bytes_needed)
 {
-    *want = 0;
-    *want_bytes = 0;
+    *chunks_needed = 0;
+    *bytes_needed = 0;
     for (; *group < stop; ++*group) {
         size_t size;
         const uint8_t *key = mr_grouping_key(table, *group, &size);
         const uint64_t *row = mr_grouping_states(table, *group);
-        size_t most = table->series ? 11 : mr_states_size(table->states, row);
-        if (most > room) {
-            *want_bytes = most;
+        size_t max_size = table->series ? 11 : mr_states_size(table->states, row);
+        if (max_size > capacity) {
+            *bytes_needed = max_size;
             return MR_NEED_ROOM;
         }
         size_t value_size = (size_t)(put_value(table, row, out) - out);
         if (table->every) {
-            if (add_to_windows(table, radix, *group, out, value_size, want))
+            if (add_to_windows(table, radix, *group, out, value_size, chunks_needed))
                 return MR_NEED_ROOM;
             continue;
         }
         uint64_t hash =
             radix->hashed > 1 ? mr_key_partition_hash(table, key, table->series ? (size_t)row[1] : size) : 0;
-        if (mr_radix_add(radix, key, size, &hash, out, value_size, want))
+        if (mr_radix_add(radix, key, size, &hash, out, value_size, chunks_needed))
             return MR_NEED_ROOM;
     }
     return MR_OK;
