@@ -7,16 +7,16 @@
 #include "base/mr_hash.h"
 
 #define STEP MR_GROUPING_STEP
-#define SERIES_STEP 128     /* rows whose series keys are encoded at a time */
-#define AHEAD 32            /* prefetch distance, in rows */
-#define LINE_WORDS 8        /* words per cache line */
-#define PROBE_WORDS 4096    /* words for the keys of one step; wide keys reduce the rows per step */
-#define INDEX_SHARE 12      /* the direct index gets 1 / INDEX_SHARE of the memory */
-#define INDEX_MAX (1 << 25) /* maximum positions in the direct index */
-#define SLOTS_PER_GROUP 4   /* keeps nine in ten keys in their home slot */
-#define CAPACITY_FIRST 2048
-#define CAPACITY_SMALL 65536 /* arrays below this grow fourfold, others twofold */
-#define CAPACITY_MAX (1 << 29)
+#define SERIES_STEP 128        /* rows whose series keys are encoded at a time */
+#define AHEAD 32               /* prefetch distance, in rows */
+#define LINE_WORDS 8           /* words per cache line */
+#define PROBE_WORDS 4096       /* words for the keys of one step; wide keys reduce the rows per step */
+#define INDEX_SHARE 12         /* the direct index gets 1 / INDEX_SHARE of the memory */
+#define INDEX_MAX (1 << 25)    /* maximum positions in the direct index */
+#define SLOTS_PER_GROUP 4      /* keeps nine in ten keys in their home slot */
+#define CAPACITY_FIRST 2048    /* initial capacity in groups, if memory allows */
+#define CAPACITY_SMALL 65536   /* arrays below this grow fourfold, others twofold */
+#define CAPACITY_MAX (1 << 29) /* maximum number of groups */
 #define CACHED_GROUPS 4096     /* with more groups, prefetch slots, keys and state rows */
 #define CACHED_POSITIONS 32768 /* with more positions, prefetch the direct index */
 #define RUN_PAUSE 32           /* steps that skip the search for runs of equal keys after it saved little */
@@ -103,7 +103,10 @@ static void lay_out_keys(mr_grouping_table *table, const mr_column *columns)
     table->null_at = offset;
     table->width = offset ? offset + (null_bits + 63) / 64 : 1;
     uint32_t keys_that_fit = table->width < PROBE_WORDS ? PROBE_WORDS / table->width : 1;
-    table->step = table->series ? SERIES_STEP : keys_that_fit < STEP ? keys_that_fit : STEP;
+    if (table->series)
+        table->step = SERIES_STEP;
+    else
+        table->step = keys_that_fit < STEP ? keys_that_fit : STEP;
 }
 
 /* Moves a per-group array of `count` groups, plus the unused entry 0, to `to`. Returns `to`. */
@@ -128,10 +131,13 @@ static int grow(mr_grouping_table *table, size_t new_groups, size_t arena_words)
     uint64_t max_groups =
         (total_words - reserved) / (group_words + (table->used ? arena_used / table->used : 0) + (arena_used != 0));
     uint64_t capacity = table->capacity * (table->capacity < CAPACITY_SMALL ? 4 : 2);
-    if (!table->used)
-        capacity = max_groups / 8 > CAPACITY_FIRST ? CAPACITY_FIRST
-                   : max_groups / 8 > new_groups   ? max_groups / 8
-                                                   : new_groups;
+    if (!table->used) {
+        const uint64_t eighth = max_groups / 8;
+        if (eighth > CAPACITY_FIRST)
+            capacity = CAPACITY_FIRST;
+        else
+            capacity = eighth > new_groups ? eighth : new_groups;
+    }
     capacity = capacity < table->used + new_groups ? table->used + new_groups : capacity;
     capacity = capacity < max_groups ? capacity : max_groups;
     capacity = capacity < CAPACITY_MAX ? capacity : CAPACITY_MAX;

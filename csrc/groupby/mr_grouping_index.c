@@ -115,7 +115,8 @@ static mr_group_digit covering_range(const mr_column *column, size_t from, size_
     int grows_down = 1, grows_up = 1;
     if (previous && previous->size) {
         __int128 old_first = (int64_t)previous->first, old_last = old_first + previous->size - 1;
-        grows_down = first<old_first, grows_up = last> old_last;
+        grows_down = first < old_first;
+        grows_up = last > old_last;
         first = grows_down ? first : old_first, last = grows_up ? last : old_last;
     }
     __int128 margin = (last - first) >> shift;

@@ -73,8 +73,10 @@ void mr_grouping_column(const mr_grouping_table *table, uint32_t k, uint64_t fir
         column->nulls += column->null[i] = (uint8_t)is_null;
         if (mr_type_is_text(type))
             column->strings[i] = is_null ? (mr_string){0, 0} : key_string(words);
+        else if (is_null)
+            column->numbers[i] = 0;
         else
-            column->numbers[i] = is_null ? 0 : type == MR_TYPE_FLOAT ? mr_float_of_ordered(*words) : *words;
+            column->numbers[i] = type == MR_TYPE_FLOAT ? mr_float_of_ordered(*words) : *words;
     }
 }
 
