@@ -8,17 +8,17 @@
 
 #include "base/mr_column.h"
 
-/* A column of the sort key, and the value of the bound in it. */
+/* One column of the sort key, and the bound's value in that column. */
 typedef struct {
     uint32_t column;
     int descends;
     int is_null;
-    uint64_t number; /* or */
+    uint64_t number; /* the value, unless the column is text */
     mr_string text;
 } mr_top_bound;
 
-/* Lists the rows that come before a bound of `count` columns, in ascending order, and returns how many they are.
- * `keeps_ties`: so do the rows that equal it. `selection` has room for `rows`, which are at most MR_BATCH. */
+/* Writes the ascending indices of the rows that sort before a bound of `count` columns, and returns their number. With
+ * `keeps_ties`, rows equal to the bound are included. `selection` must hold `rows` entries, at most MR_BATCH. */
 size_t mr_top_bound_select(const mr_top_bound *bound, uint32_t count, int keeps_ties, const mr_column *columns,
                            size_t rows, uint32_t *selection);
 

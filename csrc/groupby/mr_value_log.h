@@ -1,8 +1,8 @@
-/* Collects the values of a column for quantiles, and brings those of each group together without comparing them.
+/* Collects a column's values for quantiles, and groups them without comparisons.
  *
- * A row costs an append of its value and the number of its group (mr_grouping.h). A counting sort by these numbers then
- * gives each group its list. Values are words that compare as the numbers do (mr_ordered.h). A list travels in packs,
- * as records of its series (mr_series.h), and mr_select.h finds the quantiles among them:
+ * Each row appends its value and its group id (mr_grouping.h). A counting sort by group id then gives each group a
+ * contiguous list. Values are stored as order-preserving words (mr_ordered.h). A list is shuffled in packs, which are
+ * records of its series (mr_series.h), and mr_select.h finds the quantiles in them:
  *
  *   pack := width:u8 base:u64 offset*      little-endian; each value is base + offset, of 1 to 8 bytes
  */
@@ -13,41 +13,43 @@
 #include "values/mr_ordered.h"
 
 #define MR_PACK_HEAD 9
-#define MR_PACK_VALUES 512   /* most values of a pack */
-#define MR_TALLY_SLOTS 16384 /* most slots in which a list's values are counted */
+#define MR_PACK_VALUES 512   /* maximum values per pack */
+#define MR_TALLY_SLOTS 16384 /* maximum hash slots for counting a list's distinct values */
 
 typedef struct {
     uint64_t value, times;
 } mr_tally;
 
 typedef struct {
-    uint32_t *groups; /* room for each value, as in the next two */
+    uint32_t *groups; /* `groups`, `values` and `sorted` each hold one entry per value */
     uint64_t *values, *sorted;
     size_t count;   /* less than 2^32 */
     uint32_t *ends; /* for each group, where its list ends in `sorted` */
 } mr_value_log;
 
+/* Converts the bits of an int or float to an unsigned word with the same sort order. */
 static inline uint64_t mr_value_word(mr_type type, uint64_t number)
 {
     return type == MR_TYPE_FLOAT ? mr_ordered_of_float(number) : number ^ MR_ORDERED_SIGN;
 }
 
+/* Converts an order-preserving word back to the bits of its int or float. */
 static inline uint64_t mr_value_of_word(mr_type type, uint64_t word)
 {
     return type == MR_TYPE_FLOAT ? mr_float_of_ordered(word) : word ^ MR_ORDERED_SIGN;
 }
 
-/* Appends rows [from, to) of a column of numbers, without nulls. Row i is in group numbers[i]. */
-void mr_value_log_add(mr_value_log *log, const mr_column *column, const uint32_t *numbers, size_t from, size_t to);
+/* Appends the non-null values in rows [from, to) of a numeric column. Row i is in group group_ids[i]. */
+void mr_value_log_add(mr_value_log *log, const mr_column *column, const uint32_t *group_ids, size_t from, size_t to);
 
-/* Fills `sorted` and `ends` for so many groups, and empties the log. */
+/* Sorts the values by group into `sorted` and `ends`, and empties the log. `groups` is the number of groups. */
 void mr_value_log_sort(mr_value_log *log, size_t groups);
 
-/* Writes a pack of 1 to MR_PACK_VALUES values, and up to 8 bytes behind it. Returns the byte after it. */
+/* Writes a pack of 1 to MR_PACK_VALUES values and returns its end. May overwrite up to 8 bytes after it. */
 uint8_t *mr_pack_put(const uint64_t *values, size_t count, uint8_t *out);
 
-/* Counts the values of a list if few of them differ, into the front of `tallies`. Returns how many differ; 0: too
- * many. */
+/* Counts the occurrences of each distinct value into the front of `tallies`. Returns the number of distinct values, or
+ * 0 if the list is too short or has too many distinct values to be worth counting. */
 size_t mr_value_tally(const uint64_t *values, size_t count, mr_tally tallies[MR_TALLY_SLOTS]);
 
 #endif

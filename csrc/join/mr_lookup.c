@@ -7,10 +7,10 @@
 #include "values/mr_ordered.h"
 
 #define SPAN_MAX ((uint64_t)1 << 34)
-#define CACHED_KEYS 16384 /* a hash table with so many stays in the L2 cache */
+#define CACHED_KEYS 16384 /* a hash table with up to this many keys stays in the L2 cache */
 #define WIDTH_MAX ((uint64_t)1 << 24)
 
-static inline uint64_t smaller(uint64_t a, uint64_t b)
+static inline uint64_t min_u64(uint64_t a, uint64_t b)
 {
     return a < b ? a : b;
 }
@@ -20,8 +20,8 @@ static inline int is_null(const mr_column *column, size_t row)
     return column->nulls && column->null[row];
 }
 
-/* The baseline instruction set has no POPCNT, and the compiler's replacement is a call. */
-static inline uint32_t ones_in(uint64_t word)
+/* Counts the set bits. Baseline x86-64 has no POPCNT, and the compiler's fallback is a function call. */
+static inline uint32_t popcount(uint64_t word)
 {
     word -= word >> 1 & 0x5555555555555555ull;
     word = (word & 0x3333333333333333ull) + (word >> 2 & 0x3333333333333333ull);
@@ -34,7 +34,7 @@ static inline uint64_t hash_of_number(uint64_t number)
     return ((uint64_t)product ^ (uint64_t)(product >> 64)) * 0x9E3779B97F4A7C15ull;
 }
 
-/* Hashes the keys of the rows from `first` on. */
+/* Hashes the keys of rows [first, first + rows). */
 static void hash_keys(const mr_column *keys, size_t first, size_t rows, uint64_t *hashes)
 {
     if (mr_type_is_text(keys->type))
@@ -45,31 +45,34 @@ static void hash_keys(const mr_column *keys, size_t first, size_t rows, uint64_t
             hashes[i] = hash_of_number(keys->numbers[first + i]);
 }
 
-static inline size_t place_among(uint64_t hash, uint64_t count)
+/* Maps a hash to [0, count) without a division. */
+static inline size_t hash_to_index(uint64_t hash, uint64_t count)
 {
     return (size_t)((hash >> 32) * count >> 32);
 }
 
-/* The four bits of a key in the Bloom filter. They are in one word, so a test is one load. */
+/* Returns a key's four Bloom filter bits. They are in one word, so a test needs only one load. */
 static inline uint64_t bloom_bits(uint64_t hash)
 {
     return 1ull << (hash >> 8 & 63) | 1ull << (hash >> 14 & 63) | 1ull << (hash >> 20 & 63) | 1ull << (hash >> 26 & 63);
 }
 
+/* Returns the string that `word` (offset << 32 | size) describes, clamped to text[0, text_bytes). */
 static inline mr_string text_of(const uint8_t *text, uint64_t text_bytes, uint64_t word)
 {
-    uint64_t offset = smaller(word >> 32, text_bytes);
-    return (mr_string){text + offset, (size_t)smaller((uint32_t)word, text_bytes - offset)};
+    uint64_t offset = min_u64(word >> 32, text_bytes);
+    return (mr_string){text + offset, (size_t)min_u64((uint32_t)word, text_bytes - offset)};
 }
 
-static inline int are_same(mr_string a, mr_string b)
+static inline int strings_equal(mr_string a, mr_string b)
 {
     return a.size == b.size && mr_bytes_same(a.at, b.at, a.size);
 }
 
 /* ---- the layout ------------------------------------------------------------------------ */
 
-static void *section(uint8_t *base, uint64_t *size, uint64_t bytes)
+/* Adds a 64-byte-aligned section to *size. Returns its address, or NULL if `base` is NULL. */
+static void *add_section(uint8_t *base, uint64_t *size, uint64_t bytes)
 {
     uint64_t start = (*size + 63) & ~(uint64_t)63;
     *size = start + bytes;
@@ -95,19 +98,20 @@ size_t mr_lookup_layout(mr_lookup_table *table, uint8_t *base)
     if ((has_bitmap && shape->has_text_keys) || (shape->kind == MR_LOOKUP_DIRECT && shape->keys != table->span) ||
         (is_hashed && (shape->slots <= shape->rows || shape->keys > shape->rows)))
         return 0;
-    uint64_t size = sizeof(*shape), words = has_bitmap ? table->span / 64 + 1 : 0; /* with a 0 behind the last key */
+    /* Includes a 0 bit after the last key. */
+    uint64_t size = sizeof(*shape), words = has_bitmap ? table->span / 64 + 1 : 0;
     table->null_row = (uint32_t)(shape->has_starts ? shape->rows : shape->keys);
-    table->codings = section(base, &size, shape->columns * sizeof(mr_lookup_coding));
-    table->bits = section(base, &size, words * 8);
-    table->ranks = section(base, &size, shape->kind == MR_LOOKUP_RANKED ? words * 4 : 0);
-    table->bloom = section(base, &size, shape->bloom_words * 8);
-    table->slots = section(base, &size, shape->slots * sizeof(mr_lookup_slot));
-    table->key_ends = section(base, &size, is_hashed && shape->has_text_keys ? (shape->rows + 1) * 4 : 0);
-    table->key_text = section(base, &size, shape->key_bytes);
-    table->starts = section(base, &size, shape->has_starts ? (shape->keys + 2) * 4 : 0);
-    table->entries = section(base, &size, shape->entries * 8);
-    table->text = section(base, &size, shape->text_bytes);
-    table->values = section(base, &size, ((uint64_t)table->null_row + 1) * shape->width * 8);
+    table->codings = add_section(base, &size, shape->columns * sizeof(mr_lookup_coding));
+    table->bits = add_section(base, &size, words * 8);
+    table->ranks = add_section(base, &size, shape->kind == MR_LOOKUP_RANKED ? words * 4 : 0);
+    table->bloom = add_section(base, &size, shape->bloom_words * 8);
+    table->slots = add_section(base, &size, shape->slots * sizeof(mr_lookup_slot));
+    table->key_ends = add_section(base, &size, is_hashed && shape->has_text_keys ? (shape->rows + 1) * 4 : 0);
+    table->key_text = add_section(base, &size, shape->key_bytes);
+    table->starts = add_section(base, &size, shape->has_starts ? (shape->keys + 2) * 4 : 0);
+    table->entries = add_section(base, &size, shape->entries * 8);
+    table->text = add_section(base, &size, shape->text_bytes);
+    table->values = add_section(base, &size, ((uint64_t)table->null_row + 1) * shape->width * 8);
     return (size_t)size;
 }
 
@@ -123,13 +127,14 @@ size_t mr_lookup_text_bytes(const mr_column *column, size_t rows)
 
 size_t mr_lookup_room(const mr_column *columns, const uint32_t *by, uint32_t count, size_t rows)
 {
-    size_t room = rows * count * 8;
+    size_t size = rows * count * 8;
     for (uint32_t b = 0; b < count; b++)
-        room += mr_type_is_text(columns[by[b]].type) ? mr_lookup_text_bytes(&columns[by[b]], rows) : 0;
-    return room;
+        size += mr_type_is_text(columns[by[b]].type) ? mr_lookup_text_bytes(&columns[by[b]], rows) : 0;
+    return size;
 }
 
-static inline uint64_t number_of_key(const mr_column *column, size_t row)
+/* Returns a numeric key as 64 bits, with floats normalized so that equal keys have equal bits. */
+static inline uint64_t key_bits(const mr_column *column, size_t row)
 {
     return column->type == MR_TYPE_FLOAT ? mr_ordered_of_float(column->numbers[row]) : column->numbers[row];
 }
@@ -145,13 +150,14 @@ void mr_lookup_encode(const mr_column *columns, const uint32_t *by, uint32_t cou
             keys->null[i] |= columns[by[b]].null[i];
         }
     for (size_t i = 0; count == 1 && i < rows; i++)
-        keys->numbers[i] = number_of_key(&columns[by[0]], i);
+        keys->numbers[i] = key_bits(&columns[by[0]], i);
+    /* Concatenate the columns: 8 bytes for a number, or an 8-byte size and the content for a string. */
     for (size_t i = 0; count > 1 && i < rows; i++) {
         uint8_t *start = out;
         for (uint32_t b = 0; b < count; b++) {
             const mr_column *column = &columns[by[b]];
             int is_text = mr_type_is_text(column->type);
-            uint64_t word = is_text ? column->strings[i].size : number_of_key(column, i);
+            uint64_t word = is_text ? column->strings[i].size : key_bits(column, i);
             memcpy(out, &word, 8);
             out += 8;
             if (is_text && word) {
@@ -163,12 +169,14 @@ void mr_lookup_encode(const mr_column *columns, const uint32_t *by, uint32_t cou
     }
 }
 
-/* Returns the slot that has a key, or the empty one where it belongs; NULL only if the table is damaged. */
-static inline mr_lookup_slot *slot_of(const mr_lookup_table *table, uint64_t hash, uint64_t tag, const mr_string *text)
+/* Returns the slot that holds a key, or the empty slot where it belongs. `tag` is a numeric key or the hash of `text`.
+ * Returns NULL only if the table is corrupt. */
+static inline mr_lookup_slot *find_slot(const mr_lookup_table *table, uint64_t hash, uint64_t tag,
+                                        const mr_string *text)
 {
-    size_t count = (size_t)table->shape.slots, at = place_among(hash, count);
-    for (size_t left = count; left; left--, at = at + 1 == count ? 0 : at + 1) {
-        mr_lookup_slot *slot = &table->slots[at];
+    size_t count = (size_t)table->shape.slots, index = hash_to_index(hash, count);
+    for (size_t probes_left = count; probes_left; probes_left--, index = index + 1 == count ? 0 : index + 1) {
+        mr_lookup_slot *slot = &table->slots[index];
         if (!slot->number)
             return slot;
         if (((uint64_t)slot->high << 32 | slot->low) != tag || slot->number > table->shape.keys)
@@ -176,7 +184,7 @@ static inline mr_lookup_slot *slot_of(const mr_lookup_table *table, uint64_t has
         if (!text)
             return slot;
         uint32_t start = table->key_ends[slot->number - 1], size = table->key_ends[slot->number] - start;
-        if (are_same(text_of(table->key_text, table->shape.key_bytes, (uint64_t)start << 32 | size), *text))
+        if (strings_equal(text_of(table->key_text, table->shape.key_bytes, (uint64_t)start << 32 | size), *text))
             return slot;
     }
     return NULL;
@@ -186,20 +194,21 @@ static inline mr_lookup_slot *slot_of(const mr_lookup_table *table, uint64_t has
 static void prepare_slots(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint64_t *hashes)
 {
     hash_keys(keys, 0, rows, hashes);
-    for (size_t i = 0; i < rows; i++) { /* a search often reaches the next cache line */
-        size_t at = place_among(hashes[i], table->shape.slots);
-        __builtin_prefetch(&table->slots[at]);
-        __builtin_prefetch(&table->slots[smaller(at + 2, table->shape.slots)]);
+    for (size_t i = 0; i < rows; i++) { /* probing often reaches the next cache line */
+        size_t index = hash_to_index(hashes[i], table->shape.slots);
+        __builtin_prefetch(&table->slots[index]);
+        __builtin_prefetch(&table->slots[min_u64(index + 2, table->shape.slots)]);
     }
 }
 
 /* ---- building -------------------------------------------------------------------------- */
 
+/* Returns the dictionary slot that holds `text`, or the empty slot where it belongs. */
 static uint32_t *slot_of_text(const mr_lookup_texts *texts, mr_string text)
 {
-    for (uint32_t at = (uint32_t)mr_hash_xxh3(text.at, text.size, 0);; at++) {
-        uint32_t *slot = &texts->slots[at & texts->mask];
-        if (!*slot || are_same(text_of(texts->text, texts->text_bytes, texts->entries[*slot - 1]), text))
+    for (uint32_t probe = (uint32_t)mr_hash_xxh3(text.at, text.size, 0);; probe++) {
+        uint32_t *slot = &texts->slots[probe & texts->mask];
+        if (!*slot || strings_equal(text_of(texts->text, texts->text_bytes, texts->entries[*slot - 1]), text))
             return slot;
     }
 }
@@ -248,6 +257,7 @@ void mr_lookup_measure(mr_lookup_shape *shape, const mr_column *keys, size_t row
     shape->most = most;
 }
 
+/* Sets each non-null key's bit in the bitmap, and adds the number of new keys to *count. */
 static mr_status insert_bits(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint64_t *count)
 {
     uint64_t least = (uint64_t)table->shape.least, span = table->span, added = 0;
@@ -273,13 +283,13 @@ mr_status mr_lookup_insert(const mr_lookup_table *table, const mr_column *keys, 
     uint64_t hashes[MR_BATCH];
     prepare_slots(table, keys, rows, hashes);
     for (size_t i = 0; shape->bloom_words && i < rows; i++)
-        table->bloom[place_among(hashes[i], shape->bloom_words)] |= is_null(keys, i) ? 0 : bloom_bits(hashes[i]);
+        table->bloom[hash_to_index(hashes[i], shape->bloom_words)] |= is_null(keys, i) ? 0 : bloom_bits(hashes[i]);
     for (size_t i = 0; shape->kind == MR_LOOKUP_HASHED && i < rows; i++) {
         if (is_null(keys, i))
             continue;
         const mr_string *text = shape->has_text_keys ? &keys->strings[i] : NULL;
         uint64_t tag = text ? hashes[i] : keys->numbers[i];
-        mr_lookup_slot *slot = slot_of(table, hashes[i], tag, text);
+        mr_lookup_slot *slot = find_slot(table, hashes[i], tag, text);
         if (slot && slot->number)
             continue;
         if (!slot || *count >= shape->keys || (text && text->size > shape->key_bytes - table->key_ends[*count]))
@@ -298,17 +308,19 @@ void mr_lookup_rank(const mr_lookup_table *table)
     uint32_t rank = 0;
     for (uint64_t word = 0; word <= table->span / 64; word++) {
         table->ranks[word] = rank;
-        rank += ones_in(table->bits[word]);
+        rank += popcount(table->bits[word]);
     }
 }
 
-/* starts[k + 1] has the count of key k, then its next free row, and so in the end the first row of the next key. */
-void mr_lookup_count(const mr_lookup_table *table, const uint32_t *numbers, size_t rows)
+/* Counts the rows of key k in starts[k + 1]. That entry later becomes the key's next free row, and so ends up as the
+ * first row of key k + 1. */
+void mr_lookup_count(const mr_lookup_table *table, const uint32_t *key_ids, size_t rows)
 {
     for (size_t i = 0; i < rows; i++)
-        table->starts[numbers[i] + 1] += numbers[i] < table->shape.keys;
+        table->starts[key_ids[i] + 1] += key_ids[i] < table->shape.keys;
 }
 
+/* Converts the row counts to offsets: each key's start if mr_lookup_place() will advance it, and otherwise its end. */
 void mr_lookup_sum(const mr_lookup_table *table, int will_place)
 {
     uint32_t sum = 0;
@@ -320,36 +332,38 @@ void mr_lookup_sum(const mr_lookup_table *table, int will_place)
 }
 
 void mr_lookup_place(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint64_t *placed,
-                     uint32_t *numbers)
+                     uint32_t *table_rows)
 {
-    if (table->shape.kind == MR_LOOKUP_HASHED && !table->shape.has_starts) { /* keys are numbered as they come */
+    /* Unique keys are numbered in insertion order. */
+    if (table->shape.kind == MR_LOOKUP_HASHED && !table->shape.has_starts) {
         for (size_t i = 0; i < rows; i++)
-            numbers[i] = (uint32_t)(is_null(keys, i) ? table->null_row : smaller((*placed)++, table->null_row));
+            table_rows[i] = (uint32_t)(is_null(keys, i) ? table->null_row : min_u64((*placed)++, table->null_row));
         return;
     }
-    mr_lookup_find(table, keys, rows, numbers);
+    /* Find the key ids. If keys can repeat, replace each id with the key's next free row. */
+    mr_lookup_find(table, keys, rows, table_rows);
     for (size_t i = 0; table->shape.has_starts && i < rows; i++) {
-        uint32_t row = table->starts[numbers[i] + 1];
-        table->starts[numbers[i] + 1] += numbers[i] < table->shape.keys;
-        numbers[i] = (uint32_t)smaller(row, table->null_row);
+        uint32_t row = table->starts[table_rows[i] + 1];
+        table->starts[table_rows[i] + 1] += table_rows[i] < table->shape.keys;
+        table_rows[i] = (uint32_t)min_u64(row, table->null_row);
     }
 }
 
 mr_status mr_lookup_put(const mr_lookup_table *table, uint32_t column, const mr_column *from, const uint32_t *codes,
-                        const uint32_t *places, size_t rows, uint64_t *text_end)
+                        const uint32_t *table_rows, size_t rows, uint64_t *text_end)
 {
-    size_t width = (size_t)table->shape.width, mask = (size_t)table->shape.columns + column / 64;
+    size_t width = (size_t)table->shape.width, null_word = (size_t)table->shape.columns + column / 64;
     int is_text = mr_type_is_text(from->type);
-    if (from->nulls && mask >= width)
+    if (from->nulls && null_word >= width)
         return MR_CORRUPT;
     for (size_t i = 0; !column && i < rows; i++)
-        __builtin_prefetch(table->values + places[i] * width, 1);
+        __builtin_prefetch(table->values + table_rows[i] * width, 1);
     for (size_t i = 0; i < rows; i++) {
-        uint64_t *row = table->values + places[i] * width;
-        if (places[i] == table->null_row)
+        uint64_t *row = table->values + table_rows[i] * width;
+        if (table_rows[i] == table->null_row)
             continue;
         if (is_null(from, i)) {
-            row[mask] |= 1ull << column % 64;
+            row[null_word] |= 1ull << column % 64;
         } else if (!is_text) {
             row[column] = from->numbers[i];
         } else if (codes) {
@@ -367,80 +381,84 @@ mr_status mr_lookup_put(const mr_lookup_table *table, uint32_t column, const mr_
 
 /* ---- probing --------------------------------------------------------------------------- */
 
-/* Prefetches the keys that are likely to be compared. Each loop's misses overlap, and it needs those of the last. */
-static void prefetch_texts(const mr_lookup_table *table, const uint64_t *hashes, size_t rows, uint32_t *numbers)
+/* Prefetches the text keys that are likely to be compared: first their offsets, then their bytes. Separate loops let
+ * the cache misses of each step overlap. */
+static void prefetch_texts(const mr_lookup_table *table, const uint64_t *hashes, size_t rows, uint32_t *key_ids)
 {
     for (size_t i = 0; i < rows; i++) {
-        const mr_lookup_slot *slot = slot_of(table, hashes[i], hashes[i], NULL);
-        numbers[i] = slot && slot->number ? slot->number - 1 : 0;
-        __builtin_prefetch(&table->key_ends[numbers[i]]);
+        const mr_lookup_slot *slot = find_slot(table, hashes[i], hashes[i], NULL);
+        key_ids[i] = slot && slot->number ? slot->number - 1 : 0;
+        __builtin_prefetch(&table->key_ends[key_ids[i]]);
     }
     for (size_t i = 0; i < rows; i++)
-        __builtin_prefetch(table->key_text + smaller(table->key_ends[numbers[i]], table->shape.key_bytes));
+        __builtin_prefetch(table->key_text + min_u64(table->key_ends[key_ids[i]], table->shape.key_bytes));
 }
 
-static void find_hashed(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint32_t *numbers)
+/* Looks up each key in the hash table, and writes its id, or shape.keys if it is absent. */
+static void find_hashed(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint32_t *key_ids)
 {
     uint64_t hashes[MR_BATCH];
-    uint32_t none = (uint32_t)table->shape.keys;
+    uint32_t not_found = (uint32_t)table->shape.keys;
     prepare_slots(table, keys, rows, hashes);
     if (table->shape.has_text_keys && table->shape.keys > CACHED_KEYS)
-        prefetch_texts(table, hashes, rows, numbers);
+        prefetch_texts(table, hashes, rows, key_ids);
     for (size_t i = 0; table->shape.has_text_keys && i < rows; i++) {
-        const mr_lookup_slot *slot = slot_of(table, hashes[i], hashes[i], &keys->strings[i]);
-        numbers[i] = slot && slot->number ? slot->number - 1 : none;
+        const mr_lookup_slot *slot = find_slot(table, hashes[i], hashes[i], &keys->strings[i]);
+        key_ids[i] = slot && slot->number ? slot->number - 1 : not_found;
     }
     for (size_t i = 0; !table->shape.has_text_keys && i < rows; i++) {
-        const mr_lookup_slot *slot = slot_of(table, hashes[i], keys->numbers[i], NULL);
-        numbers[i] = slot && slot->number ? slot->number - 1 : none;
+        const mr_lookup_slot *slot = find_slot(table, hashes[i], keys->numbers[i], NULL);
+        key_ids[i] = slot && slot->number ? slot->number - 1 : not_found;
     }
 }
 
-void mr_lookup_find(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint32_t *restrict numbers)
+void mr_lookup_find(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint32_t *restrict key_ids)
 {
     const uint64_t *bits = table->bits, *key = keys->numbers;
-    uint64_t least = (uint64_t)table->shape.least, span = table->span, none = table->shape.keys;
+    uint64_t least = (uint64_t)table->shape.least, span = table->span, not_found = table->shape.keys;
+    /* The bitmap loops are branch-free. A key outside the range is clamped to the 0 bit at `span`. A 0 bit turns the id
+     * into all ones, which is clamped to not_found. */
     if (table->shape.kind == MR_LOOKUP_HASHED) {
-        find_hashed(table, keys, rows, numbers);
+        find_hashed(table, keys, rows, key_ids);
     } else if (table->shape.kind == MR_LOOKUP_RANKED) {
         for (size_t i = 0; i < rows; i++) {
-            uint64_t offset = smaller(key[i] - least, span), upto = bits[offset / 64] << (63 - offset % 64);
-            uint32_t rank = table->ranks[offset / 64] + ones_in(upto) - 1;
-            numbers[i] = (uint32_t)smaller(rank | (uint32_t)((upto >> 63) - 1), none);
+            uint64_t offset = min_u64(key[i] - least, span), bits_through_key = bits[offset / 64] << (63 - offset % 64);
+            uint32_t rank = table->ranks[offset / 64] + popcount(bits_through_key) - 1;
+            key_ids[i] = (uint32_t)min_u64(rank | (uint32_t)((bits_through_key >> 63) - 1), not_found);
         }
     } else if (table->shape.width && !table->shape.has_starts && table->shape.rows == span) { /* all bits are set */
         for (size_t i = 0; i < rows; i++)
-            numbers[i] = (uint32_t)smaller(key[i] - least, span);
+            key_ids[i] = (uint32_t)min_u64(key[i] - least, span);
     } else {
         for (size_t i = 0; i < rows; i++) {
-            uint64_t offset = smaller(key[i] - least, span);
-            numbers[i] = (uint32_t)smaller(offset | ((bits[offset / 64] >> offset % 64 & 1) - 1), none);
+            uint64_t offset = min_u64(key[i] - least, span);
+            key_ids[i] = (uint32_t)min_u64(offset | ((bits[offset / 64] >> offset % 64 & 1) - 1), not_found);
         }
     }
     for (size_t i = 0; keys->nulls && i < rows; i++)
-        numbers[i] = keys->null[i] ? (uint32_t)none : numbers[i];
+        key_ids[i] = keys->null[i] ? (uint32_t)not_found : key_ids[i];
 }
 
 void mr_lookup_find_coded(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint32_t *cache,
-                          uint32_t *numbers)
+                          uint32_t *key_ids)
 {
-    uint32_t unknown[MR_BATCH], found[MR_BATCH];
+    uint32_t uncached[MR_BATCH], new_ids[MR_BATCH];
     size_t count = 0;
     for (size_t i = 0; i < rows; i++) {
-        numbers[i] = cache[keys->codes[i]];
-        unknown[count] = (uint32_t)i;
-        count += numbers[i] == MR_LOOKUP_UNKNOWN;
+        key_ids[i] = cache[keys->codes[i]];
+        uncached[count] = (uint32_t)i;
+        count += key_ids[i] == MR_LOOKUP_UNKNOWN;
     }
     if (!count)
         return;
     uint8_t null[MR_BATCH];
     uint64_t values[MR_BATCH];
     mr_string strings[MR_BATCH];
-    mr_column some = {.type = keys->type, .null = null, .numbers = values, .strings = strings};
-    mr_lookup_take(keys, unknown, count, &some);
-    mr_lookup_find(table, &some, count, found);
+    mr_column uncached_keys = {.type = keys->type, .null = null, .numbers = values, .strings = strings};
+    mr_lookup_take(keys, uncached, count, &uncached_keys);
+    mr_lookup_find(table, &uncached_keys, count, new_ids);
     for (size_t i = 0; i < count; i++)
-        numbers[unknown[i]] = cache[keys->codes[unknown[i]]] = found[i];
+        key_ids[uncached[i]] = cache[keys->codes[uncached[i]]] = new_ids[i];
 }
 
 size_t mr_lookup_test(const mr_lookup_table *table, const mr_column *keys, size_t rows, uint8_t *restrict passes)
@@ -449,7 +467,7 @@ size_t mr_lookup_test(const mr_lookup_table *table, const mr_column *keys, size_
     uint64_t least = (uint64_t)table->shape.least, span = table->span, words = table->shape.bloom_words;
     if (table->shape.kind <= MR_LOOKUP_RANKED) {
         for (size_t i = 0; i < rows; i++) {
-            uint64_t offset = smaller(key[i] - least, span);
+            uint64_t offset = min_u64(key[i] - least, span);
             passes[i] = bits[offset / 64] >> offset % 64 & 1;
         }
     } else if (!words) {
@@ -457,10 +475,10 @@ size_t mr_lookup_test(const mr_lookup_table *table, const mr_column *keys, size_
     } else {
         uint64_t hashes[MR_BATCH];
         for (size_t first = 0; first < rows; first += MR_BATCH) {
-            size_t count = (size_t)smaller(rows - first, MR_BATCH);
+            size_t count = (size_t)min_u64(rows - first, MR_BATCH);
             hash_keys(keys, first, count, hashes);
             for (size_t i = 0; i < count; i++)
-                passes[first + i] = !(~bloom[place_among(hashes[i], words)] & bloom_bits(hashes[i]));
+                passes[first + i] = !(~bloom[hash_to_index(hashes[i], words)] & bloom_bits(hashes[i]));
         }
     }
     const uint8_t *null = keys->nulls ? keys->null : NULL;
@@ -472,66 +490,67 @@ size_t mr_lookup_test(const mr_lookup_table *table, const mr_column *keys, size_
     return passed;
 }
 
-size_t mr_lookup_select(const uint8_t *passes, size_t rows, uint32_t *mine)
+size_t mr_lookup_select(const uint8_t *passes, size_t rows, uint32_t *probe_rows)
 {
-    size_t found = 0;
+    size_t count = 0;
     for (size_t i = 0; i < rows; i++) {
-        mine[found] = (uint32_t)i;
-        found += passes[i];
+        probe_rows[count] = (uint32_t)i;
+        count += passes[i];
     }
-    return found;
+    return count;
 }
 
-/* The pairs of a join in which a row may have several partners. */
-static size_t many_pairs(const mr_lookup_table *table, mr_lookup_how how, const uint32_t *numbers, size_t rows,
-                         mr_lookup_cursor *cursor, uint32_t *restrict mine, uint32_t *restrict held)
+/* Writes up to MR_BATCH pairs of an inner or left join in which a probe row may have several matches. Returns their
+ * count. */
+static size_t one_to_many_pairs(const mr_lookup_table *table, mr_lookup_how how, const uint32_t *key_ids, size_t rows,
+                                mr_lookup_cursor *cursor, uint32_t *restrict probe_rows, uint32_t *restrict build_rows)
 {
-    size_t found = 0, row = cursor->row;
-    uint32_t null_row = table->null_row, done = cursor->partners;
-    int is_identity = !row && !done;
-    for (; row < rows && found < MR_BATCH; row++, done = 0) {
-        uint32_t end = (uint32_t)smaller(table->starts[numbers[row] + 1], null_row);
-        uint32_t start = (uint32_t)smaller(table->starts[numbers[row]], end);
+    size_t pair_count = 0, row = cursor->row;
+    uint32_t null_row = table->null_row, matches_done = cursor->partners;
+    int is_identity = !row && !matches_done;
+    for (; row < rows && pair_count < MR_BATCH; row++, matches_done = 0) {
+        uint32_t end = (uint32_t)min_u64(table->starts[key_ids[row] + 1], null_row);
+        uint32_t start = (uint32_t)min_u64(table->starts[key_ids[row]], end);
         if (start == end && how == MR_LOOKUP_LEFT) {
             start = null_row;
             end = null_row + 1;
         }
         is_identity &= end - start == 1;
-        uint32_t count = (uint32_t)smaller(end - start - done, MR_BATCH - found);
-        for (uint32_t i = 0; i < count; i++, found++) {
-            mine[found] = (uint32_t)row;
-            held[found] = start + done + i;
+        uint32_t count = (uint32_t)min_u64(end - start - matches_done, MR_BATCH - pair_count);
+        for (uint32_t i = 0; i < count; i++, pair_count++) {
+            probe_rows[pair_count] = (uint32_t)row;
+            build_rows[pair_count] = start + matches_done + i;
         }
-        done += count;
-        if (start + done < end)
+        matches_done += count;
+        if (start + matches_done < end)
             break;
     }
-    *cursor = (mr_lookup_cursor){row, done, is_identity && found == rows};
-    return found;
+    *cursor = (mr_lookup_cursor){row, matches_done, is_identity && pair_count == rows};
+    return pair_count;
 }
 
-size_t mr_lookup_pairs(const mr_lookup_table *table, mr_lookup_how how, const uint32_t *numbers, size_t rows,
-                       mr_lookup_cursor *cursor, uint32_t *restrict mine, uint32_t *restrict held)
+size_t mr_lookup_pairs(const mr_lookup_table *table, mr_lookup_how how, const uint32_t *key_ids, size_t rows,
+                       mr_lookup_cursor *cursor, uint32_t *restrict probe_rows, uint32_t *restrict build_rows)
 {
     if (cursor->row >= rows)
         return 0;
     if (table->shape.has_starts && how <= MR_LOOKUP_LEFT)
-        return many_pairs(table, how, numbers, rows, cursor, mine, held);
-    uint32_t none = (uint32_t)table->shape.keys, missing = 0, is_anti = how == MR_LOOKUP_ANTI;
+        return one_to_many_pairs(table, how, key_ids, rows, cursor, probe_rows, build_rows);
+    uint32_t not_found = (uint32_t)table->shape.keys, missing = 0, is_anti = how == MR_LOOKUP_ANTI;
     for (size_t i = 0; how != MR_LOOKUP_LEFT && i < rows; i++)
-        missing += numbers[i] == none;
+        missing += key_ids[i] == not_found;
     *cursor = (mr_lookup_cursor){rows, 0, missing == (is_anti ? rows : 0)};
     if (cursor->is_identity) {
-        memcpy(held, numbers, rows * sizeof(*held));
+        memcpy(build_rows, key_ids, rows * sizeof(*build_rows));
         return rows;
     }
-    size_t found = 0;
+    size_t pair_count = 0;
     for (size_t i = 0; i < rows; i++) {
-        mine[found] = (uint32_t)i;
-        held[found] = numbers[i];
-        found += (numbers[i] != none) ^ is_anti;
+        probe_rows[pair_count] = (uint32_t)i;
+        build_rows[pair_count] = key_ids[i];
+        pair_count += (key_ids[i] != not_found) ^ is_anti;
     }
-    return found;
+    return pair_count;
 }
 
 void mr_lookup_entries(const mr_lookup_table *table, mr_string *strings)
@@ -540,57 +559,58 @@ void mr_lookup_entries(const mr_lookup_table *table, mr_string *strings)
         strings[entry] = text_of(table->text, table->shape.text_bytes, table->entries[entry]);
 }
 
-void mr_lookup_get(const mr_lookup_table *table, uint32_t column, const uint32_t *held, size_t rows, mr_column *into)
+void mr_lookup_get(const mr_lookup_table *table, uint32_t column, const uint32_t *build_rows, size_t rows,
+                   mr_column *output)
 {
     const uint64_t *values = table->values + column;
-    size_t width = (size_t)table->shape.width, mask = (size_t)table->shape.columns + column / 64;
+    size_t width = (size_t)table->shape.width, null_word = (size_t)table->shape.columns + column / 64;
     uint32_t null_row = table->null_row, nulls = 0;
-    uint8_t *restrict null = into->null;
-    uint64_t words[MR_BATCH], *word = mr_type_is_text(into->type) ? words : into->numbers;
-    for (size_t i = 0; i < rows; i++) /* a loop so short that its cache misses overlap */
-        word[i] = values[held[i] * width];
+    uint8_t *restrict null = output->null;
+    uint64_t words[MR_BATCH], *word = mr_type_is_text(output->type) ? words : output->numbers;
+    for (size_t i = 0; i < rows; i++) /* kept short, so that its cache misses overlap */
+        word[i] = values[build_rows[i] * width];
     for (size_t i = 0; i < rows; i++)
-        null[i] = held[i] == null_row;
-    for (size_t i = 0; mask < width && i < rows; i++)
-        null[i] |= table->values[held[i] * width + mask] >> column % 64 & 1;
+        null[i] = build_rows[i] == null_row;
+    for (size_t i = 0; null_word < width && i < rows; i++)
+        null[i] |= table->values[build_rows[i] * width + null_word] >> column % 64 & 1;
     for (size_t i = 0; i < rows; i++)
         nulls += null[i];
-    into->nulls = nulls;
-    if (into->dictionary) {
-        const mr_string *entries = into->dictionary->strings;
-        uint32_t count = into->dictionary->count, *restrict codes = into->codes;
-        mr_string *restrict strings = into->strings;
+    output->nulls = nulls;
+    if (output->dictionary) {
+        const mr_string *entries = output->dictionary->strings;
+        uint32_t count = output->dictionary->count, *restrict codes = output->codes;
+        mr_string *restrict strings = output->strings;
         for (size_t i = 0; i < rows; i++) {
-            codes[i] = (uint32_t)smaller(word[i], count - 1);
+            codes[i] = (uint32_t)min_u64(word[i], count - 1);
             strings[i] = entries[codes[i]];
         }
         for (size_t i = 0; nulls && i < rows; i++) {
             codes[i] = null[i] ? count : codes[i];
             strings[i].size = null[i] ? 0 : strings[i].size;
         }
-    } else if (mr_type_is_text(into->type)) {
+    } else if (mr_type_is_text(output->type)) {
         for (size_t i = 0; i < rows; i++) {
-            into->strings[i] = text_of(table->text, table->shape.text_bytes, word[i]);
-            __builtin_prefetch(into->strings[i].at);
+            output->strings[i] = text_of(table->text, table->shape.text_bytes, word[i]);
+            __builtin_prefetch(output->strings[i].at);
         }
     }
 }
 
-void mr_lookup_take(const mr_column *from, const uint32_t *rows, size_t count, mr_column *into)
+void mr_lookup_take(const mr_column *from, const uint32_t *rows, size_t count, mr_column *output)
 {
-    const mr_column source = *from, target = *into; /* so that stores cannot change the pointers */
+    const mr_column source = *from, target = *output; /* local copies, which the stores cannot alias */
     uint32_t nulls = 0;
     for (size_t i = 0; source.nulls && i < count; i++)
         nulls += target.null[i] = source.null[rows[i]];
-    into->nulls = nulls;
+    output->nulls = nulls;
     if (mr_type_is_text(source.type))
         for (size_t i = 0; i < count; i++)
             target.strings[i] = source.strings[rows[i]];
     else
         for (size_t i = 0; i < count; i++)
             target.numbers[i] = source.numbers[rows[i]];
-    into->dictionary = target.codes ? source.dictionary : NULL;
-    if (into->dictionary)
+    output->dictionary = target.codes ? source.dictionary : NULL;
+    if (output->dictionary)
         for (size_t i = 0; i < count; i++)
             target.codes[i] = source.codes[rows[i]];
 }
