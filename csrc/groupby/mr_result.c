@@ -337,8 +337,11 @@ mr_status mr_result_read(mr_result_table *table, const uint8_t *block, size_t si
 {
     const uint8_t *next = block + *offset, *end = block + size, *keys[MR_BATCH], *key_ends[MR_BATCH];
     const uint8_t *values[MR_STATES_LOADED], *value_ends[MR_STATES_LOADED];
-    const size_t fit = LOADED_WORDS / table->folder->states->words;
-    const size_t step = fit > MR_STATES_LOADED ? MR_STATES_LOADED : fit ? fit : 1;
+    size_t step = LOADED_WORDS / table->folder->states->words;
+    if (step > MR_STATES_LOADED)
+        step = MR_STATES_LOADED;
+    else if (!step)
+        step = 1;
     size_t row = 0, key_size, value_size;
     uint8_t *scratch = table->spare;
     mr_result_begin(table);

@@ -6,9 +6,9 @@
 #include "base/mr_hash.h"
 #include "values/mr_ordered.h"
 
-#define SPAN_MAX ((uint64_t)1 << 34)
-#define CACHED_KEYS 16384 /* a hash table with up to this many keys stays in the L2 cache */
-#define WIDTH_MAX ((uint64_t)1 << 24)
+#define SPAN_MAX ((uint64_t)1 << 34)  /* maximum bits in the key bitmap */
+#define CACHED_KEYS 16384             /* a hash table with up to this many keys stays in the L2 cache */
+#define WIDTH_MAX ((uint64_t)1 << 24) /* maximum words per row */
 
 static inline uint64_t min_u64(uint64_t a, uint64_t b)
 {
