@@ -4,16 +4,16 @@ from mrcore.kernels.values.columns cimport Columns
 
 
 cdef enum:
-    # What an event is. A record of each side of a join has the side added to its kind.
+    # The kinds of events. In a join, the side (0 for left, 1 for right) is added to ROW and PARTNER_CHECK.
     ROW = 0
-    PARTNER_CHECK = 2  # of a row that comes out depending on whether it has found a partner
-    WAKE_UP = 4  # of a key that has timers
+    PARTNER_CHECK = 2  # a deferred check for a row whose output depends on whether it has found a match
+    WAKE_UP = 4  # wakes a key that has timers
     LATE_VERSION = 5  # a late right row of an as-of join
-    NULL_KEY = 8  # is added if a column of the key is null
-    # The bytes behind the time in the key of a record that is no row. Rows have the number of their input there.
+    NULL_KEY = 8  # a flag, set if a column of the key is null
+    # The byte after the time in the record key of an event that is not a row. Rows have their input number there.
     PARTNER_CHECK_TAG = 0xFE
     WAKE_UP_TAG = 0xFF
-    OUTPUT_BYTES = 128 << 10  # at which an operator hands its rows on
+    OUTPUT_BYTES = 128 << 10  # an operator flushes its output rows when they reach this size
 
 
 ctypedef struct Event:
@@ -23,7 +23,7 @@ ctypedef struct Event:
     bint has_null_key
     const uint8_t *order
     size_t order_size
-    const uint8_t *key  # behind its hash
+    const uint8_t *key  # the encoded key, without its hash
     size_t key_size
     const uint8_t *row
     size_t row_size
@@ -39,16 +39,16 @@ cdef class OutputRows:
                  size_t right_size) except -1
 
 
-cdef const uint8_t *read_event(const uint8_t *at, const uint8_t *end, Event *event) except NULL
-cdef int read_row(const uint8_t *at, size_t size, mr_column *columns, uint32_t count, size_t row) except -1
+cdef const uint8_t *read_event(const uint8_t *cursor, const uint8_t *end, Event *event) except NULL
+cdef int read_row(const uint8_t *cursor, size_t size, mr_column *columns, uint32_t count, size_t row) except -1
 cdef object key_object(const uint8_t *key, size_t size, Columns scratch)
 
 
-cdef inline int64_t add_time(int64_t time, int64_t more) noexcept nogil:
-    """Returns the sum, or the end of the range that it would leave."""
-    cdef int64_t most = 0x7FFFFFFFFFFFFFFF
-    if more > 0 and time > most - more:
-        return most
-    if more < 0 and time < -most - 1 - more:
-        return -most - 1
-    return time + more
+cdef inline int64_t add_time(int64_t time, int64_t delta) noexcept nogil:
+    """Returns ``time + delta``, saturating at the limits of int64."""
+    cdef int64_t int64_max = 0x7FFFFFFFFFFFFFFF
+    if delta > 0 and time > int64_max - delta:
+        return int64_max
+    if delta < 0 and time < -int64_max - 1 - delta:
+        return -int64_max - 1
+    return time + delta

@@ -1,25 +1,26 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
-"""Events: rows and timers as records that sort by time, and the rows that keyed operators make of them.
+"""Encodes rows and timers as events (records that sort by time), and buffers the output of keyed operators.
 
-The grammar is that of sort buffers in a stream's state. Words are big-endian, and a time has its sign bit inverted::
+The sort buffers in a stream's state store events in this format. A word is 8 big-endian bytes, and a time has its sign
+bit inverted::
 
     event    := a bytes record (csrc/shuffle/mr_record.h) whose key is  time:word order
                 and whose value is  hash:word kind:u8 length key row
     order    := input:u8 tie           a row
-              | FE input:u8 tie        the check whether a row has found a partner
+              | FE input:u8 tie        the check whether a row has found a match in a join
               | FF key                 the wake-up of a key that has timers
-    tie      := position:word count:u32      of a source's row: its partition and batch, and its place among the rows
-              | ordered*                     of another operator's row: the values by which that one orders its rows
-              | ordered* position:word count:u32      the same, if several rows may have these values
+    tie      := position:word count:u32      a source's row: its partition and batch, and its index among their rows
+              | ordered*                     another operator's row: the values by which that operator orders its rows
+              | ordered* position:word count:u32      likewise, if several rows may have the same values
     key      := ordered*
     ordered  := 00 | 01 word | 01 bytes 00 00      null, a number, a string in which 00 is written as 00 FF
-    row      := nulls value*           one bit for each column; a value only for those that are not null
+    row      := nulls value*           one null bit for each column, then the non-null values
     value    := 8 bytes, little-endian | length bytes
 
-In an as-of join, a right row that deletes its key has an empty ``row``. One that is late has the first time after its
-watermark as ``time``, and its own time as a word before ``row``.
+In an as-of join, a right row that deletes its key has an empty ``row``. A late right row has its watermark plus one as
+``time``, and its own time as a word before ``row``.
 
-No two rows have the same time and order, and neither depends on who has read them or when.
+No two rows have the same time and order, and neither value depends on which worker read the rows, or when.
 """
 cimport cython
 from libc.string cimport memcpy, memset
@@ -42,7 +43,7 @@ cdef uint64_t INFINITY_BITS = <uint64_t>0x7FF << 52
 cdef uint64_t NAN_BITS = <uint64_t>0xFFF << 51
 
 
-cdef int damaged() except -1:
+cdef int raise_corrupt() except -1:
     raise CorruptionError("a row in keyed state does not parse")
 
 
@@ -53,7 +54,10 @@ cdef inline bint is_null(const mr_column *column, size_t row) noexcept nogil:
 # ---- keys
 
 cdef inline uint64_t ordered_bits(mr_type kind, uint64_t bits) noexcept nogil:
-    """Returns a word that sorts as a number does. There is one zero and one NaN."""
+    """Maps the bits of a number to a word whose unsigned order is the numeric order.
+
+    -0.0 is normalized to 0.0, and all NaNs to a single NaN.
+    """
     if kind != _c.MR_TYPE_FLOAT:
         return bits ^ SIGN
     if bits == SIGN:
@@ -64,10 +68,10 @@ cdef inline uint64_t ordered_bits(mr_type kind, uint64_t bits) noexcept nogil:
 
 
 cdef bint put_ordered(Scratch out, Columns batch, const uint32_t *columns, size_t count, size_t row) except -1:
-    """Appends some values of a row. Returns whether one of them is null."""
+    """Appends the given columns of a row to ``out`` as a normalized key. Returns whether any of them is null."""
     cdef const mr_column *column
     cdef mr_string text
-    cdef uint8_t *at
+    cdef uint8_t *cursor
     cdef size_t index, byte
     cdef bint has_null = False
     for index in range(count):
@@ -78,26 +82,30 @@ cdef bint put_ordered(Scratch out, Columns batch, const uint32_t *columns, size_
             has_null = True
             continue
         if not _c.mr_type_is_text(column.type):
-            at = room_for(out, 1 + WORD)
-            at[0] = 1
-            out.used = put_word(at + 1, ordered_bits(column.type, column.numbers[row])) - out.bytes
+            cursor = room_for(out, 1 + WORD)
+            cursor[0] = 1
+            out.used = put_word(cursor + 1, ordered_bits(column.type, column.numbers[row])) - out.bytes
             continue
         text = column.strings[row]
-        at = room_for(out, 2 * text.size + 3)
-        at[0] = 1
-        at += 1
+        cursor = room_for(out, 2 * text.size + 3)
+        cursor[0] = 1
+        cursor += 1
+        # Escape 00 as 00 FF without a branch: always write the FF, and keep it only after a zero byte.
         for byte in range(text.size):
-            at[0] = text.at[byte]
-            at[1] = 0xFF
-            at += 1 + (text.at[byte] == 0)
-        at[0] = 0
-        at[1] = 0
-        out.used = at + 2 - out.bytes
+            cursor[0] = text.at[byte]
+            cursor[1] = 0xFF
+            cursor += 1 + (text.at[byte] == 0)
+        cursor[0] = 0
+        cursor[1] = 0
+        out.used = cursor + 2 - out.bytes
     return has_null
 
 
 cdef object key_object(const uint8_t *key, size_t size, Columns scratch):
-    """Returns a key as users get it: the value of its one column, or a tuple. It overwrites a row of these columns."""
+    """Decodes a normalized key to the object that user functions get: one value, or a tuple for several columns.
+
+    ``scratch`` has the types of the key columns. Its first row is overwritten.
+    """
     cdef const uint8_t *end = key + size
     cdef const uint8_t *start
     cdef mr_column *column
@@ -109,23 +117,25 @@ cdef object key_object(const uint8_t *key, size_t size, Columns scratch):
     for index in range(scratch.count):
         column = &scratch.column[index]
         if key == end:
-            damaged()
+            raise_corrupt()
         column.null[0] = not key[0]
         column.nulls = column.null[0]
         key += 1
         if not column.nulls and _c.mr_type_is_text(column.type):
+            # A string ends with 00 00, and 00 FF is an escaped zero byte.
             start = key
             while end - key >= 2 and (key[0] or key[1]):
                 key += 1 if key[0] else 2
             if end - key < 2:
-                damaged()
+                raise_corrupt()
             text = (<const char *>start)[:key - start].replace(b"\0\xFF", b"\0")
             column.strings[0] = mr_string(<const uint8_t *><const char *>text, len(text))
             key += 2
         elif not column.nulls:
             if end - key < WORD:
-                damaged()
+                raise_corrupt()
             bits = get_word(key)
+            # The inverse of ordered_bits().
             column.numbers[0] = ~bits if column.type == _c.MR_TYPE_FLOAT and not bits & SIGN else bits ^ SIGN
             key += WORD
         values += scratch.values(index)
@@ -135,7 +145,8 @@ cdef object key_object(const uint8_t *key, size_t size, Columns scratch):
 
 # ---- rows
 
-cdef inline size_t row_room(Columns batch, const uint32_t *columns, size_t count, size_t row) noexcept:
+cdef inline size_t row_size_bound(Columns batch, const uint32_t *columns, size_t count, size_t row) noexcept:
+    """Returns an upper bound on the bytes that :func:`put_row` writes for a row."""
     cdef size_t index, size = count // 8 + 1 + count * VARINT_MAX
     cdef const mr_column *column
     for index in range(count):
@@ -146,6 +157,7 @@ cdef inline size_t row_room(Columns batch, const uint32_t *columns, size_t count
 
 
 cdef inline uint8_t *put_row(uint8_t *out, Columns batch, const uint32_t *columns, size_t count, size_t row) noexcept:
+    """Encodes the given columns of a row as a null bitmap and the non-null values. Returns the end of the output."""
     cdef uint8_t *nulls = out
     cdef const mr_column *column
     cdef size_t index
@@ -166,20 +178,20 @@ cdef inline uint8_t *put_row(uint8_t *out, Columns batch, const uint32_t *column
     return out
 
 
-cdef int read_row(const uint8_t *at, size_t size, mr_column *columns, uint32_t count, size_t row) except -1:
-    """Sets a row of some columns, whose strings then point into the encoded one. A size of 0 stands for nulls.
+cdef int read_row(const uint8_t *cursor, size_t size, mr_column *columns, uint32_t count, size_t row) except -1:
+    """Decodes an encoded row into index ``row`` of ``columns``. A ``size`` of 0 decodes to a row of nulls.
 
-    The caller must set ``nulls`` of the columns to 0 before their first row.
+    The strings point into the encoded row. The caller must reset each column's ``nulls`` to 0 before the first row.
     """
-    cdef const uint8_t *nulls = at
-    cdef const uint8_t *end = at + size
+    cdef const uint8_t *nulls = cursor
+    cdef const uint8_t *end = cursor + size
     cdef mr_column *column
     cdef uint64_t length = 0
     cdef uint32_t index
     if size:
         if size < count // 8 + 1:
-            damaged()
-        at += count // 8 + 1
+            raise_corrupt()
+        cursor += count // 8 + 1
     for index in range(count):
         column = &columns[index]
         column.null[row] = not size or nulls[index // 8] >> index % 8 & 1
@@ -190,31 +202,31 @@ cdef int read_row(const uint8_t *at, size_t size, mr_column *columns, uint32_t c
             else:
                 column.numbers[row] = 0
         elif _c.mr_type_is_text(column.type):
-            at = mr_varint_get(at, end, &length)
-            if at == NULL or length > <uint64_t>(end - at):
-                damaged()
-            column.strings[row] = mr_string(at, length)
-            at += length
+            cursor = mr_varint_get(cursor, end, &length)
+            if cursor == NULL or length > <uint64_t>(end - cursor):
+                raise_corrupt()
+            column.strings[row] = mr_string(cursor, length)
+            cursor += length
         else:
-            if end - at < 8:
-                damaged()
-            memcpy(&column.numbers[row], at, 8)
-            at += 8
-    if at != end:
-        damaged()
+            if end - cursor < 8:
+                raise_corrupt()
+            memcpy(&column.numbers[row], cursor, 8)
+            cursor += 8
+    if cursor != end:
+        raise_corrupt()
     return 0
 
 
 # ---- events
 
-cdef const uint8_t *read_event(const uint8_t *at, const uint8_t *end, Event *event) except NULL:
-    """Returns the byte behind an event."""
+cdef const uint8_t *read_event(const uint8_t *cursor, const uint8_t *end, Event *event) except NULL:
+    """Decodes the record at ``cursor`` into ``event``, and returns a pointer to the next record."""
     cdef Record record
     cdef uint64_t size = 0
-    at = read_record(at, end, &record)
+    cursor = read_record(cursor, end, &record)
     end = record.value + record.value_size
     if record.value_size < WORD + 2 or record.key_size == WORD:
-        damaged()
+        raise_corrupt()
     event.time = get_time(record.key)
     event.order = record.key + WORD
     event.order_size = record.key_size - WORD
@@ -223,32 +235,32 @@ cdef const uint8_t *read_event(const uint8_t *at, const uint8_t *end, Event *eve
     event.has_null_key = record.value[WORD] & NULL_KEY
     event.key = mr_varint_get(record.value + WORD + 1, end, &size)
     if event.key == NULL or size > <uint64_t>(end - event.key) or event.kind > LATE_VERSION:
-        damaged()
+        raise_corrupt()
     event.key_size = size
     event.row = event.key + size
     event.row_size = end - event.row
-    return at
+    return cursor
 
 
 @cython.final
 cdef class EventWriter:
-    """Makes events of the rows of one input of a keyed operator.
+    """Encodes the rows of one input of a keyed operator as events.
 
     Args:
-        types: of the columns of a batch.
-        times: indices of the columns with the time of a row, and with the watermark before it.
-        key, row: indices of the columns of the key, and of those that the operator gets.
-        order: indices of the columns that order rows of equal time; none: their positions do.
-        number: of the input, by which rows of equal time are ordered first.
-        side: 1 for the right side of a join; else 0.
-        is_taken: False: the rows are only checked for a partner.
-        check_after: microseconds after a row at which that is done; None: never.
-        grace: microseconds by which a right row of an as-of join may be late, and still become an event.
-        deleted: index of the bool column that says whether such a row deletes its key; -1: none does.
+        types: the column types of a batch.
+        times: the indices of two columns: the row's event time, and the watermark before the row.
+        key, row: the indices of the key columns, and of the columns that the operator receives.
+        order: the indices of the columns that order rows of equal time. If empty, their input positions do.
+        number: the input's number, which is the first tie-breaker for rows of equal time.
+        side: 1 for the right side of a join, otherwise 0.
+        is_taken: whether to write an event for the row itself. If False, only its match check is written.
+        check_after: how many microseconds after a row's time to check whether it has a match, or None for no check.
+        grace: how many microseconds a right row of an as-of join may be late and still become an event.
+        deleted: the index of the bool column that marks such a row as a deletion of its key, or -1 for none.
 
     Attributes:
-        late: how many rows were not ahead of their watermark.
-        breaks_ties: whether positions also order the rows that are equal in the columns of ``order``.
+        late: the number of rows whose time was at or before their watermark.
+        breaks_ties: whether input positions break ties between rows that are equal in the ``order`` columns.
     """
 
     cdef tuple types
@@ -260,8 +272,8 @@ cdef class EventWriter:
     cdef int64_t check_after, grace
     cdef int deleted
     cdef uint64_t position
-    cdef uint32_t count  # of the rows that have had this position
-    cdef Scratch head, value
+    cdef uint32_t count  # number of rows encoded so far at `position`
+    cdef Scratch record_key, value
     cdef public size_t late
     cdef public bint breaks_ties
 
@@ -269,11 +281,13 @@ cdef class EventWriter:
                  check_after=None, int64_t grace=0, int deleted=-1):
         self.types = tuple(types)
         if not all(0 <= index < len(self.types) for index in (*times, *key, *row, *order)):
-            raise IndexError(f"a column that is not among {self.types}")
+            raise IndexError(
+                f"a time, key, row or order column index is out of range for columns of {self.types}"
+            )
         if [self.types[index] for index in times] != ["int", "int"] or number >= PARTNER_CHECK_TAG or side > 1:
             raise ValueError(f"input {number} of side {side}, with times of {self.types}")
         if deleted >= len(self.types) or (deleted >= 0 and self.types[deleted] != "bool"):
-            raise ValueError(f"column {deleted} of {self.types} is no bool")
+            raise ValueError(f"the deletion marker, column {deleted} of {self.types}, is not a bool")
         self.grace = grace
         self.deleted = deleted
         self.time, self.watermark = times
@@ -288,14 +302,17 @@ cdef class EventWriter:
         self.is_taken = is_taken
         self.is_checked = check_after is not None
         self.check_after = check_after or 0
-        self.head = Scratch()
+        self.record_key = Scratch()
         self.value = Scratch()
 
     def add(self, Columns batch not None, uint64_t position, RecordBuffer rows not None, RecordBuffer checks not None):
-        """Adds the rows of a batch to a buffer, and their checks to another one, so that both stay nearly sorted.
+        """Adds an event for each row of a batch to ``rows``, and its match check to ``checks``.
+
+        The buffers are separate so that each stays nearly sorted.
 
         Args:
-            position: rises in the order of a source's partitions and their records. Several batches may have the same.
+            position: the batch's place in the input. It increases in the order of a source's partitions and their
+                records. Several batches may share a position.
         """
         cdef const int64_t *times
         cdef const int64_t *watermarks
@@ -314,37 +331,39 @@ cdef class EventWriter:
                 self.late += 1
                 if add_time(times[row], self.grace) <= watermarks[row]:
                     continue
-            self.encode_head(batch, row)
+            self.encode_record_key(batch, row)
             self.encode_value(batch, row, is_late)
-            if self.is_taken:  # its key is the head without the first byte
-                put_time(self.head.bytes + 1, watermarks[row] + 1 if is_late else times[row])
-                memcpy(rows.begin(self.head.bytes + 1, self.head.used - 1, self.value.used), self.value.bytes,
+            if self.is_taken:  # a row has no tag byte, so its record key starts one byte later
+                put_time(self.record_key.bytes + 1, watermarks[row] + 1 if is_late else times[row])
+                memcpy(rows.begin(self.record_key.bytes + 1, self.record_key.used - 1, self.value.used),
+                       self.value.bytes,
                        self.value.used)
             if self.is_checked:
-                put_time(self.head.bytes, add_time(times[row], self.check_after))[0] = PARTNER_CHECK_TAG
+                put_time(self.record_key.bytes, add_time(times[row], self.check_after))[0] = PARTNER_CHECK_TAG
                 self.value.bytes[WORD] += PARTNER_CHECK
-                memcpy(checks.begin(self.head.bytes, self.head.used, self.value.used), self.value.bytes,
+                memcpy(checks.begin(self.record_key.bytes, self.record_key.used, self.value.used), self.value.bytes,
                        self.value.used)
 
-    cdef int encode_head(self, Columns batch, size_t row) except -1:
-        """Writes the order of a row, behind room for a time and a tag."""
+    cdef int encode_record_key(self, Columns batch, size_t row) except -1:
+        """Writes a row's tie-breaking bytes to ``record_key``, leaving space before them for a time and a tag byte."""
         cdef uint8_t *out
-        self.head.used = 0
-        out = room_for(self.head, 2 + 3 * WORD) + WORD + 1
+        self.record_key.used = 0
+        out = room_for(self.record_key, 2 + 3 * WORD) + WORD + 1
         out[0] = self.number
-        self.head.used = WORD + 2
+        self.record_key.used = WORD + 2
         if self.order_count:
-            put_ordered(self.head, batch, <const uint32_t *><char *>self.order, self.order_count, row)
+            put_ordered(self.record_key, batch, <const uint32_t *><char *>self.order, self.order_count, row)
             if not self.breaks_ties:
                 return 0
-        put_word(put_word(room_for(self.head, 2 * WORD), self.position), <uint64_t>self.count << 32)
-        self.head.used += WORD + 4
+        put_word(put_word(room_for(self.record_key, 2 * WORD), self.position), <uint64_t>self.count << 32)
+        self.record_key.used += WORD + 4
         self.count += 1
         return 0
 
     cdef int encode_value(self, Columns batch, size_t row, bint is_late) except -1:
+        """Encodes the value of a row's event into ``value``: the key's hash, the event kind, the key and the row."""
         cdef const uint32_t *columns = <const uint32_t *><char *>self.row
-        cdef size_t start = WORD + 2  # of a short key, whose length takes one byte
+        cdef size_t start = WORD + 2  # the offset of the key, assuming that its length fits in one byte
         cdef size_t key_size
         cdef uint8_t *out
         cdef bytes long_key
@@ -358,6 +377,7 @@ cdef class EventWriter:
         if key_size < 0x80:
             self.value.bytes[WORD + 1] = <uint8_t>key_size
         else:
+            # The length needs more than one byte, so move the key.
             long_key = (<const char *>self.value.bytes + start)[:key_size]
             self.value.used = mr_varint_put(self.value.bytes + WORD + 1, key_size) - self.value.bytes
             self.value.put(long_key, key_size)
@@ -366,66 +386,69 @@ cdef class EventWriter:
             self.value.used += WORD
         if self.deleted >= 0 and batch.column[self.deleted].numbers[row]:
             return 0
-        out = room_for(self.value, row_room(batch, columns, self.row_count, row))
+        out = room_for(self.value, row_size_bound(batch, columns, self.row_count, row))
         self.value.used = put_row(out, batch, columns, self.row_count, row) - self.value.bytes
         return 0
 
 
 def with_columns(bytes events not None, types, places):
-    """Returns sorted events whose rows have other columns.
+    """Re-encodes the rows of sorted events with a new list of columns, and returns the events.
 
     Args:
-        types: of the columns that they have.
-        places: for each new column the index of the old one, or -1 for nulls.
+        types: the current column types.
+        places: for each new column, the index of the old column, or -1 to fill it with nulls.
     """
+    # The extra last column is always null. It is the source of the columns that did not exist before.
     cdef Columns batch = Columns((*types, "int"))
     cdef uint32_t index, count = batch.count - 1
-    cdef bytes taken = array("I", [range(count)[place] if place >= 0 else count for place in places]).tobytes()
-    cdef const uint32_t *columns = <const uint32_t *><char *>taken
+    cdef bytes source_indices = array("I", [range(count)[place] if place >= 0 else count for place in places]).tobytes()
+    cdef const uint32_t *columns = <const uint32_t *><char *>source_indices
     cdef size_t column_count = len(places)
-    cdef const uint8_t *at = events
-    cdef const uint8_t *end = at + len(events)
+    cdef const uint8_t *cursor = events
+    cdef const uint8_t *end = cursor + len(events)
     cdef Scratch value = Scratch()
-    cdef RecordBuffer changed = RecordBuffer()
+    cdef RecordBuffer rewritten = RecordBuffer()
     cdef Record record
     cdef Event event
     cdef uint8_t *out
     batch.column[count].nulls = 1
     batch.column[count].null[0] = 1
-    while at < end:
-        read_record(at, end, &record)
-        at = read_event(at, end, &event)
+    while cursor < end:
+        read_record(cursor, end, &record)
+        cursor = read_event(cursor, end, &event)
         for index in range(count):
             batch.column[index].nulls = 0
         read_row(event.row, event.row_size, batch.column, count, 0)
         value.used = 0
         value.put(record.value, event.row - record.value)
-        out = room_for(value, row_room(batch, columns, column_count, 0))
+        out = room_for(value, row_size_bound(batch, columns, column_count, 0))
         value.used = put_row(out, batch, columns, column_count, 0) - value.bytes
-        memcpy(changed.begin(record.key, record.key_size, value.used), value.bytes, value.used)
-    return b"".join(changed.take_sorted(len(events) + 1))
+        memcpy(rewritten.begin(record.key, record.key_size, value.used), value.bytes, value.used)
+    return b"".join(rewritten.take_sorted(len(events) + 1))
 
 
 # ---- results
 
 cdef inline uint8_t *put_sized(uint8_t *out, const uint8_t *data, size_t size) noexcept nogil:
+    """Writes ``size`` as a varint, followed by the data. Returns the end of the output."""
     out = mr_varint_put(out, size)
     if size:
         memcpy(out, data, size)
     return out + size
 
 
-cdef inline const uint8_t *get_sized(const uint8_t *at, mr_string *text) noexcept nogil:
+cdef inline const uint8_t *get_sized(const uint8_t *cursor, mr_string *text) noexcept nogil:
+    """Reads a size-prefixed string into ``text``, without bounds checks. Returns a pointer to the byte after it."""
     cdef uint64_t size = 0
-    text.at = mr_varint_get(at, at + VARINT_MAX, &size)
+    text.at = mr_varint_get(cursor, cursor + VARINT_MAX, &size)
     text.size = size
     return text.at + size
 
 
 cdef class OutputRows:
-    """Holds the rows of a keyed operator until they are handed on.
+    """Buffers the output rows of a keyed operator until they are passed downstream.
 
-    They have the left columns, the right ones, their time as an int, and bytes that order rows of equal time.
+    A row has the left columns, the right columns, its time as an int, and bytes that order rows of equal time.
     """
 
     def __init__(self, left_types, right_types=()):
@@ -437,7 +460,7 @@ cdef class OutputRows:
     cdef int add(self, int64_t time, const uint8_t *order, size_t order_size, const uint8_t *later_order,
                  size_t later_size, const uint8_t *left, size_t left_size, const uint8_t *right,
                  size_t right_size) except -1:
-        """Adds a row whose order has two parts. A side of size 0 is null."""
+        """Adds a row whose tie-breaker is ``order`` followed by ``later_order``. A side of size 0 is all nulls."""
         cdef uint8_t *out = room_for(self.rows,
                                      WORD + 3 * VARINT_MAX + order_size + later_size + left_size + right_size)
         memcpy(out, &time, WORD)
@@ -450,7 +473,9 @@ cdef class OutputRows:
         return 0
 
     def batches(self):
-        """Yields the rows, and forgets them. Each batch is valid until the next one, and no row may be added meanwhile.
+        """Yields the buffered rows in batches, and then empties the buffer.
+
+        Each batch is valid only until the next one. No row may be added during the iteration.
         """
         cdef size_t offset = 0
         while offset < self.rows.used:
@@ -461,10 +486,10 @@ cdef class OutputRows:
 
 
 cdef size_t fill_batch(OutputRows output, size_t offset) except 0:
-    """Fills the batch with the rows from an offset on. Returns the offset behind them."""
+    """Decodes one batch of buffered rows at ``offset`` into ``output.columns``. Returns the next row's offset."""
     cdef mr_column *columns = output.columns.column
     cdef mr_column *times = columns + output.left_count + output.right_count
-    cdef const uint8_t *at = output.rows.bytes + offset
+    cdef const uint8_t *cursor = output.rows.bytes + offset
     cdef const uint8_t *end = output.rows.bytes + output.rows.used
     cdef mr_string side
     cdef size_t row = 0
@@ -473,12 +498,12 @@ cdef size_t fill_batch(OutputRows output, size_t offset) except 0:
     output.columns.owner = output.rows
     for index in range(output.columns.count):
         columns[index].nulls = 0
-    while at < end and row < _c.MR_BATCH:
-        memcpy(&times.numbers[row], at, WORD)
-        at = get_sized(get_sized(at + WORD, &times[1].strings[row]), &side)
+    while cursor < end and row < _c.MR_BATCH:
+        memcpy(&times.numbers[row], cursor, WORD)
+        cursor = get_sized(get_sized(cursor + WORD, &times[1].strings[row]), &side)
         read_row(side.at, side.size, columns, output.left_count, row)
-        at = get_sized(at, &side)
+        cursor = get_sized(cursor, &side)
         read_row(side.at, side.size, columns + output.left_count, output.right_count, row)
         row += 1
     output.columns.rows = row
-    return at - output.rows.bytes
+    return cursor - output.rows.bytes

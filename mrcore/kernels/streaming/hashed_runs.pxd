@@ -4,7 +4,7 @@ from mrcore.kernels.streaming.sorted_records cimport Record
 
 
 ctypedef struct Block:
-    uint64_t hash  # of its first record
+    uint64_t hash  # the hash of the block's first key
     uint64_t offset
 
 

@@ -1,9 +1,10 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
 """Looks up single keys in a run file whose keys begin with their hash.
 
-The file is an ordinary one (:mod:`mrcore.storage.intermediate.runfile`) of small blocks that are not compressed. Memory
-holds the first hash of each block and a Bloom filter. So a key costs one read of a block, and an absent one mostly
-none, however large the run is. The file is read and not mapped, because mapped pages would count against the budget.
+The file is an ordinary run file (:mod:`mrcore.storage.intermediate.runfile`) with small uncompressed blocks. The first
+hash of each block and a Bloom filter are kept in memory. However large the run is, a lookup therefore reads one block,
+and usually none if the key is absent. The file is read instead of mapped, because mapped pages would count against the
+memory budget.
 """
 from libc.errno cimport EINTR, errno
 from libc.string cimport memmove
@@ -14,26 +15,29 @@ from mrcore.kernels.base.memory cimport room_for
 from mrcore.kernels.streaming.sorted_records cimport WORD, compare, get_word, read_record
 
 cdef enum:
-    BLOCK_HEAD = 3 * WORD  # two sizes and the checksum
+    BLOCK_HEAD = 3 * WORD  # size of a block header: two sizes and the checksum
+    # Bytes in one block of the Bloom filter.
     FILTER_BLOCK = 32
 
 
-cdef inline uint64_t little_word(const uint8_t *at) noexcept nogil:
+cdef inline uint64_t load_little_endian(const uint8_t *data) noexcept nogil:
     cdef uint64_t word = 0
     cdef int byte
     for byte in range(WORD):
-        word |= <uint64_t>at[byte] << 8 * byte
+        word |= <uint64_t>data[byte] << 8 * byte
     return word
 
 
 cdef class HashedRun:
-    """One segment of a run file. Its owner keeps the file open, and calls :meth:`add_block` for each block.
+    """An index for key lookups in one segment of a run file.
+
+    The caller must keep the file open, and call :meth:`add_block` for each block.
 
     Args:
-        fd: of the file.
-        offset: of the segment's first block.
-        filter_bytes: of the Bloom filter; 0: there is none.
-        fail: raises the error for an offset and an ``errno``, which is 0 for damage.
+        fd: the file descriptor.
+        offset: the file offset of the segment's first block.
+        filter_bytes: the size of the Bloom filter, or 0 for no filter.
+        fail: called with a file offset and an ``errno`` (0 for corruption) if a read fails. It must raise.
     """
 
     def __init__(self, int fd, uint64_t offset, size_t filter_bytes, fail):
@@ -48,55 +52,59 @@ cdef class HashedRun:
         self.filter.words = <_c.uint32_t *>self.filter_memory.address
 
     def add_block(self, const uint8_t[::1] block not None):
-        """Notes the next block of the segment, which has a record at least."""
-        cdef const uint8_t *at = &block[0] if block.shape[0] else NULL
-        cdef const uint8_t *end = at + block.shape[0]
+        """Adds the segment's next block, which must not be empty, to the index and the Bloom filter."""
+        cdef const uint8_t *cursor = &block[0] if block.shape[0] else NULL
+        cdef const uint8_t *end = cursor + block.shape[0]
         cdef Record record
-        read_record(at, end, &record)
+        read_record(cursor, end, &record)
         cdef Block entry = Block(get_word(record.key), self.end)
         self.index.put(<const uint8_t *>&entry, sizeof(entry))
         self.count += 1
         self.end += BLOCK_HEAD + block.shape[0]
-        while self.filter.blocks and at < end:
-            at = read_record(at, end, &record)
+        while self.filter.blocks and cursor < end:
+            cursor = read_record(cursor, end, &record)
             _c.mr_bloom_add(&self.filter, get_word(record.key))
 
     def first_from(self, bytes key not None):
-        """Returns key and value of the first record that is not before a key of eight bytes or more; else None."""
+        """Returns ``(key, value)`` of the first record whose key is ``>= key``, or None.
+
+        ``key`` must start with its 8-byte hash.
+        """
         cdef Record record
         if len(key) < WORD:
-            raise ValueError(f"a key of {len(key)} bytes")
+            raise ValueError(f"a lookup key must start with an 8-byte hash, got a key of {len(key)} bytes")
         if not self.seek(key, len(key), &record):
             return None
         return (<const char *>record.key)[:record.key_size], (<const char *>record.value)[:record.value_size]
 
     cdef bint may_have(self, uint64_t hash) noexcept:
+        """Returns False if the Bloom filter proves that no key of the run has this hash."""
         return not self.filter.blocks or _c.mr_bloom_has(&self.filter, hash)
 
     cdef int load(self, size_t number) except -1:
-        """Reads and checks a block, unless it is in the buffer, and goes to its first record."""
+        """Reads a block and verifies its checksum, unless it is already loaded, and moves to its first record."""
         cdef const Block *blocks = <const Block *>self.index.bytes
         cdef uint64_t offset = blocks[number].offset
         cdef size_t size = (blocks[number + 1].offset if number + 1 < self.count else self.end) - offset
         cdef size_t filled = 0
-        cdef ssize_t got
-        cdef uint64_t check
+        cdef ssize_t bytes_read
+        cdef uint64_t checksum
         cdef uint8_t *data
         if number != self.loaded:
             self.loaded = <size_t>-1
             data = room_for(self.buffer, size)
             while filled < size:
-                got = pread(self.fd, data + filled, size - filled, offset + filled)
-                if got > 0:
-                    filled += got
-                elif not got or errno != EINTR:
-                    self.fail(offset, errno if got else 0)
-                    raise AssertionError("fail() has returned")
-            check = little_word(data + 2 * WORD)
+                bytes_read = pread(self.fd, data + filled, size - filled, offset + filled)
+                if bytes_read > 0:
+                    filled += bytes_read
+                elif not bytes_read or errno != EINTR:
+                    self.fail(offset, errno if bytes_read else 0)
+                    raise AssertionError("the fail() callback returned instead of raising a read error")
+            checksum = load_little_endian(data + 2 * WORD)
             memmove(data + WORD, data, 2 * WORD)  # the checksum covers the sizes and the records, but not itself
-            if _c.mr_hash_xxh3(data + WORD, size - WORD, 0) != check:
+            if _c.mr_hash_xxh3(data + WORD, size - WORD, 0) != checksum:
                 self.fail(offset, 0)
-                raise AssertionError("fail() has returned")
+                raise AssertionError("the fail() callback returned instead of raising a checksum error")
             self.loaded = number
             self.start = data + BLOCK_HEAD
             self.stop = data + size
@@ -104,23 +112,24 @@ cdef class HashedRun:
         return 0
 
     cdef bint seek(self, const uint8_t *key, size_t size, Record *record) except -1:
-        """Finds the first record that is not before a key. Returns False if there is none."""
+        """Reads the first record whose key is ``>= key`` into ``record``. Returns False if there is none."""
         cdef const Block *blocks = <const Block *>self.index.bytes
         cdef uint64_t hash = get_word(key)
         cdef size_t half
         cdef size_t low = 0
         cdef size_t count = self.count
-        cdef bint begins_behind
+        cdef bint starts_after_key
         if not count:
             return False
+        # Binary search for the last block that starts at or before the key, then scan from there.
         while count > 1:
             half = count // 2
-            begins_behind = blocks[low + half].hash > hash
+            starts_after_key = blocks[low + half].hash > hash
             if blocks[low + half].hash == hash:  # the records of one hash may fill many blocks
                 self.load(low + half)
                 read_record(self.start, self.stop, record)
-                begins_behind = compare(record.key, record.key_size, key, size) > 0
-            low += 0 if begins_behind else half
+                starts_after_key = compare(record.key, record.key_size, key, size) > 0
+            low += 0 if starts_after_key else half
             count -= half
         self.load(low)
         while self.next(record):
@@ -129,7 +138,7 @@ cdef class HashedRun:
         return False
 
     cdef bint next(self, Record *record) except -1:
-        """Reads the record behind the last one that was found. Each is valid until the next call."""
+        """Reads the next record, which is valid until the next call. Returns False at the end of the run."""
         if self.at == self.stop:
             if self.loaded + 1 >= self.count:
                 return False
