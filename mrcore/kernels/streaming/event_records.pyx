@@ -285,7 +285,10 @@ cdef class EventWriter:
                 f"a time, key, row or order column index is out of range for columns of {self.types}"
             )
         if [self.types[index] for index in times] != ["int", "int"] or number >= PARTNER_CHECK_TAG or side > 1:
-            raise ValueError(f"input {number} of side {side}, with times of {self.types}")
+            raise ValueError(
+                f"invalid input {number} of side {side} with columns of {self.types}: the input number must be below "
+                f"{INPUTS_MAX}, the side 0 or 1, and both time columns int"
+            )
         if deleted >= len(self.types) or (deleted >= 0 and self.types[deleted] != "bool"):
             raise ValueError(f"the deletion marker, column {deleted} of {self.types}, is not a bool")
         self.grace = grace
@@ -336,8 +339,7 @@ cdef class EventWriter:
             if self.is_taken:  # a row has no tag byte, so its record key starts one byte later
                 put_time(self.record_key.bytes + 1, watermarks[row] + 1 if is_late else times[row])
                 memcpy(rows.begin(self.record_key.bytes + 1, self.record_key.used - 1, self.value.used),
-                       self.value.bytes,
-                       self.value.used)
+                       self.value.bytes, self.value.used)
             if self.is_checked:
                 put_time(self.record_key.bytes, add_time(times[row], self.check_after))[0] = PARTNER_CHECK_TAG
                 self.value.bytes[WORD] += PARTNER_CHECK
@@ -401,7 +403,9 @@ def with_columns(bytes events not None, types, places):
     # The extra last column is always null. It is the source of the columns that did not exist before.
     cdef Columns batch = Columns((*types, "int"))
     cdef uint32_t index, count = batch.count - 1
-    cdef bytes source_indices = array("I", [range(count)[place] if place >= 0 else count for place in places]).tobytes()
+    cdef bytes source_indices = array(
+        "I", [range(count)[place] if place >= 0 else count for place in places]
+    ).tobytes()
     cdef const uint32_t *columns = <const uint32_t *><char *>source_indices
     cdef size_t column_count = len(places)
     cdef const uint8_t *cursor = events

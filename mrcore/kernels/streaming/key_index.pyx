@@ -84,8 +84,10 @@ cdef inline bint verify_block(Search *search, size_t block) noexcept nogil:
     cdef uint64_t end = load_little_endian(entry + ENTRY) if block + 1 < search.blocks else search.index
     search.start = start
     search.end = end
-    return start < end <= search.index and _c.mr_hash_xxh3(search.data + start, end - start,
-                                                           block) == load_little_endian(entry + 8)
+    return (
+        start < end <= search.index
+        and _c.mr_hash_xxh3(search.data + start, end - start, block) == load_little_endian(entry + 8)
+    )
 
 
 cdef inline uint64_t load_big_endian(const uint8_t *data) noexcept nogil:
