@@ -11,19 +11,19 @@ class Key: ...
 class KeyCache: ...
 
 class ProcessContext:
-    """The ``ctx`` of :class:`mrcore.KeyedProcess`. It is valid only during the call that gets it.
+    """The ``ctx`` argument of :class:`mrcore.KeyedProcess`. It is valid only during the call that receives it.
 
     Attributes:
-        state: the key's state: any object that can be pickled. It is None at first, and None frees it.
+        state: the key's state, which can be any picklable object. It is initially None, and assigning None deletes it.
     """
 
     state: Any
     @property
     def time(self) -> datetime.datetime:
-        """The event time of the row or the timer, in UTC without a zone."""
+        """The event time of the row or the timer, as a naive datetime in UTC."""
 
     def set_timer(self, name: str, time: datetime.datetime) -> None:
-        """Has ``on_timer`` called for this key at an event time. It replaces the key's timer of the same name."""
+        """Schedules ``on_timer`` for this key at an event time, replacing the key's timer of the same name."""
 
     def cancel_timer(self, name: str) -> None:
         """Removes the key's timer of this name, if there is one."""

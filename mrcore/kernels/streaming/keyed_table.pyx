@@ -1,13 +1,14 @@
 # cython: boundscheck=False, wraparound=False, cdivision=True
-"""One value for each key of a keyed operator: a hash table in front of runs on disk, as in a log-structured merge-tree.
+"""The key-value store of a keyed operator: a hash table in front of runs on disk, as in a log-structured merge-tree.
 
-A record has the hash and the key as its key (:mod:`mrcore.kernels.streaming.hashed_runs`), and this value::
+A record's key is the hash followed by the key (:mod:`mrcore.kernels.streaming.hashed_runs`). Its value is::
 
     value := (nothing)                       the key was deleted
-           | touched:word 00                 a tombstone: an as-of join remembers when the key was deleted
-           | touched:word timers ...         the time from which its ttl counts, and the number of its timers as LEB128
+           | touched:word 00                 a tombstone, with which an as-of join records when the key was deleted
+           | touched:word timers ...         the time from which the ttl counts, and the number of timers as LEB128
 
-The table holds the records as the runs do, so that it writes them without a copy.
+The hash table uses linear probing, and its slots point to entries in an append-only arena. The entries hold records in
+the format of the runs, so that they can be written without a copy.
 """
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.stdint cimport INT64_MIN
@@ -24,32 +25,33 @@ from mrcore.kernels.streaming.sorted_records cimport (
 )
 
 cdef enum:
-    ALIGNMENT = 8  # of entries, whose offsets count in these units
+    ALIGNMENT = 8  # entries are aligned to this many bytes, which is also the unit of their offsets
     SLOTS_MIN = 1024
     TOMBSTONE_BYTES = WORD + 1
-    BYTES_A_KEY = sizeof(Entry) + sizeof(uint32_t)  # beside its entry and its slots: to note and to sort a change
+    KEY_OVERHEAD = sizeof(Entry) + sizeof(uint32_t)  # bytes per key to track and sort a change
 
-MEMORY_MAX = 16 * 1024**3  # that offsets of 31 bits reach
-
-
-ctypedef struct Head:  # of an entry, which a record follows
-    uint32_t room  # bytes for the record
-    uint32_t change  # 1 + its index among the changes; 0: a run has this value
+MEMORY_MAX = 16 * 1024**3  # the arena size that 31-bit offsets can address
 
 
-cdef inline Head *head_of(KeyedTable table, uint64_t slot) noexcept:
-    return <Head *>(<uint8_t *>table.arena.address + (slot & 0xFFFFFFFFu) * ALIGNMENT)
+ctypedef struct EntryHeader:  # precedes each record in the arena
+    uint32_t capacity  # bytes reserved for the record
+    uint32_t change  # 1 + the entry's index in `changes`, or 0 if the value is already in a run
+
+
+cdef inline EntryHeader *header_of(KeyedTable table, uint64_t slot) noexcept:
+    """Returns the arena entry whose offset is in the low 32 bits of ``slot``."""
+    return <EntryHeader *>(<uint8_t *>table.arena.address + (slot & 0xFFFFFFFFu) * ALIGNMENT)
 
 
 cdef class KeyedTable:
-    """The table.
+    """An in-memory hash table of keyed state, which falls back to runs on disk for keys that it does not have.
 
     Args:
-        memory: bytes that it may hold. A key and its value may have a quarter of them.
-        spill: is called when the table is full. It must take the changes, and call :meth:`clear`.
+        memory: the memory budget in bytes. One key and its value may take up to a quarter of it.
+        spill: called when the table is full. It must call :meth:`take_changes` and then :meth:`clear`.
 
     Attributes:
-        runs: with the values that are not in the table, the newest first.
+        runs: the runs on disk, newest first.
     """
 
     def __init__(self, size_t memory, spill):
@@ -60,7 +62,7 @@ cdef class KeyedTable:
         self.clear()
 
     def clear(self):
-        """Forgets all keys, and gives their memory back."""
+        """Drops all in-memory entries, and releases their memory."""
         self.arena = None
         self.slot_memory = None
         self.arena = Pages(self.memory)
@@ -68,12 +70,12 @@ cdef class KeyedTable:
         self.slots = <uint64_t *>self.slot_memory.address
         self.slot_count = SLOTS_MIN
         self.changes = Scratch()
-        self.used = ALIGNMENT  # so that no slot of an entry is 0
+        self.used = ALIGNMENT  # skip offset 0, because a slot of 0 means empty
         self.count = 0
 
     @property
     def size(self):
-        """Bytes of the entries."""
+        """The total size of the in-memory entries in bytes."""
         return self.used - ALIGNMENT
 
     @property
@@ -82,79 +84,93 @@ cdef class KeyedTable:
         return self.changes.used // sizeof(uint32_t)
 
     def take_changes(self):
-        """Returns the records that have changed, and their bytes. They must be read before the table is used again."""
-        cdef const uint32_t *places = <const uint32_t *>self.changes.bytes
+        """Returns the changed records and their total size, and marks them as unchanged.
+
+        The caller must read them before using the table again.
+        """
+        cdef const uint32_t *offsets = <const uint32_t *>self.changes.bytes
         cdef size_t index
         cdef size_t size = 0
         cdef size_t count = self.changed
         cdef Entries entries = Entries(count, self.arena)
         cdef Record record
-        cdef Head *head
+        cdef EntryHeader *header
         cdef const uint8_t *end
         for index in range(count):
-            head = head_of(self, places[index])
-            head.change = 0
-            end = own_record(<const uint8_t *>(head + 1), &record)
+            header = header_of(self, offsets[index])
+            header.change = 0
+            end = own_record(<const uint8_t *>(header + 1), &record)
+            # A deletion needs to be written only if a run may have the key.
             if record.value_size or may_have(self.runs, get_word(record.key)):
-                entries.add(<const uint8_t *>(head + 1))
-                size += end - <const uint8_t *>(head + 1)
+                entries.add(<const uint8_t *>(header + 1))
+                size += end - <const uint8_t *>(header + 1)
         self.changes.used = 0
         return entries, size
 
     def get(self, bytes key not None):
-        """Returns the value of a key, which is empty if it has none."""
+        """Returns the value of a key, or empty bytes if the key is absent."""
         cdef mr_string value
         self.find(_c.mr_hash_xxh3(key, len(key), 0), key, len(key), &value)
         return (<const char *>value.at)[:value.size] if value.size else b""
 
     def put(self, bytes key not None, bytes value not None):
-        """Sets the value of a key. An empty one deletes it."""
+        """Sets the value of a key. An empty value deletes the key."""
         self.store(_c.mr_hash_xxh3(key, len(key), 0), key, len(key), value, len(value))
 
     cdef uint64_t *slot_of(self, uint64_t hash, const uint8_t *key, size_t size) noexcept:
-        """Returns the slot of a key, or the empty one that it would get. A slot has half of the hash, and an offset."""
-        cdef size_t place = (hash >> 32) * self.slot_count >> 32
+        """Returns a key's slot, or the empty slot into which it would be inserted.
+
+        A slot holds the high 32 bits of the hash, and the entry's offset in the low 32 bits.
+        """
+        cdef size_t index = (hash >> 32) * self.slot_count >> 32
         cdef Record record
-        while self.slots[place]:
-            if self.slots[place] >> 32 == hash >> 32:
-                own_record(<const uint8_t *>(head_of(self, self.slots[place]) + 1), &record)
+        while self.slots[index]:
+            if self.slots[index] >> 32 == hash >> 32:
+                own_record(<const uint8_t *>(header_of(self, self.slots[index]) + 1), &record)
                 if record.key_size == WORD + size and not memcmp(record.key + WORD, key, size):
                     break
-            place = (place + 1) & (self.slot_count - 1)
-        return &self.slots[place]
+            index = (index + 1) & (self.slot_count - 1)
+        return &self.slots[index]
 
     cdef size_t free_memory(self) noexcept:
-        return self.memory - min(self.memory, self.used + self.slot_count * sizeof(uint64_t) + self.count * BYTES_A_KEY)
+        """Returns the unused bytes of the memory budget."""
+        return self.memory - min(self.memory,
+                                 self.used + self.slot_count * sizeof(uint64_t) + self.count * KEY_OVERHEAD)
 
     cdef void prefetch(self, uint64_t hash) noexcept:
         _c.mr_bytes_prefetch(&self.slots[(hash >> 32) * self.slot_count >> 32])
 
     cdef int find(self, uint64_t hash, const uint8_t *key, size_t size, mr_string *value) except -1:
-        """Finds the value of a key, which is valid until the next call of a method."""
+        """Looks up a key in memory and then in the runs, and sets ``value``, which is empty if the key is absent.
+
+        The value is valid until the next method call.
+        """
         cdef uint64_t slot = self.slot_of(hash, key, size)[0]
         cdef Record record
         cdef HashedRun run
-        cdef uint8_t *wanted
+        cdef uint8_t *run_key
         value[0] = mr_string(NULL, 0)
         if slot:
-            own_record(<const uint8_t *>(head_of(self, slot) + 1), &record)
+            own_record(<const uint8_t *>(header_of(self, slot) + 1), &record)
             value[0] = mr_string(record.value, record.value_size)
             return 0
         for run in self.runs:
             if not run.may_have(hash):
                 continue
-            wanted = room_for(self.wanted, WORD + size)
-            memcpy(put_word(wanted, hash), key, size)
-            if run.seek(wanted, WORD + size, &record) and not compare(record.key, record.key_size, wanted, WORD + size):
+            run_key = room_for(self.wanted, WORD + size)
+            memcpy(put_word(run_key, hash), key, size)
+            if run.seek(run_key, WORD + size, &record) and not compare(record.key, record.key_size, run_key,
+                                                                       WORD + size):
                 if 0 < record.value_size <= WORD:
                     raise CorruptionError("the state of a key does not parse")
                 value[0] = mr_string(record.value, record.value_size)
-                self.write(hash, key, size, record.value, record.value_size, False)  # for the next time, if it fits
+                self.write(hash, key, size, record.value, record.value_size, False)  # cache it, if it fits
                 break
         return 0
 
     cdef int store(self, uint64_t hash, const uint8_t *key, size_t size, const uint8_t *value,
                    size_t value_size) except -1:
+        """Sets the value of a key, spilling the table if it is full. Raises BudgetError if it still does not fit."""
         if self.write(hash, key, size, value, value_size, True):
             return 0
         self.spill()
@@ -164,59 +180,66 @@ cdef class KeyedTable:
 
     cdef bint write(self, uint64_t hash, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size,
                     bint is_change) except -1:
-        """Returns False if there is no room."""
+        """Inserts or updates a key in memory. Returns False if that would exceed the budget.
+
+        ``is_change`` is False for a value that is only cached from a run, and so need not be written again.
+        """
         cdef uint64_t *slot = self.slot_of(hash, key, size)
-        cdef Head *head = head_of(self, slot[0]) if slot[0] else NULL
+        cdef EntryHeader *header = header_of(self, slot[0]) if slot[0] else NULL
         cdef uint8_t[2 * VARINT_MAX] lengths
-        cdef size_t room = mr_varint_put(mr_varint_put(lengths, WORD + size), value_size) - &lengths[0]
+        cdef size_t capacity = mr_varint_put(mr_varint_put(lengths, WORD + size), value_size) - &lengths[0]
         cdef size_t slot_count = self.slot_count
-        cdef uint32_t place, change = 0
+        cdef uint32_t offset, change = 0
         cdef uint8_t *out
-        room += WORD + size + value_size
-        if head == NULL and not value_size and not (is_change and may_have(self.runs, hash)):
+        capacity += WORD + size + value_size
+        # Deleting a key that exists neither in memory nor in a run needs no entry.
+        if header == NULL and not value_size and not (is_change and may_have(self.runs, hash)):
             return True
-        if head == NULL or room > head.room:
-            if head != NULL:
-                room += room // 4  # a value that has grown will do so again
-                change = head.change
+        # Allocate a new entry, unless the record fits in place. An outgrown entry is not reused until clear().
+        if header == NULL or capacity > header.capacity:
+            if header != NULL:
+                capacity += capacity // 4  # a value that has grown is likely to grow again
+                change = header.change
             elif 4 * (self.count + 1) > 3 * slot_count:
-                slot_count *= 3  # the old slots, and twice as many new ones
-            room = (room + ALIGNMENT - 1) // ALIGNMENT * ALIGNMENT
-            if (self.used + sizeof(Head) + room + slot_count * sizeof(uint64_t) + (self.count + 1) * BYTES_A_KEY
-                    > self.memory or room > 0xFFFFFFFFu):
+                slot_count *= 3  # while the table doubles, the old and the new slots both take memory
+            capacity = (capacity + ALIGNMENT - 1) // ALIGNMENT * ALIGNMENT
+            if (self.used + sizeof(EntryHeader) + capacity + slot_count * sizeof(uint64_t) + (self.count + 1) * KEY_OVERHEAD
+                    > self.memory or capacity > 0xFFFFFFFFu):
                 return False
             if slot_count != self.slot_count:
                 self.grow()
                 slot = self.slot_of(hash, key, size)
-            self.count += head == NULL
-            place = <uint32_t>(self.used // ALIGNMENT)
-            slot[0] = hash >> 32 << 32 | place
-            self.used += sizeof(Head) + room
-            head = head_of(self, slot[0])
-            head[0] = Head(<uint32_t>room, change)
+            self.count += header == NULL
+            offset = <uint32_t>(self.used // ALIGNMENT)
+            slot[0] = hash >> 32 << 32 | offset
+            self.used += sizeof(EntryHeader) + capacity
+            header = header_of(self, slot[0])
+            header[0] = EntryHeader(<uint32_t>capacity, change)
             if change:
-                (<uint32_t *>self.changes.bytes)[change - 1] = place
-        out = put_word(mr_varint_put(<uint8_t *>(head + 1), WORD + size), hash)
+                (<uint32_t *>self.changes.bytes)[change - 1] = offset
+        # Write the record, and add the entry to the list of changes if it is not there yet.
+        out = put_word(mr_varint_put(<uint8_t *>(header + 1), WORD + size), hash)
         memcpy(out, key, size)
         out = mr_varint_put(out + size, value_size)
         if value_size:
             memcpy(out, value, value_size)
-        if is_change and not head.change:
-            place = <uint32_t>slot[0]
-            self.changes.put(<const uint8_t *>&place, sizeof(place))
-            head.change = <uint32_t>(self.changes.used // sizeof(place))
+        if is_change and not header.change:
+            offset = <uint32_t>slot[0]
+            self.changes.put(<const uint8_t *>&offset, sizeof(offset))
+            header.change = <uint32_t>(self.changes.used // sizeof(offset))
         return True
 
     cdef int grow(self) except -1:
-        cdef size_t index, place, count = 2 * self.slot_count
+        """Doubles the number of slots, and reinserts the entries by the hash bits stored in their slots."""
+        cdef size_t index, target, count = 2 * self.slot_count
         cdef Pages memory = Pages(count * sizeof(uint64_t))
         cdef uint64_t *slots = <uint64_t *>memory.address
         for index in range(self.slot_count):
             if self.slots[index]:
-                place = (self.slots[index] >> 32) * count >> 32
-                while slots[place]:
-                    place = (place + 1) & (count - 1)
-                slots[place] = self.slots[index]
+                target = (self.slots[index] >> 32) * count >> 32
+                while slots[target]:
+                    target = (target + 1) & (count - 1)
+                slots[target] = self.slots[index]
         self.slot_memory = memory
         self.slots = slots
         self.slot_count = count
@@ -224,13 +247,13 @@ cdef class KeyedTable:
 
 
 cdef class ValueCounts:
-    """What the records of a run are, by which merges are planned.
+    """Statistics of the records of a run, which are used to plan merges.
 
     Attributes:
-        deletions: how many hide the values of older runs.
-        expiring: how many are values without timers.
-        last_touched: the latest time of these.
-        tombstones: how many of these are tombstones.
+        deletions: the number of deletion records, which hide the values in older runs.
+        expiring: the number of values without timers, which can expire.
+        last_touched: the latest time at which an expiring value was touched.
+        tombstones: the number of expiring values that are tombstones.
     """
 
     cdef readonly size_t deletions
@@ -239,12 +262,12 @@ cdef class ValueCounts:
     cdef readonly int64_t last_touched
 
     def add_block(self, const uint8_t[::1] block not None):
-        """Counts some records."""
-        cdef const uint8_t *at = &block[0] if block.shape[0] else NULL
-        cdef const uint8_t *end = at + block.shape[0]
+        """Adds the records of a block to the statistics."""
+        cdef const uint8_t *cursor = &block[0] if block.shape[0] else NULL
+        cdef const uint8_t *end = cursor + block.shape[0]
         cdef Record record
-        while at < end:
-            at = read_record(at, end, &record)
+        while cursor < end:
+            cursor = read_record(cursor, end, &record)
             if record.value_size <= WORD:
                 self.deletions += 1
             elif not record.value[WORD]:
@@ -255,6 +278,7 @@ cdef class ValueCounts:
 
 
 cdef bint may_have(list runs, uint64_t hash) except -1:
+    """Returns whether any of the runs may contain a key with this hash, according to their Bloom filters."""
     cdef HashedRun run
     for run in runs:
         if run.may_have(hash):
@@ -263,34 +287,35 @@ cdef bint may_have(list runs, uint64_t hash) except -1:
 
 
 def newest_values(bytes records not None, int64_t expired, list older not None, int64_t tombstones_expired=INT64_MIN):
-    """Returns the first of the sorted records of each key, without what nobody needs any more.
+    """Compacts sorted records: returns the first (newest) record of each key, without expired and deleted keys.
 
     Args:
-        expired: a key that has no timers and was last touched up to this time counts as deleted.
-        older: the runs from which deletions must go on hiding their keys.
-        tombstones_expired: a tombstone also counts as deleted up to this time.
+        expired: a key without timers that was last touched at or before this time counts as deleted.
+        older: the older runs. If one of them may have a deleted key, a deletion record is kept to hide it.
+        tombstones_expired: a tombstone also counts as deleted if its time is at or before this time.
     """
-    cdef int64_t limit
-    cdef const uint8_t *at = records
-    cdef const uint8_t *end = at + len(records)
+    cdef int64_t expiry_time
+    cdef const uint8_t *cursor = records
+    cdef const uint8_t *end = cursor + len(records)
     cdef const uint8_t *start
     cdef Record record
-    cdef Record last = Record(at, 0, NULL, 0)
-    cdef bytes kept = PyBytes_FromStringAndSize(NULL, len(records))
-    cdef uint8_t *out = <uint8_t *>PyBytes_AS_STRING(kept)
-    while at < end:
-        start = at
-        at = read_record(at, end, &record)
+    cdef Record last = Record(cursor, 0, NULL, 0)
+    cdef bytes result = PyBytes_FromStringAndSize(NULL, len(records))
+    cdef uint8_t *out = <uint8_t *>PyBytes_AS_STRING(result)
+    while cursor < end:
+        start = cursor
+        cursor = read_record(cursor, end, &record)
         if not compare(record.key, record.key_size, last.key, last.key_size):
             continue
         last = record
-        limit = max(expired, tombstones_expired) if record.value_size == TOMBSTONE_BYTES else expired
-        if record.value_size > WORD and (record.value[WORD] or get_time(record.value) > limit):
-            memcpy(out, start, at - start)
-            out += at - start
+        expiry_time = max(expired, tombstones_expired) if record.value_size == TOMBSTONE_BYTES else expired
+        if record.value_size > WORD and (record.value[WORD] or get_time(record.value) > expiry_time):
+            memcpy(out, start, cursor - start)
+            out += cursor - start
         elif may_have(older, get_word(record.key)):
+            # Write a deletion record: the key with an empty value.
             memcpy(out, start, record.key + record.key_size - start)
             out += record.key + record.key_size - start
             out[0] = 0
             out += 1
-    return kept[:out - <uint8_t *>PyBytes_AS_STRING(kept)]
+    return result[:out - <uint8_t *>PyBytes_AS_STRING(result)]

@@ -1,5 +1,5 @@
 # cython: language_level=3
-"""Rows whose keys ascend, as those of windows that have closed. They can be searched, so they need no table."""
+"""Indexes rows that arrive in key order, such as those of closed windows, for binary search without a hash table."""
 from libc.string cimport memcmp
 
 from mrcore.kernels.base._c cimport int64_t, uint8_t, uint32_t, uint64_t
@@ -9,43 +9,43 @@ from mrcore.kernels.streaming cimport _c
 from mrcore.kernels.values._c cimport mr_ordered_put_int
 from mrcore.kernels.values.columns cimport Columns
 
-cdef struct place:  # of a row
-    uint64_t key  # where the bytes of its key end
-    uint64_t start  # where its text begins
-    int64_t end  # of its window
+cdef struct RowEntry:
+    uint64_t key  # the end offset of the row's key in `keys`
+    uint64_t start  # the start offset of the row's text
+    int64_t end  # the end time of the row's window
 
 
 cdef class OrderedRows:
-    """The keys of rows, the ends of their windows, and where the text of each row begins.
+    """A sorted index of rows, which stores each row's key, the end of its window and the offset of its text.
 
-    Keys are those of :func:`mrcore.kernels.values.columns.encode_key`, with a byte behind each string.
+    Keys are encoded as by :func:`mrcore.kernels.values.columns.encode_key`, with a terminator byte after each string.
 
     Args:
-        by: indices of the columns of a key.
-        end: index of the column with the end of the window.
-        together: if there are as many rows, those of another window do not join them.
+        by: the indices of the key columns.
+        end: the index of the column with the end of the window.
+        together: once the index has this many rows, it accepts no rows of a different window.
 
     Attributes:
-        stop: where the text of the last row ends.
-        least_end, end: the first end of a window, and the last one.
+        stop: the end offset of the last row's text.
+        least_end, end: the earliest and the latest end of a window.
     """
 
     cdef bytearray by
-    cdef uint32_t count, columns_least
-    cdef Scratch keys, places
+    cdef uint32_t count, columns_min
+    cdef Scratch keys, entries
     cdef size_t rows, together
     cdef readonly uint64_t stop
     cdef readonly int64_t least_end, end
 
     def __init__(self, by, uint32_t end, size_t together=1):
         cdef mr_rows_key *key
-        columns = [*by, end]  # the end is behind the key, so that no string is the last value
+        columns = [*by, end]  # with the window end encoded last, every string of the key gets a terminator
         self.count = len(columns)
-        self.columns_least = max(columns) + 1
+        self.columns_min = max(columns) + 1
         self.together = together
         self.by = bytearray(len(columns) * sizeof(mr_rows_key))
         self.keys = Scratch()
-        self.places = Scratch()
+        self.entries = Scratch()
         key = <mr_rows_key *><uint8_t *>self.by
         for index, column in enumerate(columns):
             key[index] = mr_rows_key(column, False, False)
@@ -55,29 +55,31 @@ cdef class OrderedRows:
 
     @property
     def held(self):
-        """Bytes of memory."""
-        return self.keys.room + self.places.room
+        """The allocated memory in bytes."""
+        return self.keys.room + self.entries.room
 
     def add(self, Columns columns not None, const uint64_t[::1] starts not None, size_t first=0):
-        """Adds the rows of a batch from one on, up to the first whose key is not behind the last, or that may not join.
+        """Adds the rows of a batch, starting at row ``first``, as long as their keys are strictly ascending.
+
+        It also stops at a row of a different window, if the index already has ``together`` rows.
 
         Args:
-            starts: where the text of each row begins, and where that of the last one ends.
+            starts: the start offset of each row's text, followed by the end offset of the last row.
 
         Returns:
-            The number of the first row that was not added.
+            The index of the first row that was not added.
         """
         cdef const mr_rows_key *by = <mr_rows_key *><uint8_t *>self.by
         cdef const _c.mr_column *ends
         cdef size_t row, size
-        cdef size_t before = 0
-        cdef size_t before_size = 0
+        cdef size_t previous_start = 0
+        cdef size_t previous_size = 0
         cdef size_t end_size
         cdef int64_t end
-        cdef uint8_t number[9]
+        cdef uint8_t encoded_end[9]
         cdef uint8_t *key
         cdef int order
-        if columns.count < self.columns_least or <size_t>starts.shape[0] <= columns.rows:
+        if columns.count < self.columns_min or <size_t>starts.shape[0] <= columns.rows:
             raise IndexError(f"{columns.count} columns, {starts.shape[0]} offsets of {columns.rows} rows")
         ends = &columns.column[by[self.count - 1].column]
         if ends.nulls or first >= columns.rows:
@@ -87,55 +89,56 @@ cdef class OrderedRows:
             self.least_end = end
             self.end = end
         else:
-            before = self.begin_of(self.rows - 1)
-            before_size = self.size_of(self.rows - 1)
-            end = (<place *>self.places.bytes)[self.rows - 1].end
-        end_size = mr_ordered_put_int(number, end) - number
-        self.places.reserve((columns.rows - first) * sizeof(place))
+            previous_start = self.key_start(self.rows - 1)
+            previous_size = self.key_size(self.rows - 1)
+            end = (<RowEntry *>self.entries.bytes)[self.rows - 1].end
+        end_size = mr_ordered_put_int(encoded_end, end) - encoded_end
+        self.entries.reserve((columns.rows - first) * sizeof(RowEntry))
         for row in range(first, columns.rows):
             if <int64_t>ends.numbers[row] != end:
                 if self.rows >= self.together:
                     return row
                 end = <int64_t>ends.numbers[row]
-                end_size = mr_ordered_put_int(number, end) - number
+                end_size = mr_ordered_put_int(encoded_end, end) - encoded_end
             self.keys.reserve(mr_rows_key_room(by, self.count, columns.column, row))
             key = self.keys.bytes + self.keys.used
+            # Encode the key columns and the window end, then cut the window end off.
             size = mr_rows_put_key(by, self.count, columns.column, row, key) - key - end_size
             if self.rows:
-                order = memcmp(self.keys.bytes + before, key, min(before_size, size))
-                if order > 0 or (order == 0 and before_size >= size):
+                order = memcmp(self.keys.bytes + previous_start, key, min(previous_size, size))
+                if order > 0 or (order == 0 and previous_size >= size):
                     return row
-            before = self.keys.used
-            before_size = size
+            previous_start = self.keys.used
+            previous_size = size
             self.keys.used += size
-            (<place *>self.places.bytes)[self.rows] = place(self.keys.used, starts[row], end)
-            self.places.used += sizeof(place)
+            (<RowEntry *>self.entries.bytes)[self.rows] = RowEntry(self.keys.used, starts[row], end)
+            self.entries.used += sizeof(RowEntry)
             self.rows += 1
             self.stop = starts[row + 1]
             self.least_end = min(self.least_end, end)
             self.end = max(self.end, end)
         return columns.rows
 
-    cdef size_t begin_of(self, size_t row) noexcept:
-        return (<place *>self.places.bytes)[row - 1].key if row else 0
+    cdef size_t key_start(self, size_t row) noexcept:
+        return (<RowEntry *>self.entries.bytes)[row - 1].key if row else 0
 
-    cdef size_t size_of(self, size_t row) noexcept:
-        return (<place *>self.places.bytes)[row].key - self.begin_of(row)
+    cdef size_t key_size(self, size_t row) noexcept:
+        return (<RowEntry *>self.entries.bytes)[row].key - self.key_start(row)
 
     def find(self, const uint8_t[::1] key not None):
-        """Returns how many rows have keys before this one."""
-        cdef uint8_t nothing = 0
-        cdef const uint8_t *wanted = &key[0] if key.shape[0] else &nothing  # memcmp() must not get NULL
+        """Returns the number of rows whose key is less than ``key``."""
+        cdef uint8_t placeholder = 0
+        cdef const uint8_t *target = &key[0] if key.shape[0] else &placeholder  # memcmp() must not get NULL
         cdef size_t low = 0
         cdef size_t high = self.rows
         cdef size_t middle, size
-        cdef size_t least = key.shape[0]
+        cdef size_t target_size = key.shape[0]
         cdef int order
         while low < high:
             middle = (low + high) // 2
-            size = self.size_of(middle)
-            order = memcmp(self.keys.bytes + self.begin_of(middle), wanted, min(size, least))
-            if order < 0 or (order == 0 and size < least):
+            size = self.key_size(middle)
+            order = memcmp(self.keys.bytes + self.key_start(middle), target, min(size, target_size))
+            if order < 0 or (order == 0 and size < target_size):
                 low = middle + 1
             else:
                 high = middle
@@ -144,20 +147,20 @@ cdef class OrderedRows:
     def key(self, size_t row):
         """Returns the key of a row."""
         if row >= self.rows:
-            raise IndexError(f"row {row} of {self.rows}")
-        return (<const char *>self.keys.bytes + self.begin_of(row))[: self.size_of(row)]
+            raise IndexError(f"row {row} of {self.rows} is out of range")
+        return (<const char *>self.keys.bytes + self.key_start(row))[: self.key_size(row)]
 
     def end_of(self, size_t row):
         """Returns the end of the window of a row."""
         if row >= self.rows:
-            raise IndexError(f"row {row} of {self.rows}")
-        return (<place *>self.places.bytes)[row].end
+            raise IndexError(f"row {row} of {self.rows} is out of range")
+        return (<RowEntry *>self.entries.bytes)[row].end
 
     def span(self, size_t row):
-        """Returns where the text of a row begins, and where it ends."""
+        """Returns the start and end offsets of a row's text."""
         if row >= self.rows:
-            raise IndexError(f"row {row} of {self.rows}")
+            raise IndexError(f"row {row} of {self.rows} is out of range")
         return (
-            (<place *>self.places.bytes)[row].start,
-            (<place *>self.places.bytes)[row + 1].start if row + 1 < self.rows else self.stop,
+            (<RowEntry *>self.entries.bytes)[row].start,
+            (<RowEntry *>self.entries.bytes)[row + 1].start if row + 1 < self.rows else self.stop,
         )

@@ -2,7 +2,8 @@
 """Encodes the sort keys of an epoch's rows, and interleaves the rows of its parts.
 
 The keys of a part are a sorted run of bytes records (``csrc/shuffle/mr_record.h``), one for each row. The value of a
-record is one byte, the number of the part. A merge of these runs therefore says from which part each row comes.
+record is one byte, the number of the part. Merging these runs therefore gives the order in which to take rows from the
+parts.
 """
 cimport cython
 from libc.string cimport memchr, memcpy
@@ -17,46 +18,47 @@ from mrcore.kernels.streaming.sorted_records cimport VARINT_MAX, Record, compare
 from mrcore.kernels.values.columns cimport Columns
 
 cdef enum:
-    PIECE_BYTES = 64 << 10  # which stays in the cache until the sink has read it
+    PIECE_BYTES = 64 << 10  # size of an output piece, which stays in the CPU cache until the sink has read it
 
 
 def column_keys(list by not None, Py_ssize_t descending, Columns batch not None):
-    """Returns a key for each row that sorts as some of its columns do (``csrc/values/mr_ordered.h``).
+    """Returns a normalized key of the columns ``by`` for each row of a batch (``csrc/values/mr_ordered.h``).
 
     Args:
-        by: indices of the columns.
-        descending: the position in ``by`` of a column that sorts in reverse; -1: none does. Its values must be no
-            prefixes of each other, and the column before it no text.
+        by: the indices of the sort columns.
+        descending: the position in ``by`` of a column that sorts in reverse, or -1 for none. None of its values may be
+            a prefix of another, and the column before it must not be text.
     """
     cdef uint32_t count = len(by)
     cdef Scratch memory = Scratch()
     cdef mr_rows_key *columns = <mr_rows_key *>room_for(memory, count * sizeof(mr_rows_key))
     cdef Scratch key = Scratch()
     cdef list keys = []
-    cdef uint8_t *at
+    cdef uint8_t *descending_start
     cdef uint8_t *end
     cdef size_t index, row
     for index in range(count):
         columns[index] = mr_rows_key(range(batch.count)[by[index]], False, False)
     if descending >= <Py_ssize_t>count:
-        raise IndexError(f"column {descending} of {count}")
+        raise IndexError(f"the descending column {descending} of {count} sort columns is out of range")
     for row in range(batch.rows):
         end = room_for(key, mr_rows_key_room(columns, count, batch.column, row))
         if descending >= 0:
-            at = mr_rows_put_key(columns, descending, batch.column, row, end)
+            # Encode the key without and with the descending column to find that column's bytes, and invert them.
+            descending_start = mr_rows_put_key(columns, descending, batch.column, row, end)
             end = mr_rows_put_key(columns, descending + 1, batch.column, row, end)
-            for index in range(<size_t>(end - at)):
-                at[index] = ~at[index]
+            for index in range(<size_t>(end - descending_start)):
+                descending_start[index] = ~descending_start[index]
         end = mr_rows_put_key(columns + descending + 1, count - descending - 1, batch.column, row, end)
         keys.append((<char *>key.bytes)[:end - key.bytes])
     return keys
 
 
 def key_records(list keys not None, uint8_t part, bytes greatest not None):
-    """Returns the records of some keys, and the greatest key so far, given that before them.
+    """Encodes keys as records whose value is ``part``. Returns the records, and the updated ``greatest`` key.
 
-    A key that is less than an earlier one is replaced by that, so its row stays behind. This only happens among events
-    that tie, which the state of an earlier release may have.
+    A key that is less than an earlier key is replaced by that key, so that its row keeps its position. This happens
+    only among tied events, which state from an earlier release may contain.
     """
     cdef Scratch records = Scratch()
     cdef uint8_t *out = room_for(records, 0)
@@ -74,16 +76,16 @@ def key_records(list keys not None, uint8_t part, bytes greatest not None):
 
 
 def parts_of(const uint8_t[::1] records not None):
-    """Returns the part of each record, as bytes."""
-    cdef const uint8_t *at = &records[0] if records.shape[0] else NULL
-    cdef const uint8_t *end = at + records.shape[0]
+    """Returns the part numbers of records from :func:`key_records`, one byte per record."""
+    cdef const uint8_t *cursor = &records[0] if records.shape[0] else NULL
+    cdef const uint8_t *end = cursor + records.shape[0]
     cdef Scratch memory = Scratch()
     cdef uint8_t *parts = room_for(memory, records.shape[0])
     cdef size_t count = 0
     cdef Record record
-    while at < end:
-        at = mr_record_decode_bytes(at, end, &record.key, &record.key_size, &record.value, &record.value_size)
-        if at == NULL or record.value_size != 1:
+    while cursor < end:
+        cursor = mr_record_decode_bytes(cursor, end, &record.key, &record.key_size, &record.value, &record.value_size)
+        if cursor == NULL or record.value_size != 1:
             raise CorruptionError("a sort key of staged rows does not parse")
         parts[count] = record.value[0]
         count += 1
@@ -92,34 +94,35 @@ def parts_of(const uint8_t[::1] records not None):
 
 @cython.final
 cdef class PartText:
-    """The unread text of a part."""
+    """Reads the text of one part row by row."""
 
     cdef object pieces
     cdef bytes piece
-    cdef const uint8_t *at
+    cdef const uint8_t *position
     cdef const uint8_t *end
 
     def __init__(self, pieces):
         self.pieces = iter(pieces)
 
     cdef int copy_row(self, Scratch out, bint is_csv) except -1:
+        """Appends the next row, including its LF, to ``out``. In CSV, an LF inside quotes does not end the row."""
         cdef const uint8_t *line_feed = NULL
         cdef bint is_quoted = False
         cdef size_t index, size
         while line_feed == NULL or is_quoted:
-            if self.at == self.end:
+            if self.position == self.end:
                 self.piece = next(self.pieces, b"")
                 if not self.piece:
                     raise CorruptionError("a staged file has fewer rows than sort keys")
-                self.at = self.piece
-                self.end = self.at + len(self.piece)
-            line_feed = <const uint8_t *>memchr(self.at, c"\n", self.end - self.at)
-            size = (self.end if line_feed == NULL else line_feed + 1) - self.at
-            if is_csv and memchr(self.at, c'"', size) != NULL:
+                self.position = self.piece
+                self.end = self.position + len(self.piece)
+            line_feed = <const uint8_t *>memchr(self.position, c"\n", self.end - self.position)
+            size = (self.end if line_feed == NULL else line_feed + 1) - self.position
+            if is_csv and memchr(self.position, c'"', size) != NULL:
                 for index in range(size):
-                    is_quoted ^= self.at[index] == c'"'
-            out.put(self.at, size)
-            self.at += size
+                    is_quoted ^= self.position[index] == c'"'
+            out.put(self.position, size)
+            self.position += size
         return 0
 
 
@@ -127,9 +130,9 @@ def interleave_rows(dict pieces not None, order, *, bint is_csv):
     """Yields the rows of several texts as one text, in pieces of whole rows.
 
     Args:
-        pieces: for the number of each part, its text in pieces, which may end within a row and are not empty.
-        order: yields results of :func:`parts_of`.
-        is_csv: a line feed within quotes ends no row.
+        pieces: maps each part number to the part's text, in non-empty pieces that may end in the middle of a row.
+        order: an iterable of results of :func:`parts_of`, which give the part of each output row.
+        is_csv: whether a line feed inside quotes belongs to a value instead of ending the row.
     """
     cdef list texts = [PartText(pieces.get(number, ())) for number in range(256)]
     cdef Scratch out = Scratch()

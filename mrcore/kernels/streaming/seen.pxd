@@ -26,7 +26,7 @@ cdef class SeenIds:
     cdef int64_t past
     cdef public uint64_t late, repeated
     cdef public list full
-    cdef int make_room(self, uint64_t more) except -1
+    cdef int make_room(self, uint64_t extra_ids) except -1
     cdef int put_away(self) except -1
     cdef int fetch(self, const _c.mr_seen_id *ids, size_t rows) except -1
     cdef int keep(self, const _c.mr_seen_id *ids, size_t count) except -1
