@@ -148,11 +148,13 @@ cdef class KeyCache:
         It prefetches the slot for ``hash``, the ``Key`` for an earlier hash, and the objects that belong to the ``Key``
         for a still earlier hash.
         """
-        cdef PyObject *key = self.slots[self.first_slot(self.upcoming[(self.prefetch_count - LOOKAHEAD // 3) % LOOKAHEAD])].key
+        cdef uint64_t earlier_hash = self.upcoming[(self.prefetch_count - LOOKAHEAD // 3) % LOOKAHEAD]
+        cdef PyObject *key = self.slots[self.first_slot(earlier_hash)].key
         _c.mr_bytes_prefetch(&self.slots[self.first_slot(hash)])
         _c.mr_bytes_prefetch(key)
         _c.mr_bytes_prefetch(<char *>key + CACHE_LINE if key != NULL else NULL)
-        key = self.slots[self.first_slot(self.upcoming[(self.prefetch_count - 2 * LOOKAHEAD // 3) % LOOKAHEAD])].key
+        earlier_hash = self.upcoming[(self.prefetch_count - 2 * LOOKAHEAD // 3) % LOOKAHEAD]
+        key = self.slots[self.first_slot(earlier_hash)].key
         if key != NULL:
             _c.mr_bytes_prefetch(<PyObject *>(<Key>key).encoded)
             _c.mr_bytes_prefetch(<PyObject *>(<Key>key).key)
@@ -693,8 +695,9 @@ cdef class KeyedCalls:
             name = mr_varint_get(cursor + WORD + 1, end, &size) if end - cursor > WORD + 1 else NULL
             if name == NULL or size > <uint64_t>(end - name):
                 raise CorruptionError("the timers of a key do not parse")
-            key.set_timer((<const char *>name)[:size].decode("utf-8", "surrogatepass"), get_time(cursor),
-                          cursor[WORD] != 0)
+            key.set_timer(
+                (<const char *>name)[:size].decode("utf-8", "surrogatepass"), get_time(cursor), cursor[WORD] != 0
+            )
             cursor = name + size
         if value_end(cursor, end) != end:
             raise CorruptionError("the state of a key does not parse")

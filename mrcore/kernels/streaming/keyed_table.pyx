@@ -134,8 +134,8 @@ cdef class KeyedTable:
 
     cdef size_t free_memory(self) noexcept:
         """Returns the unused bytes of the memory budget."""
-        return self.memory - min(self.memory,
-                                 self.used + self.slot_count * sizeof(uint64_t) + self.count * KEY_OVERHEAD)
+        cdef size_t used_bytes = self.used + self.slot_count * sizeof(uint64_t) + self.count * KEY_OVERHEAD
+        return self.memory - min(self.memory, used_bytes)
 
     cdef void prefetch(self, uint64_t hash) noexcept:
         _c.mr_bytes_prefetch(&self.slots[(hash >> 32) * self.slot_count >> 32])
@@ -159,8 +159,10 @@ cdef class KeyedTable:
                 continue
             run_key = room_for(self.wanted, WORD + size)
             memcpy(put_word(run_key, hash), key, size)
-            if run.seek(run_key, WORD + size, &record) and not compare(record.key, record.key_size, run_key,
-                                                                       WORD + size):
+            if (
+                run.seek(run_key, WORD + size, &record)
+                and not compare(record.key, record.key_size, run_key, WORD + size)
+            ):
                 if 0 < record.value_size <= WORD:
                     raise CorruptionError("the state of a key does not parse")
                 value[0] = mr_string(record.value, record.value_size)
@@ -203,8 +205,11 @@ cdef class KeyedTable:
             elif 4 * (self.count + 1) > 3 * slot_count:
                 slot_count *= 3  # while the table doubles, the old and the new slots both take memory
             capacity = (capacity + ALIGNMENT - 1) // ALIGNMENT * ALIGNMENT
-            if (self.used + sizeof(EntryHeader) + capacity + slot_count * sizeof(uint64_t) + (self.count + 1) * KEY_OVERHEAD
-                    > self.memory or capacity > 0xFFFFFFFFu):
+            if (
+                self.used + sizeof(EntryHeader) + capacity + slot_count * sizeof(uint64_t)
+                + (self.count + 1) * KEY_OVERHEAD > self.memory
+                or capacity > 0xFFFFFFFFu
+            ):
                 return False
             if slot_count != self.slot_count:
                 self.grow()

@@ -80,7 +80,10 @@ cdef class OrderedRows:
         cdef uint8_t *key
         cdef int order
         if columns.count < self.columns_min or <size_t>starts.shape[0] <= columns.rows:
-            raise IndexError(f"{columns.count} columns, {starts.shape[0]} offsets of {columns.rows} rows")
+            raise IndexError(
+                f"expected at least {self.columns_min} columns and more offsets than rows, got {columns.count} "
+                f"columns and {starts.shape[0]} offsets for {columns.rows} rows"
+            )
         ends = &columns.column[by[self.count - 1].column]
         if ends.nulls or first >= columns.rows:
             return first
