@@ -1,7 +1,7 @@
-"""Finds sessions without an order of rows (``csrc/streaming/mr_sessions.h``).
+"""Computes session windows from unordered rows (``csrc/streaming/mr_sessions.h``).
 
-Map tasks group rows into pieces of sessions, by the columns that :class:`Pieces` adds, and a :class:`SessionWriter`
-makes sessions of the merged pieces. A stream does the same again and again with :class:`KeptSessions`.
+Map tasks group rows into partial sessions (*pieces*) by the columns that :class:`Pieces` adds. A :class:`SessionWriter`
+then assembles sessions from the merged pieces. A stream makes repeated passes with :class:`KeptSessions`.
 """
 from mrcore.errors import CorruptionError
 from mrcore.kernels.aggregates._c cimport mr_state, mr_state_kind, mr_states
@@ -15,34 +15,35 @@ from mrcore.kernels.streaming cimport _c
 from mrcore.kernels.values.columns cimport Columns
 from mrcore.kernels.values.value import TYPES
 
-# States of the rows of a stream that may change: kind, and replaced windows.
+# Two extra aggregate states for stream results that may be updated: the pane's name, and the superseded windows.
 PANES = (("min", "string"), ("min", "json"))
-ADDED = ("cell", "doubt", "turn", "within", "number")  # the columns that rows get, see csrc/streaming/mr_pieces.h
+ADDED = ("cell", "doubt", "turn", "within", "number")  # the columns that Pieces adds; see csrc/streaming/mr_pieces.h
 
 cdef int64_t TIME_MIN = _c.MR_TIME_NONE
 cdef int64_t TIME_MAX = 0x7FFFFFFFFFFFFFFF
 
 cdef enum:
-    TASK_BITS = 40  # a task has fewer rows than 2^40
-    SAMPLE = 8192
+    TASK_BITS = 40  # low bits of a sequence number, for the row's index; a task has fewer than 2^40 rows
+    # Number of session keys that are sampled to choose the key ranges of the sort buffer.
+    SAMPLE_KEYS = 8192
 
 
 cdef class Pieces:
-    """Adds the columns :data:`ADDED` to rows, as ints behind the others.
+    """Appends the int columns :data:`ADDED` to rows. Grouping by them produces partial sessions.
 
     Args:
-        types: of the columns of a batch.
-        times: indices of the two that a :class:`mrcore.kernels.streaming.windows.Clock` has added.
-        kept: indices of those that stay.
-        gap, grace: microseconds; see :mod:`mrcore.windowing.sessions`.
+        types: the column types of a batch.
+        times: the indices of the time and watermark columns from a :class:`mrcore.kernels.streaming.windows.Clock`.
+        kept: the indices of the input columns to pass through.
+        gap, grace: the session gap and the allowed lateness in microseconds; see :mod:`mrcore.windowing.sessions`.
 
     Attributes:
-        due: the least watermark at which the session of a row so far may close.
+        due: the lowest watermark at which the session of any row seen so far may close.
     """
 
-    cdef Columns made, results
+    cdef Columns storage, results
     cdef tuple types
-    cdef list others
+    cdef list kept_columns
     cdef uint32_t time, watermark
     cdef int64_t gap, grace
     cdef uint64_t number
@@ -50,45 +51,49 @@ cdef class Pieces:
 
     def __init__(self, types, times, kept, int64_t gap, int64_t grace=0):
         self.types = tuple(types)
-        self.others = list(kept)
+        self.kept_columns = list(kept)
         self.gap = gap
         self.grace = grace
         self.due = TIME_MAX
         self.time, self.watermark = times
-        if [self.types[at] for at in times] != ["int", "int"] or gap < 1 or grace < 0:
+        if [self.types[index] for index in times] != ["int", "int"] or gap < 1 or grace < 0:
             raise ValueError(f"sessions with a gap of {gap} for columns of {self.types}")
-        made = (*[self.types[at] for at in self.others], *["int"] * len(ADDED))
-        self.made = Columns(made)
-        self.results = Columns(made)
+        output_types = (*[self.types[index] for index in self.kept_columns], *["int"] * len(ADDED))
+        self.storage = Columns(output_types)
+        self.results = Columns(output_types)
 
     def begin(self, uint64_t task, uint64_t row=0):
-        """Begins a task, or goes on with a row of it. Numbers of tasks ascend as their input does."""
+        """Starts numbering the rows of a task at ``row``. Task numbers must ascend in input order."""
         self.number = (task << TASK_BITS) + row
 
     def run(self, Columns columns not None):
-        """Returns the rows of a batch, which are valid until the next one."""
-        cdef size_t index, column, count = len(self.others)
-        cdef _c.mr_column *added = &self.made.column[count]
-        cdef _c.mr_piece_columns into = _c.mr_piece_columns(
-            added[0].numbers, added[1].numbers, added[2].numbers, added[3].numbers, added[4].numbers
+        """Returns the kept columns of a batch, followed by :data:`ADDED`. The result is valid until the next call."""
+        cdef size_t index, column, count = len(self.kept_columns)
+        cdef _c.mr_column *added_columns = &self.storage.column[count]
+        cdef _c.mr_piece_columns outputs = _c.mr_piece_columns(
+            added_columns[0].numbers, added_columns[1].numbers, added_columns[2].numbers, added_columns[3].numbers,
+            added_columns[4].numbers
         )
         if columns.types != self.types:
             raise ValueError(f"columns of {columns.types}, not of {self.types}")
         with nogil:
             _c.mr_pieces_find(self.gap, self.grace, columns.column[self.time].numbers,
-                              columns.column[self.watermark].numbers, self.number, columns.rows, &into)
-        self.note_due(columns)
+                              columns.column[self.watermark].numbers, self.number, columns.rows, &outputs)
+        self.update_due(columns)
         self.number += columns.rows
-        for index, column in enumerate(self.others):
+        for index, column in enumerate(self.kept_columns):
             self.results.column[index] = columns.column[column]
         for index in range(len(ADDED)):
-            self.results.column[count + index] = added[index]
+            self.results.column[count + index] = added_columns[index]
         self.results.rows = columns.rows
-        self.results.owner = (self.made, columns)
+        self.results.owner = (self.storage, columns)
         return self.results
 
-    cdef void note_due(self, Columns columns) noexcept:
-        """Notes when the sessions of a batch may close. The turn of a late row comes later."""
+    cdef void update_due(self, Columns columns) noexcept:
+        """Lowers ``due`` to the earliest watermark at which a session of this batch may close.
+
+        A late row is due just after the watermark that preceded it.
+        """
         cdef const int64_t *time = <const int64_t *>columns.column[self.time].numbers
         cdef const int64_t *watermark = <const int64_t *>columns.column[self.watermark].numbers
         cdef int64_t end, due = TIME_MAX
@@ -100,15 +105,15 @@ cdef class Pieces:
 
 
 cdef class SessionWriter:
-    """Makes sessions of merged pieces, and adds them to a sort buffer: their keys with the states of aggregates.
+    """Assembles sessions from merged partial sessions, and adds their keys and aggregate states to a sort buffer.
 
     Args:
-        by_count: number of columns in the key of a group.
-        states: what a piece has. Behind the number of rows, the first two are the least and the greatest time in its
-            cell. Sessions have the others.
-        gap: microseconds.
-        bytes_max: most bytes that one key may need for the session at work, and for rows whose session is not decided.
-        apart: as of :class:`mrcore.kernels.groupby.grouping.GroupTable`, for the groups of sessions.
+        by_count: the number of columns in the group key.
+        states: the aggregate states of a partial session. The two after the row count are its minimum and maximum time
+            within its time bucket. The emitted sessions have all states except these two.
+        gap: the session gap in microseconds.
+        bytes_max: the memory limit for one key's current session and its rows that are not yet assigned to a session.
+        apart: as for :class:`mrcore.kernels.groupby.grouping.GroupTable`, applied to the emitted sessions.
     """
 
     cdef _c.mr_session_writer writer
@@ -117,11 +122,14 @@ cdef class SessionWriter:
     cdef Scratch key, out, held, bytes, open, values, text, windows
     cdef Pages memory, sample
     cdef SortBuffer kept
-    cdef size_t bytes_max, at
+    cdef size_t bytes_max, block_offset
 
     def __init__(self, uint32_t by_count, States states not None, int64_t gap, size_t bytes_max, *, bint apart=False):
         if [kind for kind, *_ in states.kinds[1:3]] != ["min", "max"] or gap < 1:
-            raise ValueError(f"pieces of sessions with a gap of {gap} and states {states.kinds[:3]}")
+            raise ValueError(
+                "partial sessions need a gap of at least 1, and 'min' and 'max' states after the row count, got a "
+                f"gap of {gap} and states {states.kinds[:3]}"
+            )
         self.states = states
         self.bytes_max = bytes_max
         self.writer.by_count = by_count
@@ -133,13 +141,16 @@ cdef class SessionWriter:
         self.key, self.out, self.held, self.bytes, self.open, self.values = [Scratch() for _ in range(6)]
         self.text = Scratch()
         self.windows = Scratch()
-        self.sample = Pages(SAMPLE * sizeof(uint64_t))
+        self.sample = Pages(SAMPLE_KEYS * sizeof(uint64_t))
         self.writer.sample = <uint64_t *>self.sample.address
-        self.writer.sample_room = SAMPLE
-        self.show()
+        self.writer.sample_room = SAMPLE_KEYS
+        self.select_output_states()
 
-    cdef int show(self) except -1:
-        """Chooses the states that sessions have. A first value needs no place any more."""
+    cdef int select_output_states(self) except -1:
+        """Selects the aggregate states of emitted sessions: all except the minimum and maximum time.
+
+        The states ``first`` and ``last`` no longer need the position of their row.
+        """
         cdef mr_state *state
         cdef size_t index, count = 0
         self.memory = Pages((self.states.states.count + 2) * sizeof(mr_state))
@@ -169,8 +180,8 @@ cdef class SessionWriter:
 
     @property
     def sampled(self):
-        """Whether there were so many sessions that their keys are a sample of all."""
-        return self.writer.sampled == SAMPLE
+        """Whether the sample of session keys for :meth:`choose_ranges` is complete."""
+        return self.writer.sampled == SAMPLE_KEYS
 
     @property
     def memory_bytes(self):
@@ -179,7 +190,7 @@ cdef class SessionWriter:
                 + self.text.room + self.windows.room)
 
     def choose_ranges(self, SortBuffer buffer not None, uint64_t records):
-        """Chooses the key ranges of an empty sort buffer by the keys of the first sessions, for about ``records``."""
+        """Chooses an empty sort buffer's key ranges from the first sessions' keys, for about ``records`` records."""
         cdef uint64_t *words = buffer.sampled()
         cdef size_t index
         for index in range(self.writer.sampled):
@@ -187,7 +198,9 @@ cdef class SessionWriter:
         buffer.set_ranges(self.writer.sampled, records)
 
     def read(self, const uint8_t[::1] block not None, SortBuffer buffer not None):
-        """Reads a block of merged pieces. Returns False if the buffer is full: clear it and repeat the call.
+        """Reads a block of merged partial sessions, and adds the completed sessions to ``buffer``.
+
+        Returns False if the buffer is full. The caller must then spill and clear it, and repeat the call.
 
         Raises:
             CorruptionError: a record does not parse.
@@ -198,46 +211,50 @@ cdef class SessionWriter:
         while True:
             with nogil:
                 status = _c.mr_session_writer_read(
-                    &self.writer, &block[0] if size else NULL, size, &self.at, &buffer.radix
+                    &self.writer, &block[0] if size else NULL, size, &self.block_offset, &buffer.radix
                 )
-            if self.is_done(status, buffer):
-                self.at = 0
+            if self.handle_status(status, buffer):
+                self.block_offset = 0
                 return True
             if self.writer.want_chunks:
                 return False
 
     def finish(self, SortBuffer buffer not None):
-        """Adds the last sessions, when all blocks were read. Results and errors are those of :meth:`read`."""
+        """Adds the remaining sessions after the last block. Returns and raises as :meth:`read` does."""
         cdef _c.mr_status status
         while True:
             with nogil:
                 status = _c.mr_session_writer_finish(&self.writer, &buffer.radix)
-            if self.is_done(status, buffer):
+            if self.handle_status(status, buffer):
                 return True
             if self.writer.want_chunks:
                 return False
 
-    cdef bint is_done(self, _c.mr_status status, SortBuffer buffer) except -1:
-        """Gives the writer the memory that it wants."""
+    cdef bint handle_status(self, _c.mr_status status, SortBuffer buffer) except -1:
+        """Returns True for MR_OK.
+
+        For MR_NEED_ROOM, grows the C writer's buffers and returns False. Otherwise raises.
+        """
         if status == _c.MR_OK:
             return True
         if status != _c.MR_NEED_ROOM:
-            raise CorruptionError("a piece of a session does not parse")
-        cdef SortBuffer full = self.kept if self.writer.kept_is_full else buffer
-        if self.writer.want_chunks > full.radix.chunks:
+            raise CorruptionError("corrupt intermediate data: a partial session does not parse")
+        cdef SortBuffer full_buffer = self.kept if self.writer.kept_is_full else buffer
+        if self.writer.want_chunks > full_buffer.radix.chunks:
             raise MemoryError(f"a session needs {<uint64_t>self.writer.want_chunks * MR_RADIX_CHUNK} bytes of a sort "
-                              f"buffer of {full.pool_bytes}")
+                              f"buffer of {full_buffer.pool_bytes}")
         self.grow()
         return False
 
     cdef int grow(self) except -1:
+        """Grows the buffers to the sizes that the C writer requests. Raises MemoryError beyond ``bytes_max``."""
         cdef _c.mr_sessions *sessions = &self.writer.sessions
-        wanted = max(self.writer.want_key + self.writer.want_out + sessions.want_held * sizeof(_c.mr_session),
+        needed = max(self.writer.want_key + self.writer.want_out + sessions.want_held * sizeof(_c.mr_session),
                      self.writer.want_text + sessions.want_shown * sizeof(_c.mr_shown),
                      sessions.want_bytes, sessions.want_open, sessions.want_values)
-        if self.memory_bytes + wanted > self.bytes_max:
-            what = "the values of a session" if sessions.want_values else "rows far behind others of their files"
-            raise MemoryError(f"a key needs more than {self.bytes_max:,} bytes for {what}")
+        if self.memory_bytes + needed > self.bytes_max:
+            purpose = "the values of a session" if sessions.want_values else "rows far behind others of their files"
+            raise MemoryError(f"a key needs more than {self.bytes_max:,} bytes for {purpose}")
         self.key.reserve(self.writer.want_key)
         self.out.reserve(self.writer.want_out)
         self.held.reserve(sessions.want_held * sizeof(_c.mr_session))
@@ -246,6 +263,7 @@ cdef class SessionWriter:
         self.values.reserve(sessions.want_values)
         self.text.reserve(self.writer.want_text)
         self.windows.reserve(sessions.want_shown * sizeof(_c.mr_shown))
+        # The buffers may have moved, so update all pointers and capacities.
         self.writer.text_room = self.text.room
         self.writer.text = self.text.bytes
         sessions.shown = <_c.mr_shown *>self.windows.bytes
@@ -266,16 +284,16 @@ cdef class SessionWriter:
 
 
 cdef class KeptSessions(SessionWriter):
-    """The same for a stream, which looks at its sessions again and again.
+    """A session writer for streams, which make repeated passes over their sessions.
 
-    Sessions that may still change become pieces again, which belong to the pieces of the next look.
+    Sessions that may still change are retained: they are written back as partial sessions for the next pass.
 
     Args:
-        kept: a sort buffer that takes these pieces. If :meth:`read` or :meth:`finish` returns False, and
-            :attr:`is_kept_full`, it is the full one.
-        grace: microseconds for which late rows change a session that is closed.
-        panes: rows say of which kind they are, and whose place they take. Their keys then have a kind behind the end of
-            the session, and two more states, of :data:`PANES`.
+        kept: the sort buffer for retained sessions. If :meth:`read` or :meth:`finish` returns False,
+            :attr:`is_kept_full` shows whether this is the buffer that is full.
+        grace: for how many microseconds late rows may still update a closed session.
+        panes: whether output rows include their pane (early, on time or late) and the windows that they supersede. The
+            key then has the pane after the session's end, and the two states of :data:`PANES` are added.
     """
 
     def __init__(self, uint32_t by_count, States states not None, int64_t gap, size_t bytes_max,
@@ -287,15 +305,16 @@ cdef class KeptSessions(SessionWriter):
         self.writer.kept = &kept.radix
         self.writer.sessions.grace = grace
 
-    cdef int show(self) except -1:
+    cdef int select_output_states(self) except -1:
+        """Selects the aggregate states of emitted sessions, adding those of :data:`PANES` if panes are enabled."""
         cdef mr_state *state
         cdef size_t index
         cdef int kind, type
-        SessionWriter.show(self)
-        if self.writer.panes:  # the texts take the words of the times of a piece
-            for index, (name, text) in enumerate(PANES):
-                kind = KINDS.index(name)
-                type = TYPES.index(text)
+        SessionWriter.select_output_states(self)
+        if self.writer.panes:  # the two strings reuse the storage of the minimum and maximum time
+            for index, (kind_name, type_name) in enumerate(PANES):
+                kind = KINDS.index(kind_name)
+                type = TYPES.index(type_name)
                 state = &self.shown.state[self.shown.count]
                 state[0] = self.states.states.state[_c.MR_PIECES_TIMES + index]
                 state.kind = <mr_state_kind>kind
@@ -305,23 +324,23 @@ cdef class KeptSessions(SessionWriter):
 
     @property
     def due(self):
-        """The least watermark at which a session that is kept gives a row; 2**63 - 1: there is none."""
+        """The lowest watermark at which a retained session emits a row, or 2**63 - 1 if there is none."""
         return self.writer.due
 
     @property
     def is_kept_full(self):
-        """Whether it is the buffer for pieces that is full."""
+        """Whether the sort buffer that became full is the one for retained sessions."""
         return self.writer.kept_is_full
 
     def look(self, int64_t before, int64_t border, *, bint early=False, bint prompt=False):
-        """Begins to look at all sessions.
+        """Begins a pass over all sessions.
 
         Args:
-            before: the border of the last look.
-            border: all rows have come whose partitions had a watermark below this time, less one microsecond, before
-                them. Sessions that end here or before are closed.
-            early: open sessions that have changed give rows, too.
-            prompt: so have the rows whose partitions were just there.
+            before: the ``border`` of the previous pass.
+            border: sessions that end at or before this time are closed. Every row whose preceding watermark in its
+                partition is less than ``border - 1`` (in microseconds) must have arrived.
+            early: whether to also emit open sessions that have changed.
+            prompt: whether the rows whose preceding watermark is exactly ``border - 1`` have arrived too.
         """
         self.writer.sessions.prompt = prompt
         self.writer.sessions.before = before
