@@ -57,7 +57,10 @@ cdef class Pieces:
         self.due = TIME_MAX
         self.time, self.watermark = times
         if [self.types[index] for index in times] != ["int", "int"] or gap < 1 or grace < 0:
-            raise ValueError(f"sessions with a gap of {gap} for columns of {self.types}")
+            raise ValueError(
+                "sessions need a gap of at least 1, a non-negative grace and two int time columns, got a gap of "
+                f"{gap}, a grace of {grace} and columns of {self.types}"
+            )
         output_types = (*[self.types[index] for index in self.kept_columns], *["int"] * len(ADDED))
         self.storage = Columns(output_types)
         self.results = Columns(output_types)
@@ -72,10 +75,10 @@ cdef class Pieces:
         cdef _c.mr_column *added_columns = &self.storage.column[count]
         cdef _c.mr_piece_columns outputs = _c.mr_piece_columns(
             added_columns[0].numbers, added_columns[1].numbers, added_columns[2].numbers, added_columns[3].numbers,
-            added_columns[4].numbers
+            added_columns[4].numbers,
         )
         if columns.types != self.types:
-            raise ValueError(f"columns of {columns.types}, not of {self.types}")
+            raise ValueError(f"expected columns of {self.types}, got columns of {columns.types}")
         with nogil:
             _c.mr_pieces_find(self.gap, self.grace, columns.column[self.time].numbers,
                               columns.column[self.watermark].numbers, self.number, columns.rows, &outputs)
@@ -241,8 +244,8 @@ cdef class SessionWriter:
             raise CorruptionError("corrupt intermediate data: a partial session does not parse")
         cdef SortBuffer full_buffer = self.kept if self.writer.kept_is_full else buffer
         if self.writer.want_chunks > full_buffer.radix.chunks:
-            raise MemoryError(f"a session needs {<uint64_t>self.writer.want_chunks * MR_RADIX_CHUNK} bytes of a sort "
-                              f"buffer of {full_buffer.pool_bytes}")
+            raise MemoryError(f"a session needs {<uint64_t>self.writer.want_chunks * MR_RADIX_CHUNK} bytes, but the "
+                              f"sort buffer has only {full_buffer.pool_bytes}")
         self.grow()
         return False
 

@@ -306,7 +306,10 @@ cdef class KeptRows:
         """Spills from the larger side of the join, until both sides have enough memory to fill a new slice."""
         cdef size_t budget = self.memory - self.slice_max() + other.memory - other.slice_max()
         while self.memory_used() + other.memory_used() > budget:
-            (self if self.memory_used() >= other.memory_used() else other).spill()
+            if self.memory_used() >= other.memory_used():
+                self.spill()
+            else:
+                other.spill()
         return 0
 
     cdef int add(self, const Event *event, KeptRows other) except -1:
@@ -394,8 +397,11 @@ cdef class KeptRows:
         cdef uint8_t *search_key
         cdef bint has_record = self.run is not None and self.run.next(&record)
         while True:
-            if has_record and record.key_size == size + 2 * WORD and not memcmp(record.key, self.search_key.bytes,
-                                                                                size):
+            if (
+                has_record
+                and record.key_size == size + 2 * WORD
+                and not memcmp(record.key, self.search_key.bytes, size)
+            ):
                 read_retained_row(&record, candidate)
                 if get_time(candidate.time) <= self.high and get_word(candidate.time + WORD) < first_in_memory:
                     return True
@@ -514,7 +520,8 @@ cdef class IntervalJoin:
                                    event.row, event.row_size, candidate.row.at, candidate.row.size)
         memcpy(put_time(order, event.time), event.order, event.order_size)
         return self.output.add(get_time(candidate.time), candidate.order.at, candidate.order.size, order,
-                               WORD + event.order_size, candidate.row.at, candidate.row.size, event.row, event.row_size)
+                               WORD + event.order_size, candidate.row.at, candidate.row.size, event.row,
+                               event.row_size)
 
     cdef int check_for_match(self) except -1:
         """Handles a check event: emits its row alone if it has no match, or with ``keeps_matched`` if it has one."""
@@ -580,8 +587,8 @@ cdef class AsofJoin:
                 candidate = mr_string(candidate.at + WORD + 1, candidate.size - WORD - 1)
             else:
                 candidate.size = 0
-            self.output.add(event.time, event.order, event.order_size, NULL, 0, event.row, event.row_size, candidate.at,
-                            candidate.size)
+            self.output.add(event.time, event.order, event.order_size, NULL, 0, event.row, event.row_size,
+                            candidate.at, candidate.size)
         return cursor - start
 
     cdef inline int keep(self, Event *event) except -1:
