@@ -8,6 +8,6 @@ Start with ``driver``, which runs a job's stages and commits its results, and ``
 - Inputs: ``spooled_inputs``, ``consumed_input``, :mod:`mrcore.runtime.misfits`.
 - Memory: ``program_memory`` divides it among concurrent jobs.
 
-Subpackages: ``stages`` turns stages into tasks, ``sinks`` publishes results, ``progress`` and ``trace`` report on a
-job, and ``streams`` starts and controls streaming jobs.
+Subpackages: ``stages`` turns stages into tasks, ``sinks`` publishes results, and ``progress`` and ``trace`` report on a
+job. ``streams`` only forwards old import paths to :mod:`mrcore.streaming`.
 """
