@@ -1,4 +1,4 @@
-"""What the stages of a running job share: its executor, the output of earlier stages, and the delivery of results."""
+"""Runs a job's steps, and holds the state that its stages share: executor, stage outputs and deliveries."""
 
 from __future__ import annotations
 
@@ -38,18 +38,19 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.csv_splits import SplitAligner
     from mrcore.runtime.stages.unpacker import Unpacker
 
-JOINED_HERE_BYTES_MAX = 8 << 30  # of a job's input; one machine copies that in about ten seconds
-SMALL_STEP_BYTES = 1 << 20  # of all files that a small step reads
-SMALL_STEP_SHARE_MIN = 512 << 20  # with less memory for each task, the budget has no room for one in the driver
+# The largest job input for which the driver concatenates pieces; one machine copies this in about ten seconds.
+JOINED_HERE_BYTES_MAX = 8 << 30
+SMALL_STEP_BYTES = 1 << 20  # the maximum total size of the files that a small step reads
+SMALL_STEP_SHARE_MIN = 512 << 20  # with less memory per task, the budget cannot fit an extra task in the driver
 
 
 class Grant(NamedTuple):
-    """What the tasks of a job may use.
+    """The limits and the durability setting for every task of a job.
 
     Attributes:
-        memory: bytes that a task may hold.
-        survives: whether a run after a crash may need what map tasks write, so that they must sync it.
-        skips: how many faulty rows a task may leave out.
+        memory: the memory budget of a task, in bytes.
+        survives: whether map tasks must sync their output, because a run after a crash may need it.
+        skips: the number of malformed rows that a task may skip.
     """
 
     memory: int
@@ -58,23 +59,23 @@ class Grant(NamedTuple):
 
 
 class StageSteps:
-    """Runs the steps of all stages.
+    """Runs the steps of a job's stages, and holds the state that the stages share.
 
     Args:
-        sinks: one for each end of the graph, in their order; None: the elements or the number are kept for the caller.
-            Another one may follow, which is ``report_sink``.
+        sinks: a sink for each final stage, in order, or None to keep its result in memory. An extra sink may follow,
+            which becomes ``report_sink``.
 
     Attributes:
-        sizing: changes if a stream turns out to be long.
-        deliveries: by stage, for the stages that make results.
-        report_sink: takes the reports of a corpus job, if they do not go to the sink of its records.
+        sizing: the workers, memory and splits; replanned if a pipe turns out to be long.
+        deliveries: the delivery of each final stage, by stage index.
+        report_sink: the sink for a corpus job's reports, if it differs from the sink of its records.
         read: the stages whose output this run needs.
-        tokens: by stage, how many keys its map tasks found in text that it shuffled for other stages.
-        has_keyed_operators: ``process()`` or a join by time has run, for which rows can be late as for a window.
-        stage: the index of the one that began last.
+        tokens: by stage, the number of keys that its map tasks found in text shuffled for other stages.
+        has_keyed_operators: whether ``process()`` or a join by time has run. Like windows, these can have late rows.
+        stage: the index of the most recently started stage.
         executor: runs the tasks.
-        numbers: of its steps.
-        joins_here: the last step has brought its pieces to this process, to be joined by :meth:`run_here`.
+        numbers: assigns the step numbers.
+        joins_here: whether the last step fetched its pieces to the driver, for :meth:`run_here` to concatenate.
     """
 
     def __init__(
@@ -105,7 +106,7 @@ class StageSteps:
         self.stage = 0
         self.executor: Executor
         self.numbers: StepNumbers
-        self._aligners: dict[int, SplitAligner] = {}  # of the running stage
+        self._aligners: dict[int, SplitAligner] = {}  # holds only the running stage's aligner
         self.joins_here = False
         self._calls_user = graph.calls_user
         self._interim: list[bytes] = []  # outputs that only the next step reads
@@ -123,7 +124,7 @@ class StageSteps:
 
     @contextlib.contextmanager
     def running(self, stage: int) -> Iterator[None]:
-        """Surrounds the steps of a stage, so that a resumed run knows whether the stage still needs its inputs."""
+        """Records the start and the end of a stage, so that a resumed run knows whether it still needs its inputs."""
         self.stage = stage
         has_inputs = bool(self.graph.stages[stage].reads)
         if has_inputs:
@@ -144,21 +145,24 @@ class StageSteps:
         phase: str = "map",
         pieces_of: Target | None = None,
     ) -> tuple[list[TaskResult], list[TaskResult]]:
-        """Runs a step; returns the results of both halves, in task order.
+        """Runs a step, and returns the results of its two halves (map and reduce), each in task order.
 
-        A stage may have any number of steps, but the same ones in every run. The output of an interim step is removed
-        after the next step.
+        A stage may have any number of steps, but they must be the same in every run. The output of an interim step is
+        removed after the next step.
 
         Args:
             take: called with each result of the last half, in task order and as early as possible.
-            is_resumed: False: a resumed run repeats the whole step, which is among the last ones of its stage.
-            may_guess: the caller verifies where the rows of CSV begin. Otherwise steps before this one find that.
-            checks_skipped: False: the step has only some tasks of a pass, so the caller checks the skipped rows.
+            is_resumed: if false, a resumed run repeats the whole step. It must be one of its stage's last steps.
+            may_guess: tasks may guess where CSV rows begin, and the caller verifies the guesses. Otherwise scan steps
+                find the boundaries first.
+            checks_skipped: whether to enforce the limit on skipped rows. Pass false if the step has only some of the
+                tasks of a pass, and check in the caller.
             phase: the name under which the time of the first half is reported.
-            pieces_of: an interim step writes pieces, which :meth:`join` makes into parts for this target.
+            pieces_of: for an interim step, the target of the parts that :meth:`join` will build from its pieces.
         """
         if not may_guess and any(spec.unaligned_rows is not None for spec in step.tasks):
             step = step._replace(tasks=self._aligner(stage).aligned(step.tasks))
+        # Number the step, and decide which steps it depends on and where its output goes.
         reads = [number for read in (*self.left.inputs_of(stage), stage) for number in self.numbers.of(read)]
         delivery = self.deliveries.get(stage)
         number = self.numbers.take(stage, is_resumed=is_resumed)
@@ -173,10 +177,11 @@ class StageSteps:
             step = self._with_memory_parts(stage, step)
         if delivery is not None and delivery.upload:
             step = _uploading(step, delivery.upload)
-        copies = bool(step.tasks) and isinstance(step.tasks[0].operator, CopyText)
+        is_copy_step = bool(step.tasks) and isinstance(step.tasks[0].operator, CopyText)
         halves: tuple[list[TaskResult], list[TaskResult]] = ([], [])
-        waiting: dict[int, TaskResult] = {}  # results that came before that of an earlier task
-        taken = 0
+        early_results: dict[int, TaskResult] = {}  # results that arrived before those of an earlier task
+        next_task = 0
+        # Run the tasks. Results arrive in any order, and are reordered for the callback.
         with self._unpacker(step) as unpacker:
             for half, result in self._execute(step, delivery.upload if delivery is not None and is_resumed else ""):
                 halves[half].append(result)
@@ -184,19 +189,20 @@ class StageSteps:
                 self.execution.uploaded_bytes += result.uploaded or 0
                 if half == 0 and unpacker is not None:
                     unpacker.release(result.task)
-                if half == 0 and len(halves[0]) == len(step.tasks) and not copies:
+                if half == 0 and len(halves[0]) == len(step.tasks) and not is_copy_step:
                     self.clock.lap(phase)
                     if checks_skipped:
                         self.check_skipped(halves[0])
                     self._check_inputs(step)
                 if take is None or half != (step.merge is not None):
                     continue
-                waiting[result.task] = result
-                while taken in waiting:
-                    take(waiting.pop(taken))
-                    taken += 1
+                early_results[result.task] = result
+                while next_task in early_results:
+                    take(early_results.pop(next_task))
+                    next_task += 1
         for results in halves:
             results.sort(key=lambda result: result.task)
+        # This step has consumed the previous step's interim output.
         self.executor.remove(self._interim)
         self._interim = [result.output for result in halves[step.merge is not None]] if step.is_interim else []
         return halves
@@ -211,7 +217,7 @@ class StageSteps:
         if len(step.tasks) != 1 or not isinstance(rows := step.tasks[0].source, RowSource):
             return False
         reads_columns = isinstance(rows.form, ColumnFiles)
-        # A shuffle holds its rows, of which a join or a compressed file may give any number.
+        # A shuffle buffers its rows, and a join or a compressed file may produce any number of them.
         if step.merge is not None and (step.merge.tasks > 1 or rows.sides or not reads_columns):
             return False
         is_native = reads_columns or all(span.reader_bytes and not span.copy for span in rows.spans)
@@ -219,11 +225,12 @@ class StageSteps:
         return is_native and sum(sizes) <= SMALL_STEP_BYTES
 
     def _with_memory_parts(self, stage: int, step: Step) -> Step:
-        """Returns a step whose tasks need no files for a result that becomes a table of this process."""
+        """Returns the step, allowing its tasks to pass record batches in memory if the sink is an in-memory table."""
         sink = self.deliveries[stage].sink if stage in self.deliveries else None
         return step._replace(memory_parts=getattr(sink, "memory_parts", None))
 
     def _execute(self, step: Step, upload: str) -> Iterator[tuple[int, TaskResult]]:
+        """Runs a step on the executor, through the store journal if there is one; yields ``(half, result)`` pairs."""
         if (journal := self.execution.journal) is None:
             return self.executor.run(step, self.execution.control)
         from mrcore.runtime.stages.uploaded_tasks import JournaledStep
@@ -231,9 +238,9 @@ class StageSteps:
         return JournaledStep(self, step, upload, journal).run()
 
     def _can_join_here(self, stage: int, target: Target | None) -> bool:
-        """Whether the driver of a cluster joins pieces itself, because their parts would come here anyway.
+        """Whether a cluster job's driver concatenates the pieces itself, since it would fetch the parts anyway.
 
-        The text then crosses the network once, instead of first going to the worker that joins it.
+        The text then crosses the network once, instead of first going to a worker for concatenation.
         """
         delivery = self.deliveries.get(stage)
         if not isinstance(target, PartWrite) or not getattr(self.executor, "allows_driver_tasks", False):
@@ -245,7 +252,7 @@ class StageSteps:
         return not is_compressed and input_bytes <= JOINED_HERE_BYTES_MAX and not self.numbers.is_next_done(stage)
 
     def run_here(self, stage: int, step: Step, take: Callable[[TaskResult], None] | None) -> list[TaskResult]:
-        """Runs a step on the pieces of the last one in this process. These stay, because a resumed run repeats it."""
+        """Runs a step in the driver on the previous step's pieces, which are kept because a resumed run repeats it."""
         from mrcore.executors.inline import Inline
 
         self.keep_interim()
@@ -261,7 +268,10 @@ class StageSteps:
         return results
 
     def _aligner(self, stage: int) -> SplitAligner:
-        """Returns that of a stage. Stages share none, because a resumed run may repeat one stage and reuse another."""
+        """Returns a stage's CSV split aligner.
+
+        Stages do not share an aligner, because a resumed run may repeat one stage and reuse another.
+        """
         from mrcore.runtime.stages.csv_splits import SplitAligner
 
         if stage not in self._aligners:
@@ -271,11 +281,11 @@ class StageSteps:
         return self._aligners[stage]
 
     def keep_interim(self) -> None:
-        """Keeps the output of the last step, an interim one that needs no further step after all."""
+        """Keeps the output of the last interim step, which has turned out to be final."""
         self._interim = []
 
     def _is_consumed(self, stage: int) -> bool:
-        """Whether an earlier run has completed the step that reads the stage's last one, or the whole stage."""
+        """Whether an earlier run consumed the stage's interim output, by completing the next step or the stage."""
         return stage not in self.read or self.numbers.is_next_done(stage)
 
     def can_copy_into(self, sink: FileSink | DescriptorSink) -> bool:
@@ -287,7 +297,7 @@ class StageSteps:
     def can_join(self, target: PartWrite) -> bool:
         """Whether several tasks may write the text of one part, as pieces for :meth:`join`.
 
-        The bytes of Parquet and Arrow depend on their batches.
+        Parquet and Arrow parts cannot be divided, because their bytes depend on the batch boundaries.
         """
         is_whole = target.top is not None or target.limit is not None or self.execution.has_whole_parts
         return target.kind in ("text", "columns") and not is_whole
@@ -299,13 +309,13 @@ class StageSteps:
         target: PartWrite,
         take: Callable[[TaskResult], None] | None = None,
     ) -> list[TaskResult]:
-        """Has tasks join pieces into part files, and removes the pieces; returns a result for each part.
+        """Runs tasks that concatenate pieces into part files, removes the pieces, and returns each part's result.
 
         Args:
-            parts: the pieces of each part, in order. The stage's last step, an interim one, has written them with the
+            parts: the pieces of each part, in order. The stage's previous step, an interim step, wrote them with the
                 target ``target.piece``.
-            target: that of a task that writes a whole part.
-            take: as for :meth:`run`.
+            target: the target of a task that writes a whole part.
+            take: called with each part, in order.
 
         Raises:
             UserCodeError: the pieces of a part have lines of different types.
@@ -315,7 +325,7 @@ class StageSteps:
         return join_parts(self, stage, parts, target, take)
 
     def local_inputs(self, splits: Splits) -> list[Input]:
-        """Returns inputs as this process can open them. Of intermediate files on a cluster, that takes a copy."""
+        """Returns the inputs with paths that the driver can open, fetching intermediate files from a cluster."""
         if splits.places is None:
             return splits.inputs
         inputs = [source._replace(path=splits.places[source.path]) for source in splits.inputs]
@@ -323,20 +333,20 @@ class StageSteps:
         return inputs
 
     def fresh_file(self, name: str) -> bytes:
-        """Returns the path of a file that the driver is about to write, and removes what an earlier run left there."""
+        """Returns the path for a new file in the work directory, after removing any file left by an earlier run."""
         path = self.execution.work.file(name)
         with contextlib.suppress(FileNotFoundError):
             os.unlink(path)
         return path
 
     def open_part(self, name: str, target: PartWrite) -> Part:
-        """Returns the writer of an intermediate file that this process writes, in place of one from an earlier run."""
+        """Opens an intermediate file for the driver to write, replacing any file left by an earlier run."""
         path = self.execution.work.file(name)
         remove_file(path, self.execution.disk)
         return open_part(path, target, sync=False, disk=self.execution.disk)
 
     def _unpacker(self, step: Step) -> AbstractContextManager[Unpacker | None]:
-        """Returns what unpacks large compressed input while the step runs, if there is any."""
+        """Returns a context manager that decompresses large inputs in the background, if the step has any."""
         if not any(spec.spans and spec.spans[0].needs_unpacker for spec in step.tasks):
             return contextlib.nullcontext()
         from mrcore.runtime.stages.unpacker import Unpacker
@@ -346,16 +356,12 @@ class StageSteps:
         return Unpacker(step.tasks, scope.work.path, scope.disk, ahead)
 
     def _check_inputs(self, step: Step) -> None:
-        """Checks that no input has changed, before the first part of an ordered result goes out."""
+        """Checks that no input has changed, before the first part of an ordered result is delivered."""
         if step.reads_input and any(delivery.is_ordered for delivery in self.deliveries.values()):
             self.execution.check_inputs()
 
     def check_skipped(self, maps: Sequence[TaskResult]) -> None:
-        """Checks that the tasks have not left out more rows than the job may.
-
-        Raises:
-            BadRecordError: they have.
-        """
+        """Raises BadRecordError if the tasks together have skipped more malformed rows than the job allows."""
         limit = self.options.retries.skip_bad
         skipped = sum(result.skipped for result in maps)
         if skipped > limit:
@@ -366,10 +372,10 @@ class StageSteps:
             raise BadRecordError(f"{skipped:,} of {rows:,} rows are malformed, more than {rate}: raise --skip-bad")
 
 
-def _uploading(step: Step, folder: str) -> Step:
-    """Returns a step whose tasks upload the parts of the job's result that they write."""
+def _uploading(step: Step, prefix: str) -> Step:
+    """Returns the step with its result-writing tasks set to upload their parts under the URL ``prefix``."""
 
     def uploading(spec: TaskSpec) -> TaskSpec:
-        return replace(spec, upload=folder) if isinstance(spec.target, PartWrite) and spec.target.is_result else spec
+        return replace(spec, upload=prefix) if isinstance(spec.target, PartWrite) and spec.target.is_result else spec
 
     return with_last_specs(step, uploading)

@@ -1,6 +1,6 @@
-"""Provides the tables of broadcast hash joins: one task builds a file that all workers map.
+"""Builds the hash tables of broadcast joins. One task writes a table file, which all workers memory-map.
 
-A very small table is built by each process instead, which takes less time than a step.
+Each process builds its own copy of a very small table instead, which is faster than running a step.
 """
 
 from __future__ import annotations
@@ -21,18 +21,18 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 TABLE_BYTES = 512 << 20  # one task builds a table, so beyond this size a shuffle on all workers is faster
-PRIVATE_BYTES = 16 << 20  # each process builds a table itself if all of them together read at most so many bytes
-GROWTH = 8  # a table takes at most so many times the bytes of its values, besides its header
+PRIVATE_BYTES = 16 << 20  # each process builds its own table if all processes together read at most this many bytes
+GROWTH = 8  # the maximum ratio of a table's size, excluding its header, to the size of its values
 HEADER_BYTES = 4096
 
 
 class Table(NamedTuple):
-    """The table of a join.
+    """The build side of a broadcast join.
 
     Attributes:
-        source: its file, or the column files from which each process builds it.
-        size: its bytes at most.
-        fraction: that of the pipeline of its rows.
+        source: the table file, or the column files from which each process builds the table.
+        size: an upper bound on the table's size in bytes.
+        fraction: the estimated fraction of the build side's input rows that passed its filters and joins.
     """
 
     source: RowSource
@@ -41,9 +41,9 @@ class Table(NamedTuple):
 
 
 def table_limit(steps: StageSteps) -> int:
-    """Returns the most bytes that the tables of one pipeline may take, if a join has the choice.
+    """Returns the byte limit for one pipeline's hash tables, for joins that choose whether to broadcast.
 
-    The steps of such a join depend on the limit, so the job records it and a resumed run uses the same.
+    The steps of such a join depend on the limit, so it is stored and a resumed run uses the stored value.
     """
     sizing = steps.sizing
     scope = steps.execution
@@ -60,10 +60,11 @@ def table_limit(steps: StageSteps) -> int:
 def build_table(
     steps: StageSteps, index: int, rows: Pipeline, join: Lookup, limit: int, *, is_planned: bool = False
 ) -> Table | None:
-    """Returns the table of a join in a stage, from a plain pipeline; None if it takes more than ``limit`` bytes.
+    """Builds a join's hash table from materialized rows; returns None if it needs more than ``limit`` bytes.
 
     Args:
-        is_planned: the limit may be another one in a resumed run, so it must not decide whether there is a step.
+        is_planned: the plan requires this broadcast. Its limit may differ in a resumed run, and so must not decide
+            whether a build step runs.
     """
     source = RowSource(tuple([span for spans in rows.splits for span in spans]), rows.scan.form, join.columns)
     if join.how == "cross":  # tasks read the column files themselves
@@ -77,26 +78,27 @@ def build_table(
     if not result.check:
         return None
     steps.left.hold(index, [result.output])
-    sharers = max(1, steps.sizing.workers) if steps.options.cluster is None else 1  # a host may have one worker
+    # A cluster host may have only one worker.
+    sharers = max(1, steps.sizing.workers) if steps.options.cluster is None else 1
     return Table(RowSource((span_of(left_part(result)),), TableFile(sharers), ()), result.bytes_out, rows.fraction)
 
 
 def provide_sides(steps: StageSteps, index: int) -> None:
-    """Provides the tables of the joins that the plan broadcasts in a stage.
+    """Builds the hash tables of a stage's planned broadcast joins.
 
     Raises:
-        BudgetError: they do not fit the memory.
+        BudgetError: the tables do not fit in the memory budget.
     """
     for number, source in enumerate(steps.graph.stages[index].sources):
         if not source.sides or (index, number) in steps.left.tables:
             continue
         joins = {operator.side: operator for operator in source.operators if isinstance(operator, Lookup)}
         tables: list[Table] = []
-        for at, side in enumerate(source.sides):
+        for side_index, side in enumerate(source.sides):
             rows = stored_rows(steps.left.read_by(index, side.stage), side.columns)
-            mapped = sum(table.size for table in tables if isinstance(table.source.form, TableFile))
-            left = max(0, steps.grant.memory // TABLES_SHARE - mapped)
-            if (table := build_table(steps, index, rows, joins[at], left, is_planned=True)) is None:
-                raise too_large(left)
+            mapped_bytes = sum(table.size for table in tables if isinstance(table.source.form, TableFile))
+            remaining_bytes = max(0, steps.grant.memory // TABLES_SHARE - mapped_bytes)
+            if (table := build_table(steps, index, rows, joins[side_index], remaining_bytes, is_planned=True)) is None:
+                raise too_large(remaining_bytes)
             tables.append(table)
         steps.left.tables[index, number] = tables

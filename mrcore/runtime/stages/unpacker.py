@@ -1,8 +1,8 @@
-"""Unpacks large compressed input while tasks read it, in a thread of the job's driver.
+"""Decompresses large inputs in a driver thread, while tasks read the decompressed pieces.
 
-Each piece is a file in the job's folder from when it is written until its task is done. The thread writes only a few
-more than are being read. If it meets an error, it ends, and the tasks that still wait unpack the input by themselves
-(:mod:`mrcore.engine.scan.unpacking`), so they meet the same error, and report it as their own.
+Each piece is a file in the work directory, which exists until its task finishes. The thread stays only a few pieces
+ahead of the tasks. On an error it exits, and the waiting tasks decompress the input themselves
+(:mod:`mrcore.engine.scan.unpacking`), so they hit the same error and report it as their own.
 """
 
 from __future__ import annotations
@@ -33,21 +33,21 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.budget import DiskBudget
 
 PATIENCE_S = 1.0
-"""Seconds without a finished task after which one piece more is written if a task waits for it."""
+"""If no task finishes for this many seconds and a task is waiting for a piece, one extra piece is written."""
 
 
 class _StoppedError(Exception):
-    """The step is over."""
+    """Stops the decompression thread because the step has ended."""
 
 
 class Unpacker:
-    """Writes the pieces that the tasks of a step read; a context manager.
+    """A context manager that decompresses a step's inputs into one piece per task, in a background thread.
 
     Args:
-        specs: the tasks, in their order.
-        folder: the job's folder.
-        disk: the budget that counts the pieces.
-        ahead: how many pieces there may be at a time.
+        specs: the step's tasks, in order.
+        folder: the job's work directory.
+        disk: the disk budget that the pieces count against.
+        ahead: the number of pieces that may exist at a time.
     """
 
     def __init__(self, specs: Iterable[TaskSpec], folder: bytes, disk: DiskBudget, ahead: int) -> None:
@@ -55,9 +55,9 @@ class Unpacker:
         self._folder = folder
         self._disk = disk
         self._ahead = ahead
-        self._changed = threading.Condition()  # guards what follows
-        self._done: set[int] = set()  # tasks
-        self._held: dict[int, int] = {}  # by task, the bytes of its piece
+        self._changed = threading.Condition()  # guards the attributes below
+        self._done: set[int] = set()  # the finished tasks
+        self._held: dict[int, int] = {}  # task -> size of its piece on disk
         self._is_over = False
         self._error: Exception | None = None
         self._has_streams = any(spec.spans[0].packing == STREAM for spec in self._specs)
@@ -81,8 +81,8 @@ class Unpacker:
             self._thread.join()
             self._clear()
             self._disk.give(sum(self._held.values()))
-            # A task that lacks a piece of a pipe cannot know why. One that has found a bad row has had its piece, so
-            # its error is the earlier one in the input, however far ahead the thread was.
+            # A task whose piece of a pipe is missing does not know the cause, so raise the thread's error instead. A
+            # task that found a malformed row did get its piece, so its error is earlier in the input than the thread's.
             lacks_piece = isinstance(error[1], InputError) and not isinstance(error[1], BadRecordError)
             if lacks_piece and self._has_streams and self._error is not None:
                 raise self._error
@@ -98,12 +98,13 @@ class Unpacker:
             self._changed.notify_all()
 
     def _empty(self, spec: TaskSpec) -> None:
-        """Puts an empty file in the place of a piece, which says that nobody will write it again."""
+        """Replaces a piece with an empty marker file, which signals that it will not be written again."""
         path = self._path(spec)
         write_atomically(path, b"", sync=False)
         os.unlink(path + TEXT)
 
     def _clear(self) -> None:
+        """Removes all pieces and their marker files from the work directory."""
         for name in os.listdir(self._folder):
             if name.startswith(PREFIX):
                 with contextlib.suppress(FileNotFoundError):
@@ -117,15 +118,17 @@ class Unpacker:
     # ---- the thread ---------------------------------------------------------------------------
 
     def _run(self) -> None:
+        """Decompresses all inputs in order; the body of the thread."""
         try:
             for _, specs in itertools.groupby(self._specs, lambda spec: spec.spans[0].path):
                 self._unpack(list(specs))
-        except _StoppedError:  # the step has ended for a reason of its own
+        except _StoppedError:  # the step ended before all pieces were written
             pass
-        except Exception as error:  # each task that waits for a piece of a file does the same, and reports its error
+        # Tasks waiting for a piece of a file will decompress it themselves and report the error.
+        except Exception as error:
             self._error = error
         finally:
-            os.close(self._lock)  # who waits for a piece sees that nobody holds the lock
+            os.close(self._lock)  # releasing the lock signals to waiting tasks that no more pieces will come
 
     def _unpack(self, specs: Sequence[TaskSpec]) -> None:
         """Writes the pieces of one file."""
@@ -150,9 +153,10 @@ class Unpacker:
 
     @contextlib.contextmanager
     def _open(self, span: Span, encoding: str) -> Iterator[Reading]:
+        """Opens a file or pipe, and yields a function that reads its decompressed text."""
         if span.packing != STREAM:
-            with open_input(span.path, span.state) as packed:
-                yield planned_text(packed, span, encoding)
+            with open_input(span.path, span.state) as fd:
+                yield planned_text(fd, span, encoding)
             return
         stream = streams.take(span.path)
         with contextlib.closing(stream):
@@ -170,8 +174,9 @@ class Unpacker:
             raise _StoppedError
 
     def _publish(self, spec: TaskSpec, path: bytes, piece: Piece) -> None:
+        """Makes a written piece visible to its task, or discards it if the task is already done."""
         with self._changed:
-            if spec.task in self._done:  # an earlier run of the job has done it
+            if spec.task in self._done:  # an earlier run of the job completed the task
                 os.unlink(path + TEXT)
                 self._disk.give(self._taken)
             else:
@@ -179,7 +184,7 @@ class Unpacker:
                 write_atomically(path, piece.encode(), sync=False)
 
     def _wait(self) -> None:
-        """Waits until there are few pieces, or until a task has to have another one."""
+        """Blocks while the maximum number of pieces exists, unless the step stalls on a task that needs another."""
         with self._changed:
             while len(self._held) >= self._ahead and not self._is_over:
                 if not self._changed.wait(PATIENCE_S) and self._is_asked():
@@ -187,12 +192,12 @@ class Unpacker:
 
     def _is_asked(self) -> bool:
         """Whether a task waits for a piece that is not written yet."""
-        asked = [name for name in os.listdir(self._folder) if name.startswith(PREFIX) and name.endswith(ASKED)]
-        return not all(os.path.lexists(os.path.join(self._folder, name.removesuffix(ASKED))) for name in asked)
+        requests = [name for name in os.listdir(self._folder) if name.startswith(PREFIX) and name.endswith(ASKED)]
+        return not all(os.path.lexists(os.path.join(self._folder, name.removesuffix(ASKED))) for name in requests)
 
     def _take(self, size: int) -> None:
-        """Takes bytes from the disk budget; waits for tasks to give some back if it has too few."""
-        with self._changed:  # text that no task waits for leaves a quarter of the budget to the output of tasks
+        """Reserves ``size`` bytes of the disk budget, waiting for tasks to release their pieces if necessary."""
+        with self._changed:  # unless a task is waiting, leave a quarter of the budget for task outputs
             limit = self._disk.limit
             while limit and self._held and not self._is_over and 4 * (self._disk.held + size) > 3 * limit:
                 if not self._changed.wait(PATIENCE_S / 10) and self._is_asked():
@@ -206,7 +211,7 @@ class Unpacker:
             except BudgetError:
                 with self._changed:
                     if not self._held or (waited > 3 * PATIENCE_S and self._is_asked()):
-                        raise  # those who could give some back may wait for this piece
+                        raise  # avoid a deadlock: the tasks that could free space may be waiting for this piece
                     waited = 0.0 if self._changed.wait(PATIENCE_S) else waited + PATIENCE_S
 
 

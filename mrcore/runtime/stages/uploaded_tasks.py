@@ -1,7 +1,8 @@
-"""Records the tasks that upload parts in the store's journal, and skips those that an earlier run has recorded.
+"""Records the tasks that upload parts in the store journal, and skips those that an earlier run recorded.
 
-This works above the executor, and so with all of them. A recorded task stays in its step, because journals and
-coordinators know tasks by their positions. It is marked ``is_uploaded``, ends at once, and gets its recorded result.
+This is a layer above the executor, so it works with every executor. A recorded task stays in its step, because journals
+and coordinators identify tasks by position. It is marked ``is_uploaded`` and finishes immediately, and the driver
+substitutes its recorded result.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ if TYPE_CHECKING:
 
 
 class JournaledStep:
-    """A step of a job with a journal in a store. Its tasks upload to the folder ``upload``, unless that is empty."""
+    """Runs one step of a job with a store journal. Its tasks upload under the prefix ``upload``, if not empty."""
 
     def __init__(self, steps: StageSteps, step: Step, upload: str, journal: StoreJournal) -> None:
         assert step.number is not None
@@ -42,10 +43,15 @@ class JournaledStep:
         self._journal = journal
         self._last_half = int(step.merge is not None)
         self._plan = self._digest() if upload else ""
-        self._kept = {(done.half, done.result.task): done for done in journal.earlier.tasks if done.plan == self._plan}
+        self._kept = {
+            (entry.half, entry.result.task): entry for entry in journal.earlier.tasks if entry.plan == self._plan
+        }
 
     def _digest(self) -> str:
-        """Covers what the job's identity does not: another executor may divide a stage into other steps and tasks."""
+        """Returns a digest of how the step is divided into tasks.
+
+        The job's identity does not cover this, and another executor may divide a stage differently.
+        """
         step = self._step
         splits = [
             (spec.task, span.document, span.start, span.stop, span.piece, span.row_range)
@@ -58,11 +64,12 @@ class JournaledStep:
         return xxh3_128_hexdigest(msgspec.msgpack.encode((self._upload, shape, splits)))
 
     def run(self) -> Iterator[tuple[int, TaskResult]]:
-        """Does what :meth:`mrcore.executors.base.Executor.run` does."""
+        """Yields ``(half, result)`` for each task, reusing journaled results and journaling new uploads."""
         step = self._step
         steps = self._steps
         steps.execution.save_to_stores()
         counts = len(step.tasks), step.merge.tasks if step.merge else 0
+        # If the journal has every task, the executor need not run the step.
         if self._kept and len(self._kept) == sum(counts) and not steps.executor.is_done(self._number):
             yield from ((half, self._recorded(half, task)) for half, task in sorted(self._kept))
             return
@@ -72,6 +79,7 @@ class JournaledStep:
             result = reported
             if half and not halves[half]:  # the key ranges were chosen between the halves
                 self._journal.save_files()
+            # A task marked as already uploaded returns a placeholder without a checksum.
             if result.uploaded is not None and not result.check:
                 result = self._recorded(half, result.task)
             elif self._upload and result.uploaded is not None and os.path.lexists(result.output):
@@ -79,21 +87,25 @@ class JournaledStep:
             halves[half].append(result)
             is_last = half == self._last_half and len(halves[half]) == counts[half]
             if is_last and steps.options.cluster is not None and (half or not step.stays):
-                # The cluster drops the inputs next, with their counters, and then cannot make a lost receipt again.
+                # Flush now: the cluster is about to drop the inputs and their counters, and then cannot recompute a
+                # lost receipt.
                 self._journal.save_files()
                 self._journal.flush()
             yield half, result
         self._finish(halves)
 
     def _marked(self, spec: TaskSpec) -> TaskSpec:
-        done = self._kept.get((self._last_half, spec.task))
-        is_uploaded = spec.upload and done is not None and done.receipt and done.result.keys == spec.keys
+        """Returns the spec marked ``is_uploaded`` if the journal has a receipt for the same task and key range."""
+        entry = self._kept.get((self._last_half, spec.task))
+        is_uploaded = spec.upload and entry is not None and entry.receipt and entry.result.keys == spec.keys
         return replace(spec, is_uploaded=True) if is_uploaded else spec
 
     def _finish(self, halves: tuple[list[TaskResult], list[TaskResult]]) -> None:
+        """Checks the limit on skipped records, and journals the remaining tasks if every part is uploaded."""
         parts = halves[self._last_half]
         limit = self._steps.options.retries.skip_bad
-        if self._kept and (skipped := sum(part.skipped for part in parts)) > limit:  # the executor saw only some
+        # The executor did not count the reused tasks.
+        if self._kept and (skipped := sum(part.skipped for part in parts)) > limit:
             raise BadRecordError(f"{skipped:,} skipped records exceed the limit of {limit:,}: raise --skip-bad")
         if self._upload and parts and all(part.uploaded is not None or part.keys == NO_KEYS for part in parts):
             # No part needs the other tasks any more, so a later run only needs their counters.
@@ -104,24 +116,25 @@ class JournaledStep:
         self._journal.save_files()
 
     def _record(self, half: int, result: TaskResult, receipt: bytes) -> None:
-        done = DoneTask(
+        """Appends a finished task to the journal, unless an equal entry is already there."""
+        entry = DoneTask(
             self._number, self._plan, half, replace(result, output=os.path.basename(result.output)), receipt
         )
-        if self._kept.get((half, result.task)) != done:
-            self._journal.append(Batch(tasks=[done]))
+        if self._kept.get((half, result.task)) != entry:
+            self._journal.append(Batch(tasks=[entry]))
 
     def _recorded(self, half: int, task: int) -> TaskResult:
-        """Returns the result of an earlier run, with its receipt in the work directory."""
+        """Returns a task's result from an earlier run's journal, after restoring its receipt to the work directory."""
         path = self._steps.fresh_file(f"data-receipt-{self._number}-{half}-{task}")
-        done = self._kept.get((half, task))
-        if done is not None and done.receipt:
+        entry = self._kept.get((half, task))
+        if entry is not None and entry.receipt:
             with PartWriter(path, sync=False) as file:
-                file.write(done.receipt)
+                file.write(entry.receipt)
             if not all(part.name.startswith(self._upload.encode()) for part in read_receipt(path)):
-                done = None
-        if done is None:
+                entry = None
+        if entry is None:
             problem = f"it has lost the uploaded part of {self._step.name} task {task}"
             raise CorruptionError(f"corrupt journal: {shown(self._upload)}: {problem}: run the job again")
         if half == 0 and self._step.reads_input and self._step.tasks[0].code is None:  # else the executor counts it
-            self._steps.execution.control.say(Consumed(done.result.bytes_in))
-        return replace(done.result, output=path)
+            self._steps.execution.control.say(Consumed(entry.result.bytes_in))
+        return replace(entry.result, output=path)

@@ -1,4 +1,4 @@
-"""Decodes the answer of an OTLP collector: its status, ``Retry-After``, and the partial success in its body."""
+"""Decodes an OTLP collector's response: its status, ``Retry-After``, and any partial success in its body."""
 
 from __future__ import annotations
 
@@ -18,11 +18,12 @@ MESSAGE_MAX = 200
 
 
 class Answer(NamedTuple):
-    """What a collector says of a request.
+    """A collector's response to an export request.
 
     Attributes:
-        retry_after_s: how long it wants no further request; None: it does not say.
-        rejected, message: how many spans of a successful request it has dropped, and why. Without any, a warning.
+        retry_after_s: the seconds to wait before the next request; None if not specified.
+        rejected, message: the number of spans dropped from a successful request, and the reason. If none were dropped,
+            ``message`` is a warning.
     """
 
     status: int
@@ -32,7 +33,7 @@ class Answer(NamedTuple):
 
 
 def decode_answer(status: int, headers: Message, body: bytes) -> Answer:
-    """Returns what a response says. A damaged body counts as empty: the status decides."""
+    """Decodes a collector's HTTP response. A corrupt body is treated as empty, so only the status counts."""
     if status >= 300:
         return Answer(status, _delay_s(headers.get("retry-after", "").strip()))
     try:
@@ -45,12 +46,12 @@ def decode_answer(status: int, headers: Message, body: bytes) -> Answer:
 
 
 def _partial_success(body: bytes, content_type: str) -> tuple[int, str]:
-    """Decodes an ``ExportTraceServiceResponse``."""
+    """Returns the rejected span count and the message of an ``ExportTraceServiceResponse``, JSON or protobuf."""
     if "json" in content_type.lower() or body.startswith(b"{"):
         response = json.loads(body)
-        found = response.get("partialSuccess") or response.get("partial_success") or {}
-        rejected = found.get("rejectedSpans") or found.get("rejected_spans") or 0
-        return int(rejected), str(found.get("errorMessage") or found.get("error_message") or "")
+        partial = response.get("partialSuccess") or response.get("partial_success") or {}
+        rejected = partial.get("rejectedSpans") or partial.get("rejected_spans") or 0
+        return int(rejected), str(partial.get("errorMessage") or partial.get("error_message") or "")
     fields = _fields(_fields(body)[1].get(1, b""))
     return fields[0].get(1, 0), fields[1].get(2, b"").decode(errors="replace")
 
@@ -58,15 +59,15 @@ def _partial_success(body: bytes, content_type: str) -> tuple[int, str]:
 def _fields(message: bytes) -> tuple[dict[int, int], dict[int, bytes]]:
     """Returns the varint fields and the other fields of a protobuf message, by their numbers."""
     reader = io.BytesIO(message)
-    numbers = {}
-    others = {}
+    varints = {}
+    byte_fields = {}
     while reader.tell() < len(message):
-        field, kind = divmod(_varint(reader), 8)
-        if kind == 0:
-            numbers[field] = _varint(reader)
+        field, wire_type = divmod(_varint(reader), 8)
+        if wire_type == 0:
+            varints[field] = _varint(reader)
         else:
-            others[field] = reader.read(_varint(reader) if kind == 2 else 8 if kind == 1 else 4)
-    return numbers, others
+            byte_fields[field] = reader.read(_varint(reader) if wire_type == 2 else 8 if wire_type == 1 else 4)
+    return varints, byte_fields
 
 
 def _varint(reader: io.BytesIO) -> int:
@@ -76,11 +77,11 @@ def _varint(reader: io.BytesIO) -> int:
         value |= (byte & 127) << shift
         if byte < 128:
             return value
-    raise ValueError("a varint of more than ten bytes")
+    raise ValueError("a varint is longer than ten bytes")
 
 
 def _delay_s(retry_after: str) -> float | None:
-    """Parses seconds or a date (RFC 9110, 10.2.3)."""
+    """Returns the delay in a ``Retry-After`` header, given as seconds or a date (RFC 9110, 10.2.3), or None."""
     if not retry_after:
         return None
     if retry_after.replace(".", "", 1).isdecimal():

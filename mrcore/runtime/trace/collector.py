@@ -1,6 +1,6 @@
-"""The collector that OpenTelemetry's variables name, and one request to it by HTTP.
+"""An HTTP client for the trace collector configured by OpenTelemetry's environment variables.
 
-No error shows a header, a path or a password, because any of them may be a secret.
+Error messages never include a header, a path or a password, because any of them may be a secret.
 """
 
 from __future__ import annotations
@@ -22,19 +22,20 @@ if TYPE_CHECKING:
 
 TIMEOUT_S = 10.0
 TIMEOUT_S_MAX = 600.0
+# Headers that the environment variables cannot override.
 _OWN_HEADERS = ("connection", "content-encoding", "content-length", "content-type", "host", "transfer-encoding")
 
 
 class Collector:
-    """See the module. The constructor reads the variables; :meth:`post` may block for ``timeout_s``.
+    """A client for the OTLP collector configured in the ``OTEL_EXPORTER_OTLP_*`` environment variables.
 
     Attributes:
-        place: host and port, for messages.
-        wants_protobuf: whether requests are to be in Protocol Buffers, and not in JSON.
-        timeout_s: how long a request may take.
+        place: the collector's host and port, safe to show in messages.
+        wants_protobuf: whether requests use Protocol Buffers rather than JSON.
+        timeout_s: the timeout of a request, and so the longest that :meth:`post` blocks.
 
     Raises:
-        UsageError: a variable is wrong.
+        UsageError: an environment variable is invalid.
     """
 
     def __init__(self) -> None:
@@ -43,22 +44,22 @@ class Collector:
         credentials, _, self.place = self._url.netloc.rpartition("@")
         protocol = _setting("PROTOCOL").lower() or "http/json"
         if protocol not in ("http/json", "http/protobuf"):
-            how = "set it to http/protobuf, and use the collector's HTTP port, which is usually 4318"
-            raise UsageError(f"unsupported protocol {shown(protocol)}: OTEL_EXPORTER_OTLP_PROTOCOL: {how}")
+            remedy = "set it to http/protobuf, and use the collector's HTTP port, which is usually 4318"
+            raise UsageError(f"unsupported protocol {shown(protocol)}: OTEL_EXPORTER_OTLP_PROTOCOL: {remedy}")
         self.wants_protobuf = protocol == "http/protobuf"
         self._compresses = _setting("COMPRESSION").lower() == "gzip"
         timeout = _setting("TIMEOUT")
-        ms = int(timeout) if timeout.isdecimal() and len(timeout) < 20 else TIMEOUT_S * 1000
-        self.timeout_s = min(ms / 1000 or TIMEOUT_S_MAX, TIMEOUT_S_MAX)  # 0 stands for no limit
+        timeout_ms = int(timeout) if timeout.isdecimal() and len(timeout) < 20 else TIMEOUT_S * 1000
+        self.timeout_s = min(timeout_ms / 1000 or TIMEOUT_S_MAX, TIMEOUT_S_MAX)  # 0 stands for no limit
         self._files = [_setting(name) or None for name in ("CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY")]
         self._tls: ssl.SSLContext | None = None
         self._headers = _headers(credentials)
 
     def post(self, content_type: str, body: bytes) -> Answer:
-        """Sends a request on a connection of its own; returns the answer.
+        """Sends a request on a new connection, and returns the response.
 
         Raises:
-            OSError: there is no connection, the time is over, or the answer is no HTTP.
+            OSError: the connection failed or timed out, or the response is not HTTP.
         """
         from mrcore.runtime.trace.request import post
 
@@ -78,7 +79,7 @@ class Collector:
             try:
                 context = ssl.create_default_context(cafile=authorities)
                 if certificate:
-                    context.load_cert_chain(certificate, key, password=lambda: b"")  # it never asks
+                    context.load_cert_chain(certificate, key, password=lambda: b"")  # never prompt for a password
             except OSError as error:
                 raise OSError(f"cannot load the TLS files set in the environment: {reason(error)}") from error
             self._tls = context
@@ -86,15 +87,15 @@ class Collector:
 
 
 def _setting(name: str) -> str:
-    """Returns the variable for traces, or else the one for all signals."""
+    """Returns an OTLP setting from its trace-specific environment variable, or else from the general one."""
     get = os.environ.get
     return get(f"OTEL_EXPORTER_OTLP_TRACES_{name}", "").strip() or get(f"OTEL_EXPORTER_OTLP_{name}", "").strip()
 
 
 def _parse_url(variable: str) -> SplitResult:
-    """Returns the URL for traces that a variable gives."""
+    """Validates the endpoint in an environment variable, and returns the URL to which traces are posted."""
     text = os.environ[variable].strip()
-    if re.search("://.*[/?#].*@", text):  # a part of a password would pass for the host
+    if re.search("://.*[/?#].*@", text):  # part of a password would be mistaken for the host
         raise UsageError(f"@ after the host: {variable}: write /, ? and # in a password as %2F, %3F and %23")
     try:
         url = urlsplit(text)
@@ -103,12 +104,13 @@ def _parse_url(variable: str) -> SplitResult:
         is_valid = False
     if not (is_valid and text.isascii() and text.isprintable()) or " " in text:
         raise UsageError(f"not an HTTP URL: {variable}: write http://HOST:4318 or https://HOST:4318")
-    if variable == ENDPOINTS[0]:  # that one is the whole URL, and the other one has a path for each signal
+    if variable == ENDPOINTS[0]:  # the trace endpoint is a complete URL; the general endpoint needs the signal's path
         return url
     return url._replace(path=f"{url.path.rstrip('/')}/v1/traces")
 
 
 def _headers(credentials: str) -> dict[str, bytes]:
+    """Returns the request headers: the defaults, basic authentication, and those set in the environment."""
     headers = {"user-agent": f"mrcore/{__version__}".encode(), "connection": b"close"}
     if credentials:
         headers["authorization"] = b"Basic " + b64encode(unquote_to_bytes(credentials))

@@ -1,7 +1,7 @@
-"""What a job's trace takes from its surroundings: the span above it, and OpenTelemetry's variables.
+"""Reads a job's trace context: the parent span, and OpenTelemetry's environment variables.
 
-Every job loads this module, so it loads nothing else. Above all it never imports OpenTelemetry, which takes longer than
-a small job: it only uses what the user's program has loaded.
+Every job imports this module, so it has no dependencies. In particular it never imports OpenTelemetry, which takes
+longer than a small job. It uses that library only if the user's program has already imported it.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import os
 import sys
 
 Parent = tuple[str, str, bool]
-"""A span: the ids of its trace and of itself in hexadecimal digits, and whether it is sampled."""
+"""A parent span: its trace ID and span ID in hexadecimal, and whether it is sampled."""
 
 ENDPOINTS = ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT")
 
@@ -18,26 +18,26 @@ ENDPOINTS = ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT"
 def current_parent() -> Parent | None:
     """Returns the current span of this thread, else the one that ``TRACEPARENT`` names; None if there is neither."""
     # Another thread may be in the midst of importing the module.
-    if (current := getattr(sys.modules.get("opentelemetry.trace"), "get_current_span", None)) is not None:
-        found = current().get_span_context()
-        if found.is_valid:
-            return f"{found.trace_id:032x}", f"{found.span_id:016x}", bool(found.trace_flags & 1)
+    if (get_current_span := getattr(sys.modules.get("opentelemetry.trace"), "get_current_span", None)) is not None:
+        span_context = get_current_span().get_span_context()
+        if span_context.is_valid:
+            return f"{span_context.trace_id:032x}", f"{span_context.span_id:016x}", bool(span_context.trace_flags & 1)
     return parse_traceparent(os.environ.get("TRACEPARENT", ""))
 
 
 def parse_traceparent(text: str) -> Parent | None:
-    """Returns the span that a ``traceparent`` names. A wrong one names none (W3C Trace Context, section 3.2)."""
-    words = text.strip().split("-")
-    if list(map(len, words[:4])) != [2, 32, 16, 2] or any(word.strip("0123456789abcdef") for word in words[:4]):
+    """Parses a ``traceparent`` value; returns None if it is invalid (W3C Trace Context, section 3.2)."""
+    fields = text.strip().split("-")
+    if list(map(len, fields[:4])) != [2, 32, 16, 2] or any(field.strip("0123456789abcdef") for field in fields[:4]):
         return None
-    version, trace, span, flags = words[:4]
-    if version == "ff" or (version == "00" and words[4:]) or not trace.strip("0") or not span.strip("0"):
+    version, trace, span, flags = fields[:4]
+    if version == "ff" or (version == "00" and fields[4:]) or not trace.strip("0") or not span.strip("0"):
         return None
     return trace, span, bool(int(flags, 16) & 1)
 
 
 def names_collector() -> bool:
-    """Whether the variables want spans to be sent."""
+    """Whether the environment variables enable the export of spans to an OTLP collector."""
     get = os.environ.get
     if not any(get(name, "").strip() for name in ENDPOINTS) or get("OTEL_SDK_DISABLED", "").strip().lower() == "true":
         return False
@@ -45,7 +45,7 @@ def names_collector() -> bool:
 
 
 def is_sampled(trace: str, parent: Parent | None) -> bool:
-    """Whether a job's spans are wanted, as ``OTEL_TRACES_SAMPLER`` says; by default, unless its parent's are not."""
+    """Whether ``OTEL_TRACES_SAMPLER`` samples a job's trace. By default it does, unless the parent is unsampled."""
     sampler = os.environ.get("OTEL_TRACES_SAMPLER", "").strip().lower()
     if parent is not None and sampler not in ("always_on", "always_off", "traceidratio"):
         return parent[2]
@@ -58,14 +58,14 @@ def is_sampled(trace: str, parent: Parent | None) -> bool:
 
 
 def named_resource() -> dict[str, str]:
-    """Returns the attributes that the variables give to whoever makes spans."""
-    found = dict(parse_pairs(os.environ.get("OTEL_RESOURCE_ATTRIBUTES", "")))
+    """Returns the resource attributes set by ``OTEL_RESOURCE_ATTRIBUTES`` and ``OTEL_SERVICE_NAME``."""
+    attributes = dict(parse_pairs(os.environ.get("OTEL_RESOURCE_ATTRIBUTES", "")))
     service = os.environ.get("OTEL_SERVICE_NAME", "").strip()
-    return found | {"service.name": service} if service else found
+    return attributes | {"service.name": service} if service else attributes
 
 
 def parse_pairs(text: str) -> list[tuple[str, str]]:
-    """Returns the pairs in ``key=value,key=value``, in which ``%XX`` is a byte. What is no pair is left out."""
+    """Parses percent-encoded ``key=value,key=value`` pairs, ignoring malformed entries."""
     parts = [part.partition("=") for part in text.split(",")]
     pairs = [(key.strip(), value.strip()) for key, mark, value in parts if mark and key.strip()]
     if "%" not in text:

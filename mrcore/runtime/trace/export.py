@@ -1,12 +1,13 @@
-"""Sends the spans of a running job to a collector, on a thread of its own.
+"""Exports the spans of a running job to a collector, from a background thread.
 
-The job never waits for the collector, and never fails because of it. Its threads only decide which tasks get spans, and
-put these into a queue of limited length. What does not fit, or is not taken, is dropped, and one line on standard error
-says so in the end. ``mrcore trace --format otlp`` can make the same spans later.
+The job never waits for the collector, and never fails because of it. The job's threads only select the tasks that get
+spans, and put them in a bounded queue. Spans that overflow the queue or that the collector does not accept are dropped,
+and one line on standard error reports this at the end. ``mrcore trace --format otlp`` can recreate the same spans
+later.
 
-The job's own span is complete only when the job is over, so a process has to stay a little for it. When it exits, it
-waits as long as the collector answers each request within ``PATIENCE_S`` or says when to try again, and no longer than
-one request may take.
+The job's root span is complete only when the job ends, so the process waits briefly at exit to send it. It waits as
+long as the collector answers each request within ``PATIENCE_S`` or sends ``Retry-After``, but in total no longer than
+the request timeout.
 """
 
 from __future__ import annotations
@@ -33,28 +34,31 @@ if TYPE_CHECKING:
     from mrcore.telemetry.spans import Origin, Span
 
     class Requests(Protocol):
-        """Writes the bodies of requests."""
+        """Encodes spans as request bodies."""
 
         content_type: str
 
         def encode(self, spans: Sequence[Span]) -> bytes: ...
 
 
-QUEUE_TASKS = 16_384  # more than a job has whose tasks do not fail
-# a request of about a megabyte
+QUEUE_TASKS = 16_384  # the queue's capacity: more than a job produces unless its tasks fail
+# The batch limits, which give a request of about one megabyte.
 BATCH_TASKS = 512
 BATCH_SPANS = 2048
-DELAY_S = 5.0  # after which a batch goes that is not full
-PAUSES_S = (1.0, 2.0, 4.0)  # between the tries of a request
+DELAY_S = 5.0  # a partial batch is sent after this delay
+PAUSES_S = (1.0, 2.0, 4.0)  # the pauses between retries of a request
 RETRY_AFTER_S_MAX = 60.0
-# the latter for all requests together, if somebody has interrupted the job
+# The waits at exit: for each response, and for all requests together if the job was interrupted.
 PATIENCE_S = 2.0
 HURRY_S = 0.5
-_PASSING = (429, 502, 503, 504)  # answers after which OTLP wants another try
+_PASSING = (429, 502, 503, 504)  # the statuses that OTLP defines as retryable
 
 
 class TraceExport(threading.Thread):
-    """The export of one job. One thread at a time gives events to ``tree.timeline``, and calls :meth:`end`."""
+    """The thread that exports one job's spans.
+
+    Only one thread at a time may pass events to ``tree.timeline`` or call :meth:`end`.
+    """
 
     def __init__(self, job: str, origin: Origin, collector: Collector) -> None:
         super().__init__(name="mrcore-trace", daemon=True)
@@ -62,13 +66,13 @@ class TraceExport(threading.Thread):
         self._pid = os.getpid()
         self.tree = SpanTree(job, origin, self._put)
         self._tasks: collections.deque[Task] = collections.deque()
-        self._last: list[Span] = []  # of the stages and the job
+        self._last: list[Span] = []  # the spans of the stages and of the job itself
         self._is_due = threading.Event()
         self._is_over = threading.Event()
         self._is_done = threading.Event()
         self._limit_s = collector.timeout_s
         self._heard = 0.0
-        # when the job ended, and until when the collector wants no request
+        # When the job ended, and the earliest time for the next request according to Retry-After.
         self._ended = 0.0
         self._not_before = 0.0
         self._complaint = ""
@@ -78,6 +82,7 @@ class TraceExport(threading.Thread):
         self._was_warned = False
 
     def _put(self, task: Task) -> None:
+        """Queues a task's spans for export, or drops them if the queue is full."""
         if len(self._tasks) >= QUEUE_TASKS:
             self._complaint = self._complaint or "it accepts them too slowly"
             return
@@ -86,7 +91,7 @@ class TraceExport(threading.Thread):
             self._is_due.set()
 
     def end(self, *, is_hurried: bool) -> None:
-        """Has the last spans sent, after the event that has ended the job. It does not wait for that."""
+        """Queues the final spans without waiting for their export. Call it after the job's last event."""
         self._last = self.tree.finish(0, "", "")
         self._limit_s = min(self._limit_s, HURRY_S) if is_hurried else self._limit_s
         self._heard = time.monotonic()
@@ -95,13 +100,13 @@ class TraceExport(threading.Thread):
         self._is_due.set()
 
     def wait(self) -> None:
-        """Waits for the last spans of a job that has ended, as the module says. The process is about to exit."""
+        """Waits at process exit for a finished job's remaining spans, as long as the collector keeps responding."""
         if not self._is_over.is_set() or self._pid != os.getpid():
             return
-        give_up = time.monotonic() + self._limit_s
+        deadline = time.monotonic() + self._limit_s
 
         def left_s() -> float:
-            return min(give_up, max(self._heard, self._not_before) + PATIENCE_S) - time.monotonic()
+            return min(deadline, max(self._heard, self._not_before) + PATIENCE_S) - time.monotonic()
 
         while not self._is_done.wait(max(0.0, left_s())):
             if left_s() <= 0:
@@ -111,7 +116,7 @@ class TraceExport(threading.Thread):
     # ---- the thread ---------------------------------------------------------------------------------
 
     def run(self) -> None:
-        """Sends batches until the job is over, and all is sent or given up."""
+        """Sends batches until the job has ended and every span is sent or dropped."""
         try:
             self._send_all(_requests_for(self._collector, self.tree.origin))
             if self._complaint:
@@ -132,15 +137,19 @@ class TraceExport(threading.Thread):
             pass
         self._tasks.clear()
 
-    def _batch(self, first: list[Span]) -> list[Span]:
-        spans = first[-BATCH_SPANS:]
-        del first[-BATCH_SPANS:]
+    def _batch(self, priority_spans: list[Span]) -> list[Span]:
+        """Removes and returns the next batch of spans: from the end of ``priority_spans``, then from the queue."""
+        spans = priority_spans[-BATCH_SPANS:]
+        del priority_spans[-BATCH_SPANS:]
         while self._tasks and len(spans) < BATCH_SPANS:
             spans += self.tree.task_spans(self._tasks.popleft())
         return spans
 
     def _send(self, requests: Requests, spans: list[Span]) -> bool:
-        """Returns whether the collector has taken the request. After the job, it tries again only if asked to."""
+        """Sends a batch with retries, and returns whether the collector accepted it.
+
+        After the job has ended, it retries only if the collector sends ``Retry-After``.
+        """
         body = requests.encode(spans)
         for pause_s in (*PAUSES_S, 0.0):
             if not self._wait_as_asked():
@@ -167,7 +176,7 @@ class TraceExport(threading.Thread):
         return False
 
     def _wait_as_asked(self) -> bool:
-        """Waits as long as ``Retry-After`` has said. Returns False if the process would not stay for that."""
+        """Waits until the ``Retry-After`` time; returns False instead if that is past the deadline for exiting."""
         if self._is_over.wait(max(0.0, self._not_before - time.monotonic())):
             if self._not_before > self._ended + self._limit_s:
                 return False
@@ -175,7 +184,7 @@ class TraceExport(threading.Thread):
         return True
 
     def _note_partial_success(self, answer: Answer) -> None:
-        """OTLP forbids sending rejected spans again."""
+        """Records rejected spans, which OTLP forbids resending, or prints the collector's first warning."""
         if answer.rejected:
             self._rejected += answer.rejected
             self._complaint = f"it rejected {self._rejected:,} of them: {answer.message or 'no reason given'}"
@@ -183,17 +192,18 @@ class TraceExport(threading.Thread):
             self._was_warned = True
             _tell(f"collector {self._collector.place} accepted the spans with a warning: {answer.message}")
 
-    def _complain(self, why: str) -> None:
+    def _complain(self, cause: str) -> None:
+        """Warns that spans were lost, at most once per job."""
         if self._has_complained.acquire(blocking=False):
-            how = "check the collector, and the variables OTEL_EXPORTER_OTLP_*"
-            _tell(f"spans were lost: collector {self._collector.place}: {why}: {how}")
+            remedy = "check the collector, and the variables OTEL_EXPORTER_OTLP_*"
+            _tell(f"spans were lost: collector {self._collector.place}: {cause}: {remedy}")
 
 
 def start_export(job: str, fields: Mapping[str, object]) -> TraceExport | None:
-    """Begins the export of a job to the collector that the variables name. If it cannot, it says why: None.
+    """Starts exporting a job's spans to the configured collector. On failure, prints why and returns None.
 
     Args:
-        fields: of the job's event ``trace``.
+        fields: the fields of the job's ``trace`` event.
     """
     try:
         export = TraceExport(job, origin_of(job, fields), Collector())
@@ -209,7 +219,7 @@ def start_export(job: str, fields: Mapping[str, object]) -> TraceExport | None:
 
 
 def wait_for_exports() -> None:
-    """Waits for the last spans of all jobs that have ended; for a process that exits without Python's own end."""
+    """Waits for the remaining spans of all finished jobs, in a process that exits without running ``atexit``."""
     for thread in threading.enumerate():
         if isinstance(thread, TraceExport):
             thread.wait()
@@ -226,6 +236,6 @@ def _requests_for(collector: Collector, origin: Origin) -> Requests:
 
 
 def _tell(text: str) -> None:
-    with contextlib.suppress(OSError, ValueError):  # nobody reads standard error: the job goes on
+    with contextlib.suppress(OSError, ValueError):  # a closed standard error must not fail the job
         if sys.stderr is not None:
             print(f"mrcore: {shown(text)}", file=sys.stderr, flush=True)

@@ -13,16 +13,16 @@ from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnec
 
 from mrcore.runtime.trace.answer import BODY_BYTES_MAX, Answer, decode_answer
 
-RESPONSE_BYTES_MAX = BODY_BYTES_MAX + (16 << 10)  # with the headers
+RESPONSE_BYTES_MAX = BODY_BYTES_MAX + (16 << 10)  # including the headers
 
 
 def post(
     place: str, tls: ssl.SSLContext | None, target: str, headers: dict[str, bytes], body: bytes, timeout_s: float
 ) -> Answer:
-    """Sends a request to ``HOST[:PORT]`` on a connection of its own, and returns the answer.
+    """Sends a POST request to ``HOST[:PORT]`` on a new connection, and returns the response.
 
     Raises:
-        OSError: there is no connection, the time is over, or the answer is no HTTP.
+        OSError: the connection failed or timed out, or the response is not HTTP.
     """
     deadline = time.monotonic() + timeout_s
     try:
@@ -37,25 +37,25 @@ def post(
             return _read_answer(connection.getresponse())
     except UnicodeError:
         raise OSError("invalid host name") from None
-    except HTTPException:  # its text may quote the request's path, or whatever the other side has sent
+    except HTTPException:  # hide its text, which may quote the request's path or anything that the peer sent
         raise OSError("its response is not HTTP") from None
 
 
 def _read_answer(response: HTTPResponse) -> Answer:
-    while response.status < 200:  # of the interim responses, http.client skips only 100
+    while response.status < 200:  # http.client skips only status 100, not the other interim responses
         response.headers = None  # type: ignore[assignment]  # so that begin() reads the next head
         response.begin()
     try:
         body = response.read(BODY_BYTES_MAX) if response.status < 300 else b""
-    except (OSError, HTTPException):  # the status has told that the spans are taken
+    except (OSError, HTTPException):  # the status already shows that the spans were accepted
         body = b""
     return decode_answer(response.status, response.headers, body)
 
 
 class _BoundedSocket(io.RawIOBase):
-    """The socket as ``http.client`` uses it, with one deadline for all calls and a limit on the response.
+    """A socket wrapper for ``http.client``, with one deadline for all calls and a limit on the response size.
 
-    A socket's own timeout begins anew with each call, so a collector that trickles bytes would never exceed it.
+    A socket's own timeout restarts with each call, so a collector that trickles bytes would never exceed it.
     """
 
     def __init__(self, connected: socket.socket, deadline: float) -> None:
@@ -84,9 +84,10 @@ class _BoundedSocket(io.RawIOBase):
         return size
 
     def close(self) -> None:
-        """Leaves the socket to its owner: ``http.client`` closes a connection before it reads the last body."""
+        """Leaves the socket open, because ``http.client`` closes a connection before it reads the last body."""
 
     def _left_s(self) -> float:
+        """Returns the seconds until the deadline; raises TimeoutError if it has passed."""
         if (left_s := self._deadline - time.monotonic()) <= 0:
             raise TimeoutError
         return left_s
