@@ -52,8 +52,9 @@ def _partial_success(body: bytes, content_type: str) -> tuple[int, str]:
         partial = response.get("partialSuccess") or response.get("partial_success") or {}
         rejected = partial.get("rejectedSpans") or partial.get("rejected_spans") or 0
         return int(rejected), str(partial.get("errorMessage") or partial.get("error_message") or "")
-    fields = _fields(_fields(body)[1].get(1, b""))
-    return fields[0].get(1, 0), fields[1].get(2, b"").decode(errors="replace")
+    _, response_fields = _fields(body)
+    varints, byte_fields = _fields(response_fields.get(1, b""))  # 1: partial_success
+    return varints.get(1, 0), byte_fields.get(2, b"").decode(errors="replace")  # 1: rejected_spans, 2: error_message
 
 
 def _fields(message: bytes) -> tuple[dict[int, int], dict[int, bytes]]:
@@ -65,8 +66,10 @@ def _fields(message: bytes) -> tuple[dict[int, int], dict[int, bytes]]:
         field, wire_type = divmod(_varint(reader), 8)
         if wire_type == 0:
             varints[field] = _varint(reader)
-        else:
-            byte_fields[field] = reader.read(_varint(reader) if wire_type == 2 else 8 if wire_type == 1 else 4)
+        elif wire_type == 2:  # length-delimited
+            byte_fields[field] = reader.read(_varint(reader))
+        else:  # fixed width: 64 or 32 bits
+            byte_fields[field] = reader.read(8 if wire_type == 1 else 4)
     return varints, byte_fields
 
 
