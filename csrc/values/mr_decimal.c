@@ -24,57 +24,57 @@ const uint64_t mr_decimal_units[MR_SCALE_MAX + 1] = {1,
                                                      100000000000000000,
                                                      1000000000000000000};
 
-mr_status mr_decimal_parse(const uint8_t *at, size_t len, unsigned scale, int64_t *units)
+mr_status mr_decimal_parse(const uint8_t *text, size_t len, unsigned scale, int64_t *units)
 {
-    const uint8_t *end = at + len;
-    int negative = len && *at == '-', overflows = 0;
-    at += len && (*at == '-' || *at == '+');
-    uint64_t found = 0;
-    unsigned places = 0, digits = 0, after = 0;
-    for (; at < end; at++) {
-        unsigned digit = (unsigned)*at - '0';
-        if (*at == '.' && !after) {
-            after = 1;
+    const uint8_t *end = text + len;
+    int negative = len && *text == '-', overflows = 0;
+    text += len && (*text == '-' || *text == '+');
+    uint64_t magnitude = 0;
+    unsigned places = 0, digits = 0, after_point = 0;
+    for (; text < end; text++) {
+        unsigned digit = (unsigned)*text - '0';
+        if (*text == '.' && !after_point) {
+            after_point = 1;
             continue;
         }
-        if (digit > 9 || (after && places == scale && digit))
+        if (digit > 9 || (after_point && places == scale && digit))
             return MR_CORRUPT;
         digits++;
-        if (after && places == scale)
+        if (after_point && places == scale)
             continue;
-        places += after;
-        overflows |= __builtin_mul_overflow(found, (uint64_t)10, &found);
-        overflows |= __builtin_add_overflow(found, (uint64_t)digit, &found);
+        places += after_point;
+        overflows |= __builtin_mul_overflow(magnitude, (uint64_t)10, &magnitude);
+        overflows |= __builtin_add_overflow(magnitude, (uint64_t)digit, &magnitude);
     }
     if (!digits)
         return MR_CORRUPT;
-    overflows |= __builtin_mul_overflow(found, mr_decimal_units[scale - places], &found);
-    *units = (int64_t)(negative ? 0 - found : found);
-    return overflows || found > (uint64_t)INT64_MAX + (uint64_t)negative ? MR_OVERFLOW : MR_OK;
+    overflows |= __builtin_mul_overflow(magnitude, mr_decimal_units[scale - places], &magnitude);
+    *units = (int64_t)(negative ? 0 - magnitude : magnitude);
+    return overflows || magnitude > (uint64_t)INT64_MAX + (uint64_t)negative ? MR_OVERFLOW : MR_OK;
 }
 
 size_t mr_decimal_format(int64_t units, unsigned scale, uint8_t *out)
 {
     uint8_t digits[MR_INT64_CHARS];
-    uint8_t *at = out;
-    size_t count = mr_int64_format(units, digits), first = units < 0;
+    uint8_t *dest = out;
+    size_t count = mr_int64_format(units, digits), sign_size = units < 0;
     if (!scale) {
         memcpy(out, digits, count);
         return count;
     }
-    if (first)
-        *at++ = '-';
-    count -= first;
-    size_t whole = count > scale ? count - scale : 0;
-    if (!whole)
-        *at++ = '0';
-    memcpy(at, digits + first, whole);
-    at += whole;
-    *at++ = '.';
+    if (sign_size)
+        *dest++ = '-';
+    count -= sign_size;
+    size_t integer_digits = count > scale ? count - scale : 0;
+    if (!integer_digits)
+        *dest++ = '0';
+    memcpy(dest, digits + sign_size, integer_digits);
+    dest += integer_digits;
+    *dest++ = '.';
     for (size_t zeros = scale > count ? scale - count : 0; zeros; zeros--)
-        *at++ = '0';
-    memcpy(at, digits + first + whole, count - whole);
-    return (size_t)(at + count - whole - out);
+        *dest++ = '0';
+    memcpy(dest, digits + sign_size + integer_digits, count - integer_digits);
+    return (size_t)(dest + count - integer_digits - out);
 }
 
 double mr_decimal_to_float(int64_t units, unsigned scale)

@@ -1,6 +1,7 @@
-/* Decimals: numbers with a fixed number of places behind the point, as an int64 of units of the last place.
+/* Fixed-point decimals, stored as an int64 count of units of 10^-scale.
  *
- * A decimal of scale 2 counts hundredths, so 1.50 is 150. Its text has all its places. */
+ * With scale 2, 1.50 is stored as 150. The text of a decimal always shows all its decimal places.
+ */
 #ifndef MR_DECIMAL_H
 #define MR_DECIMAL_H
 
@@ -13,11 +14,11 @@
 
 extern const uint64_t mr_decimal_units[MR_SCALE_MAX + 1]; /* 10^scale */
 
-/* Parses digits with a sign before them and a point between or behind them. Places that the scale lacks must be 0.
- * MR_CORRUPT: the text is no such number. MR_OVERFLOW: it is too large. */
-mr_status mr_decimal_parse(const uint8_t *at, size_t len, unsigned scale, int64_t *units);
+/* Parses digits with an optional sign and decimal point. Digits beyond `scale` decimal places must be 0. Returns
+ * MR_CORRUPT if the text is not such a number, or MR_OVERFLOW if it is too large. */
+mr_status mr_decimal_parse(const uint8_t *text, size_t len, unsigned scale, int64_t *units);
 
-/* Writes the text, and returns its length. */
+/* Formats a decimal in at most MR_DECIMAL_CHARS bytes, and returns the length. */
 #define MR_DECIMAL_CHARS 24
 size_t mr_decimal_format(int64_t units, unsigned scale, uint8_t *out);
 

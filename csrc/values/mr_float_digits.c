@@ -6,10 +6,11 @@
 
 __extension__ typedef unsigned __int128 uint128;
 
-#define DIGITS_MAX 38 /* that a uint128 holds */
+#define DIGITS_MAX 38 /* decimal digits that always fit in a uint128 */
 #define PLACES_MAX 27 /* 5^27 is the largest power of five in a uint64 */
-/* of a printed double; with fewer, a long number is an amount, even if a double is close to it */
-#define PLACES_LEAST 6
+/* Minimum decimal places of a printed double. A long number with fewer is treated as an exact amount, even if a double
+ * is close to it. */
+#define PLACES_MIN 6
 
 static const uint64_t powers_of_five[PLACES_MAX + 1] = {1,
                                                         5,
@@ -42,17 +43,19 @@ static const uint64_t powers_of_five[PLACES_MAX + 1] = {1,
 
 /* A number without its sign: digits / 10^places. */
 typedef struct {
-    uint128 digits; /* without zeros at the end */
+    uint128 digits; /* without trailing zeros */
     int64_t places;
     int is_too_long;
     int has_exponent;
 } decimal;
 
+/* Parses the text of a valid float exactly, ignoring its sign. Sets is_too_long beyond DIGITS_MAX significant digits.
+ */
 static decimal read_decimal(mr_string text)
 {
     decimal number = {0};
-    size_t count = 0; /* of the digits that were taken */
-    size_t zeros = 0; /* behind them, which count only if another digit follows */
+    size_t count = 0; /* significant digits so far */
+    size_t zeros = 0; /* pending zeros, which are significant only if another digit follows */
     size_t i = 0;
     int is_fraction = 0;
     for (; i < text.size && (text.at[i] | 0x20) != 'e'; i++) {
@@ -94,35 +97,37 @@ static uint128 printed_digits(double value, size_t places)
     return (scaled + ((uint128)1 << (shift - 1)) - 1 + is_odd) >> shift;
 }
 
-/* Recognizes nearly all printed doubles without a loop over their digits, because files of floats are full of them. */
-static int is_surely_kept(mr_string text, double value)
+/* Returns 1 if `text` is certainly a printed form of `value`, or 0 if the full check is needed. It recognizes nearly
+ * all printed doubles without a loop over their digits, because files of floats are full of them. */
+static int is_clearly_printed_double(mr_string text, double value)
 {
     const uint8_t *end = text.at + text.size;
     const uint8_t *point = memchr(text.at, '.', text.size);
     size_t places = point ? (size_t)(end - point - 1) : 0;
-    if (places < PLACES_LEAST || places > PLACES_MAX)
+    if (places < PLACES_MIN || places > PLACES_MAX)
         return 0;
     uint128 printed = printed_digits(value, places);
     uint64_t last_eight = mr_number_load(end - 8);
     if (places < 8) /* as in seconds since 1970 */
         return !memchr(point, 'e', places) && !memchr(point, 'E', places) && printed && printed < UINT64_C(1) << 52;
-    /* The text and the double differ by less than 10^4 in the last place, so the last eight digits tell them apart. */
+    /* The text and the double differ by less than 10^4 in the last place, so comparing eight digits is enough. */
     return mr_number_is_digits(last_eight) && printed && printed <= UINT64_MAX &&
            (uint64_t)printed % 100000000 == mr_number_join(last_eight);
 }
 
 int mr_float_loses_digits(mr_string text, double value)
 {
-    if (text.size <= MR_FLOAT_DIGITS_KEPT || value - value != 0 || is_surely_kept(text, value))
+    if (text.size <= MR_FLOAT_DIGITS_KEPT || value - value != 0 || is_clearly_printed_double(text, value))
         return 0;
-    decimal given = read_decimal(text);
-    if (given.is_too_long)
+    decimal exact = read_decimal(text);
+    if (exact.is_too_long)
         return 1;
-    uint8_t room[MR_FLOAT64_CHARS];
-    decimal shortest = read_decimal((mr_string){room, mr_float64_format(value, room)});
-    if (given.digits == shortest.digits && (given.places == shortest.places || !given.digits))
+    /* Nothing is lost if the text is the double's shortest form, or the double rounded to the text's places. */
+    uint8_t buffer[MR_FLOAT64_CHARS];
+    decimal shortest = read_decimal((mr_string){buffer, mr_float64_format(value, buffer)});
+    if (exact.digits == shortest.digits && (exact.places == shortest.places || !exact.digits))
         return 0;
-    if (given.places < PLACES_LEAST || given.places > PLACES_MAX)
-        return !given.has_exponent; /* only a float is so large or so small */
-    return printed_digits(value, (size_t)given.places) != given.digits;
+    if (exact.places < PLACES_MIN || exact.places > PLACES_MAX)
+        return !exact.has_exponent; /* an extreme value in exponent notation is assumed to be a float */
+    return printed_digits(value, (size_t)exact.places) != exact.digits;
 }

@@ -1,4 +1,5 @@
-/* mr_json_normalize() of mr_cell_json.h: a recursive descent over RFC 8259, which copies what is canonical already. */
+/* Implements mr_json_normalize() (mr_cell_json.h): a recursive descent parser for RFC 8259 that copies canonical text
+ * and rewrites the rest. */
 #include "values/mr_cell_json.h"
 
 #include "base/mr_utf8.h"
@@ -7,19 +8,19 @@
 #include "values/mr_number.h"
 
 #define DEPTH_MAX 200
-#define KEYS_MAX 2048      /* of all objects that are open */
+#define KEYS_MAX 2048      /* total keys of all open objects; more fall back to Python */
 #define INT_DIGITS_MAX 600 /* Python may be set to refuse ints of more than 640 digits */
-#define EXACT_DIGITS 15    /* a number with at most so many is the shortest for its double */
+#define EXACT_DIGITS 15    /* a number with at most this many digits is the shortest form of its double */
 
 typedef struct {
     const uint8_t *at, *end;
-    mr_room_left room;
+    mr_room_left out;
     mr_list_style style;
     size_t keys;
-    uint32_t hashes[KEYS_MAX]; /* of these keys */
+    uint32_t hashes[KEYS_MAX]; /* hashes of the `keys` keys of all open objects, to detect duplicates */
 } parser;
 
-/* Returns the next byte that is no blank, without taking it; 0 at the end. */
+/* Skips whitespace, and returns the next byte without consuming it, or 0 at the end. */
 static inline uint8_t peek(parser *p)
 {
     for (; p->at < p->end; p->at++)
@@ -28,17 +29,19 @@ static inline uint8_t peek(parser *p)
     return 0;
 }
 
+/* Consumes `size` bytes of input, and appends them to the output. */
 static inline mr_status copy(parser *p, size_t size)
 {
     p->at += size;
-    return mr_room_put(&p->room, p->at - size, size) ? MR_OK : MR_NEED_ROOM;
+    return mr_room_put(&p->out, p->at - size, size) ? MR_OK : MR_NEED_ROOM;
 }
 
 static inline mr_status copy_byte(parser *p)
 {
-    return mr_room_put_byte(&p->room, *p->at++) ? MR_OK : MR_NEED_ROOM;
+    return mr_room_put_byte(&p->out, *p->at++) ? MR_OK : MR_NEED_ROOM;
 }
 
+/* Consumes the literal `word` and copies it. NaN and infinities become null unless the style is MR_LIST_NAMES. */
 static mr_status copy_word(parser *p, const char *word, int is_finite)
 {
     const size_t size = strlen(word);
@@ -47,99 +50,105 @@ static mr_status copy_word(parser *p, const char *word, int is_finite)
     if (is_finite || p->style == MR_LIST_NAMES)
         return copy(p, size);
     p->at += size;
-    return mr_room_put(&p->room, "null", 4) ? MR_OK : MR_NEED_ROOM;
+    return mr_room_put(&p->out, "null", 4) ? MR_OK : MR_NEED_ROOM;
 }
 
-/* Writes a string again from what its escapes stand for, which waits at the end of the room. */
-static mr_status respell_string(parser *p, mr_string inside)
+/* Consumes a JSON string, and writes it with canonical escapes. Uses the end of the output buffer as scratch space for
+ * the unescaped text. */
+static mr_status reescape_string(parser *p, mr_string contents)
 {
-    const uint8_t *bad = NULL;
-    if (!mr_room_has(&p->room, 2 * inside.size + 2)) /* canonical escapes are the shortest ones */
+    const uint8_t *invalid_escape = NULL;
+    if (!mr_room_has(&p->out, 2 * contents.size + 2)) /* canonical escapes are the shortest ones */
         return MR_NEED_ROOM;
-    uint8_t *spare = p->room.end - inside.size;
-    const mr_string text = {spare, mr_json_unescape(inside.at, inside.size, spare, &bad)};
-    if (bad)
+    uint8_t *scratch = p->out.end - contents.size;
+    const mr_string text = {scratch, mr_json_unescape(contents.at, contents.size, scratch, &invalid_escape)};
+    if (invalid_escape)
         return MR_CORRUPT;
-    p->room.at = mr_lines_put_json(p->room.at, MR_TYPE_STRING, text);
-    p->at += inside.size + 2;
+    p->out.at = mr_lines_put_json(p->out.at, MR_TYPE_STRING, text);
+    p->at += contents.size + 2;
     return MR_OK;
 }
 
+/* Validates the JSON string at p->at, and writes it in canonical form. */
 static inline mr_status copy_string(parser *p)
 {
-    const uint8_t *at = p->at + 1;
+    const uint8_t *cursor = p->at + 1;
     uint8_t all_bits = 0;
     int is_canonical = 1;
-    for (; at < p->end && *at != '"'; at++) {
-        if (*at < ' ')
+    for (; cursor < p->end && *cursor != '"'; cursor++) {
+        if (*cursor < ' ')
             return MR_CORRUPT;
-        all_bits |= *at;
-        if (*at == '\\') {
-            if (++at == p->end)
+        all_bits |= *cursor;
+        if (*cursor == '\\') {
+            if (++cursor == p->end)
                 return MR_CORRUPT;
-            is_canonical &= memchr("\"\\bfnrt", *at, 7) != NULL;
+            is_canonical &= memchr("\"\\bfnrt", *cursor, 7) != NULL;
         }
     }
-    const mr_string inside = {p->at + 1, (size_t)(at - p->at) - 1};
-    if (at == p->end || (all_bits >= 0x80 && mr_utf8_valid(inside.at, inside.size) < inside.size))
+    const mr_string contents = {p->at + 1, (size_t)(cursor - p->at) - 1};
+    if (cursor == p->end || (all_bits >= 0x80 && mr_utf8_valid(contents.at, contents.size) < contents.size))
         return MR_CORRUPT;
-    return is_canonical ? copy(p, inside.size + 2) : respell_string(p, inside);
+    return is_canonical ? copy(p, contents.size + 2) : reescape_string(p, contents);
 }
 
-static inline const uint8_t *skip_digits(const uint8_t *at, const uint8_t *end)
+static inline const uint8_t *skip_digits(const uint8_t *cursor, const uint8_t *end)
 {
-    while (at < end && (uint8_t)(*at - '0') < 10)
-        at++;
-    return at;
+    while (cursor < end && (uint8_t)(*cursor - '0') < 10)
+        cursor++;
+    return cursor;
 }
 
+/* Validates the JSON number at p->at, and writes it in canonical form. Integers and short decimals are copied; other
+ * floats are parsed and formatted again. */
 static mr_status copy_number(parser *p)
 {
     const uint8_t *digits = p->at + (*p->at == '-');
     if (digits < p->end && *digits == 'I')
         return copy_word(p, "-Infinity", 0);
     const uint8_t *point = skip_digits(digits, p->end);
-    const uint8_t *at = point;
+    const uint8_t *cursor = point;
     if (point == digits || (*digits == '0' && point - digits > 1) || point - digits > INT_DIGITS_MAX)
         return MR_CORRUPT;
-    if (at < p->end && *at == '.' && (at = skip_digits(at + 1, p->end)) == point + 1)
+    if (cursor < p->end && *cursor == '.' && (cursor = skip_digits(cursor + 1, p->end)) == point + 1)
         return MR_CORRUPT;
-    if (at < p->end && (*at | 0x20) == 'e') {
-        const uint8_t *exponent = at + 1 + (at + 1 < p->end && (at[1] == '+' || at[1] == '-'));
-        if ((at = skip_digits(exponent, p->end)) == exponent)
+    if (cursor < p->end && (*cursor | 0x20) == 'e') {
+        const uint8_t *exponent = cursor + 1 + (cursor + 1 < p->end && (cursor[1] == '+' || cursor[1] == '-'));
+        if ((cursor = skip_digits(exponent, p->end)) == exponent)
             return MR_CORRUPT;
-    } else if (at == point) {
-        p->at = *digits == '0' ? digits : p->at; /* ints have one zero */
-        return copy(p, (size_t)(at - p->at));
-    } else if (at - digits <= EXACT_DIGITS + 1 && (at[-1] != '0' || at == point + 2)) {
-        const int is_tiny = *digits == '0' && at - point > 4 && !memcmp(point, ".0000", 5); /* it gets an exponent */
+    } else if (cursor == point) {
+        p->at = *digits == '0' ? digits : p->at; /* -0 becomes 0 */
+        return copy(p, (size_t)(cursor - p->at));
+    } else if (cursor - digits <= EXACT_DIGITS + 1 && (cursor[-1] != '0' || cursor == point + 2)) {
+        /* Its canonical form has an exponent. */
+        const int is_tiny = *digits == '0' && cursor - point > 4 && !memcmp(point, ".0000", 5);
         if (!is_tiny)
-            return copy(p, (size_t)(at - p->at));
+            return copy(p, (size_t)(cursor - p->at));
     }
     double real;
-    if (mr_float64_parse(p->at, (size_t)(at - p->at), &real))
+    if (mr_float64_parse(p->at, (size_t)(cursor - p->at), &real))
         return MR_CORRUPT;
-    if (!mr_room_has(&p->room, MR_FLOAT64_CHARS))
+    if (!mr_room_has(&p->out, MR_FLOAT64_CHARS))
         return MR_NEED_ROOM;
-    p->room.at += mr_float64_format(real, p->room.at);
-    p->at = at;
+    p->out.at += mr_float64_format(real, p->out.at);
+    p->at = cursor;
     return MR_OK;
 }
 
-/* Copies a key and its colon. One that may be in its object already is left to Python, where the last value counts. */
+/* Copies an object key and its colon. The object's earlier keys start at p->hashes[first_key]. A possible duplicate
+ * returns MR_CORRUPT, to fall back to Python, where the last value wins. */
 static inline mr_status copy_key(parser *p, size_t first_key)
 {
-    const uint8_t *key = p->room.at;
+    const uint8_t *key = p->out.at;
     const mr_status status = peek(p) == '"' ? copy_string(p) : MR_CORRUPT;
     if (status)
         return status;
     uint32_t hash = 2166136261u; /* FNV-1a */
-    int is_known = 0;
-    for (; key < p->room.at; key++)
+    int may_be_duplicate = 0;
+    for (; key < p->out.at; key++)
         hash = (hash ^ *key) * 16777619u;
     for (size_t i = first_key; i < p->keys; i++)
-        is_known |= p->hashes[i] == hash;
-    if (is_known || p->keys == KEYS_MAX || peek(p) != ':')
+        may_be_duplicate |= p->hashes[i] == hash;
+    if (may_be_duplicate || p->keys == KEYS_MAX || peek(p) != ':')
         return MR_CORRUPT;
     p->hashes[p->keys++] = hash;
     return copy_byte(p);
@@ -147,6 +156,7 @@ static inline mr_status copy_key(parser *p, size_t first_key)
 
 static mr_status copy_value(parser *p, unsigned depth);
 
+/* Validates and copies the JSON array or object at p->at. `closing` is its closing bracket. */
 static mr_status copy_members(parser *p, uint8_t closing, unsigned depth)
 {
     const size_t first_key = p->keys;
@@ -163,6 +173,7 @@ static mr_status copy_members(parser *p, uint8_t closing, unsigned depth)
     return status ? status : peek(p) == closing ? copy_byte(p) : MR_CORRUPT;
 }
 
+/* Validates the next JSON value, and writes it in canonical form. */
 static mr_status copy_value(parser *p, unsigned depth)
 {
     switch (peek(p)) {
@@ -189,20 +200,20 @@ static mr_status copy_value(parser *p, unsigned depth)
     }
 }
 
-mr_status mr_json_normalize(mr_string text, mr_list_style style, mr_room_left *room)
+mr_status mr_json_normalize(mr_string text, mr_list_style style, mr_room_left *out)
 {
     if (!text.size)
         return MR_CORRUPT;
     parser p; /* without an initializer, which would clear all hashes */
     p.at = text.at;
     p.end = text.at + text.size;
-    p.room = *room;
+    p.out = *out;
     p.style = style;
     p.keys = 0;
     const mr_status status = copy_value(&p, 0);
     if (status)
         return status;
     peek(&p);
-    *room = p.room;
+    *out = p.out;
     return p.at == p.end ? MR_OK : MR_CORRUPT;
 }

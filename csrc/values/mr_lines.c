@@ -7,14 +7,14 @@
 #include "values/mr_number_format.h"
 #include "values/mr_value.h"
 
-#define EACH(byte) (0x0101010101010101ull * (byte)) /* the same byte in all eight */
+#define REPEAT_BYTE(byte) (0x0101010101010101ull * (byte)) /* a word with `byte` in all eight positions */
 #define VALUE_MAX (MR_FLOAT64_CHARS > MR_VALUE_CHARS ? MR_FLOAT64_CHARS : MR_VALUE_CHARS)
-#define CELLS 512    /* that are filled at a time, inside the L1 cache */
-#define LONG_TEXT 64 /* bytes from which a search for the next quote pays */
-#define NO_CELL 255  /* as the size of a cell: the field is written directly */
+#define SLOTS 512    /* fields that are formatted at a time, in slots of MR_CELL bytes; they fit in the L1 cache */
+#define LONG_TEXT 64 /* from this many bytes on, memchr() is the faster way to find the next quote */
+#define NO_SLOT 255  /* in place of a slot's size: the field must be written directly to the output */
 
-/* Returns the most bytes that a row takes without the texts that fit no cell. */
-static size_t size_without_text(const mr_lines_style *style, uint32_t count)
+/* Returns an upper bound for the size of a row of `count` columns, excluding strings that do not fit in a slot. */
+static size_t row_overhead_max(const mr_lines_style *style, uint32_t count)
 {
     size_t size = 2 + (size_t)count * (VALUE_MAX + 5);
     for (uint32_t c = 0; style->form == MR_LINES_JSON && c < count; c++)
@@ -22,16 +22,17 @@ static size_t size_without_text(const mr_lines_style *style, uint32_t count)
     return size;
 }
 
-/* Returns the most bytes that the texts of a row take. */
-static size_t size_of_text(const mr_lines_style *style, const mr_column *columns, uint32_t count, size_t row)
+/* Returns an upper bound for the size of a row's strings after escaping. */
+static size_t text_size_max(const mr_lines_style *style, const mr_column *columns, uint32_t count, size_t row)
 {
-    size_t size = 0, most = style->form == MR_LINES_JSON ? sizeof "\\u0000" - 1 : 2; /* for a byte of text */
+    size_t size = 0, expansion = style->form == MR_LINES_JSON ? sizeof "\\u0000" - 1 : 2; /* worst case per byte */
     for (uint32_t c = 0; c < count; c++)
         size += mr_type_is_text(columns[c].type) ? columns[c].strings[row].size : 0;
-    return most * size;
+    return expansion * size;
 }
 
-static uint8_t *put_escaped(uint8_t *out, mr_string text)
+/* Writes a TSV field, escaping backslash, TAB and LF. Returns the end of the output. */
+static uint8_t *put_tsv_string(uint8_t *out, mr_string text)
 {
     for (size_t i = 0; i < text.size; i++) {
         uint8_t byte = text.at[i];
@@ -44,29 +45,30 @@ static uint8_t *put_escaped(uint8_t *out, mr_string text)
     return out;
 }
 
-/* Returns 0 if none of eight bytes is this one. */
+/* Returns nonzero if any of the eight bytes equals `byte`. */
 static inline uint64_t find8(uint64_t bytes, uint8_t byte)
 {
-    bytes ^= EACH(byte);
-    return (bytes - EACH(1)) & ~bytes & EACH(0x80);
+    bytes ^= REPEAT_BYTE(byte);
+    return (bytes - REPEAT_BYTE(1)) & ~bytes & REPEAT_BYTE(0x80);
 }
 
+/* Returns nonzero if any of the eight bytes requires quoting in CSV. */
 static inline uint64_t find_special(uint64_t bytes, const mr_lines_style *style)
 {
     return find8(bytes, style->delimiter) | find8(bytes, style->quote) | find8(bytes, '\n') | find8(bytes, '\r');
 }
 
-/* Copies a text, in words that may overlap. Returns whether it needs quotes. */
-static int copy_plain(uint8_t *out, mr_string text, const mr_lines_style *style)
+/* Copies a string unchanged, in words that may overlap. Returns whether it needs quotes in CSV. */
+static int copy_and_check_quoting(uint8_t *out, mr_string text, const mr_lines_style *style)
 {
-    uint64_t bytes = 0, found = 0;
+    uint64_t bytes = 0, special = 0;
     if (text.size >= sizeof bytes) {
         for (size_t i = 0, last = text.size - sizeof bytes;; i = i + sizeof bytes < last ? i + sizeof bytes : last) {
             memcpy(&bytes, text.at + i, sizeof bytes);
             memcpy(out + i, &bytes, sizeof bytes);
-            found |= find_special(bytes, style);
+            special |= find_special(bytes, style);
             if (i == last)
-                return found != 0;
+                return special != 0;
         }
     }
     uint32_t first, last;
@@ -82,9 +84,11 @@ static int copy_plain(uint8_t *out, mr_string text, const mr_lines_style *style)
     return !text.size || find_special(bytes, style);
 }
 
-static uint8_t *put_quoted(uint8_t *out, mr_string text, const mr_lines_style *style)
+/* Writes a CSV field. If it needs quoting, encloses it in quotes and doubles those inside. Returns the end of the
+ * output. */
+static uint8_t *put_csv_string(uint8_t *out, mr_string text, const mr_lines_style *style)
 {
-    if (!copy_plain(out, text, style))
+    if (!copy_and_check_quoting(out, text, style))
         return out + text.size;
     *out++ = style->quote;
     size_t i = 0;
@@ -106,18 +110,20 @@ static uint8_t *put_quoted(uint8_t *out, mr_string text, const mr_lines_style *s
     return out;
 }
 
-static const char letters[32] = {['\b'] = 'b', ['\t'] = 't', ['\n'] = 'n', ['\f'] = 'f', ['\r'] = 'r'};
+static const char escape_letters[32] = {['\b'] = 'b', ['\t'] = 't', ['\n'] = 'n', ['\f'] = 'f', ['\r'] = 'r'};
 
 size_t mr_lines_json_size(mr_type type, mr_string text)
 {
     size_t size = text.size + 2;
     if (type == MR_TYPE_BINARY)
         return mr_base64_size(text.size) + 2;
+    /* A short escape such as \n adds 1 byte, and \u00XX adds 5. */
     for (size_t i = 0; i < text.size; i++)
-        size += text.at[i] < ' ' ? (letters[text.at[i]] ? 1 : 5) : text.at[i] == '"' || text.at[i] == '\\';
+        size += text.at[i] < ' ' ? (escape_letters[text.at[i]] ? 1 : 5) : text.at[i] == '"' || text.at[i] == '\\';
     return size;
 }
 
+/* Writes one byte of a JSON string, escaped if necessary. Returns the end of the output. */
 static inline uint8_t *put_json_byte(uint8_t *out, uint8_t byte)
 {
     static const char digits[] = "0123456789abcdef";
@@ -126,8 +132,8 @@ static inline uint8_t *put_json_byte(uint8_t *out, uint8_t byte)
         return out + 1;
     }
     *out++ = '\\';
-    if (byte >= ' ' || letters[byte]) {
-        *out = byte >= ' ' ? byte : (uint8_t)letters[byte];
+    if (byte >= ' ' || escape_letters[byte]) {
+        *out = byte >= ' ' ? byte : (uint8_t)escape_letters[byte];
         return out + 1;
     }
     memcpy(out, "u00", 3);
@@ -138,8 +144,8 @@ static inline uint8_t *put_json_byte(uint8_t *out, uint8_t byte)
 
 typedef uint8_t byte_vector __attribute__((vector_size(16))); /* SSE2 or NEON, which need no dispatch */
 
-/* Copies the bytes before the first that JSON escapes, sixteen at a time, and returns their number. It leaves a rest of
- * less than sixteen to the caller, and may write further bytes of `out`, but not beyond `size`. */
+/* Copies text, sixteen bytes at a time, up to the first byte that JSON must escape. Returns the number of bytes copied.
+ * Leaves a tail of fewer than sixteen bytes to the caller, and may overwrite all of out[0, size). */
 static inline size_t copy_unescaped(uint8_t *out, const uint8_t *text, size_t size)
 {
     size_t copied = 0;
@@ -167,7 +173,7 @@ uint8_t *mr_lines_put_json(uint8_t *out, mr_type type, mr_string text)
     }
     size_t i = 0;
     while (text.size - i > sizeof(byte_vector)) {
-        const size_t copied = copy_unescaped(out, text.at + i, text.size - i - 1); /* leaves a byte for the next line */
+        const size_t copied = copy_unescaped(out, text.at + i, text.size - i - 1); /* leaves one for put_json_byte() */
         out = put_json_byte(out + copied, text.at[i + copied]);
         i += copied + 1;
     }
@@ -195,6 +201,7 @@ uint8_t *mr_lines_put_value(uint8_t *out, mr_type type, int64_t value, int is_js
     return out;
 }
 
+/* Writes one value of any type, or a null, as a CSV, TSV or JSON field. Returns the end of the output. */
 static uint8_t *put_field(uint8_t *out, const mr_lines_style *style, const mr_column *column, size_t row)
 {
     static const char *const nulls[] = {"", "\\N", "null"};
@@ -206,8 +213,8 @@ static uint8_t *put_field(uint8_t *out, const mr_lines_style *style, const mr_co
             memcpy(out, text.at, text.size);
             return out + text.size;
         }
-        return style->form == MR_LINES_CSV   ? put_quoted(out, text, style)
-               : style->form == MR_LINES_TSV ? put_escaped(out, text)
+        return style->form == MR_LINES_CSV   ? put_csv_string(out, text, style)
+               : style->form == MR_LINES_TSV ? put_tsv_string(out, text)
                                              : mr_lines_put_json(out, column->type, text);
     }
     if (column->type == MR_TYPE_INT)
@@ -221,131 +228,141 @@ static uint8_t *put_field(uint8_t *out, const mr_lines_style *style, const mr_co
     return out + mr_float64_format(real, out);
 }
 
-/* Copies short strings that need no quotes. They are searched afterwards, together, with vector instructions. */
-static void fill_csv_strings(const mr_string *strings, size_t n, const mr_lines_style *style, uint8_t *cells,
+/* Copies short CSV strings to fixed-size slots. A string that is empty, too long or needs quotes gets the size NO_SLOT.
+ */
+static void fill_csv_strings(const mr_string *strings, size_t n, const mr_lines_style *style, uint8_t *slots,
                              uint8_t *restrict sizes)
 {
     const uint8_t delimiter = style->delimiter, quote = style->quote;
-    uint8_t found = 0;
-    memset(cells, 0, n * MR_CELL);
+    uint8_t has_special = 0;
+    memset(slots, 0, n * MR_CELL);
     for (size_t i = 0; i < n; i++) {
         const mr_string text = strings[i];
-        sizes[i] = text.size - 1 < MR_CELL - 1 ? (uint8_t)text.size : NO_CELL;
-        if (sizes[i] != NO_CELL)
-            mr_bytes_copy(cells + i * MR_CELL, text.at, text.size);
+        sizes[i] = text.size - 1 < MR_CELL - 1 ? (uint8_t)text.size : NO_SLOT;
+        if (sizes[i] != NO_SLOT)
+            mr_bytes_copy(slots + i * MR_CELL, text.at, text.size);
     }
-    for (size_t at = 0; at < n * MR_CELL; at++)
-        found |=
-            (uint8_t)-((cells[at] == delimiter) | (cells[at] == quote) | (cells[at] == '\n') | (cells[at] == '\r'));
-    for (size_t i = 0; found && i < n; i++)
-        if (sizes[i] != NO_CELL && copy_plain(cells + i * MR_CELL, strings[i], style))
-            sizes[i] = NO_CELL;
+    /* Scan all slots in one vectorizable loop, and check single strings only if it finds a special byte. */
+    for (size_t pos = 0; pos < n * MR_CELL; pos++)
+        has_special |=
+            (uint8_t)-((slots[pos] == delimiter) | (slots[pos] == quote) | (slots[pos] == '\n') | (slots[pos] == '\r'));
+    for (size_t i = 0; has_special && i < n; i++)
+        if (sizes[i] != NO_SLOT && copy_and_check_quoting(slots + i * MR_CELL, strings[i], style))
+            sizes[i] = NO_SLOT;
 }
 
-/* Formats truth values, decimals or times. A repeated one is copied: the rows of a window all have its bounds. */
-static void fill_values(const mr_column *column, size_t first, size_t n, int is_json, uint8_t *cells, uint8_t *sizes)
+/* Formats booleans, decimals or times into fixed-size slots. A repeated value is copied from the previous slot, because
+ * all rows of a window have the same bounds. */
+static void fill_values(const mr_column *column, size_t first, size_t n, int is_json, uint8_t *slots, uint8_t *sizes)
 {
     const uint64_t *numbers = column->numbers + first;
-    for (size_t i = 0; i < n; i++, cells += MR_CELL) {
+    for (size_t i = 0; i < n; i++, slots += MR_CELL) {
         if (i && numbers[i] == numbers[i - 1]) {
-            memcpy(cells, cells - MR_CELL, MR_CELL);
+            memcpy(slots, slots - MR_CELL, MR_CELL);
             sizes[i] = sizes[i - 1];
             continue;
         }
-        const size_t size = (size_t)(mr_lines_put_value(cells, column->type, (int64_t)numbers[i], is_json) - cells);
-        sizes[i] = size < MR_CELL ? (uint8_t)size : NO_CELL;
+        const size_t size = (size_t)(mr_lines_put_value(slots, column->type, (int64_t)numbers[i], is_json) - slots);
+        sizes[i] = size < MR_CELL ? (uint8_t)size : NO_SLOT;
     }
 }
 
-/* Writes the fields of some rows of a column to cells. It may overwrite one cell more. */
-static void fill_cells(const mr_lines_style *style, const mr_column *column, size_t first, size_t n, uint8_t *cells,
+/* Formats rows [first, first + n) of a column into fixed-size slots, and sets their sizes. Fields with the size NO_SLOT
+ * are left to put_field(). May overwrite one extra slot. */
+static void fill_slots(const mr_lines_style *style, const mr_column *column, size_t first, size_t n, uint8_t *slots,
                        uint8_t *sizes)
 {
     if (column->type == MR_TYPE_INT)
-        mr_int64_format_all(column->numbers + first, n, cells, sizes);
+        mr_int64_format_all(column->numbers + first, n, slots, sizes);
     else if (column->type == MR_TYPE_FLOAT)
-        mr_float64_format_all(column->numbers + first, n, cells, sizes);
+        mr_float64_format_all(column->numbers + first, n, slots, sizes);
     else if (!mr_type_is_text(column->type))
-        fill_values(column, first, n, style->form == MR_LINES_JSON, cells, sizes);
+        fill_values(column, first, n, style->form == MR_LINES_JSON, slots, sizes);
     else if (style->form == MR_LINES_CSV)
-        fill_csv_strings(column->strings + first, n, style, cells, sizes);
+        fill_csv_strings(column->strings + first, n, style, slots, sizes);
     else
-        memset(sizes, NO_CELL, n);
+        memset(sizes, NO_SLOT, n);
+    /* NaN and infinities must become null in JSON. */
     for (size_t i = 0; style->form == MR_LINES_JSON && column->type == MR_TYPE_FLOAT && i < n; i++)
-        sizes[i] = (column->numbers[first + i] >> 52 & 0x7FF) == 0x7FF ? NO_CELL : sizes[i];
-    const uint8_t null = style->form == MR_LINES_CSV ? 0 : NO_CELL;
+        sizes[i] = (column->numbers[first + i] >> 52 & 0x7FF) == 0x7FF ? NO_SLOT : sizes[i];
+    const uint8_t null_size = style->form == MR_LINES_CSV ? 0 : NO_SLOT;
     for (size_t i = 0; column->nulls && i < n; i++)
-        sizes[i] = column->null[first + i] ? null : sizes[i];
+        sizes[i] = column->null[first + i] ? null_size : sizes[i];
 }
 
-/* The fields of some rows: those of a column are consecutive. Columns from `filled` on have no cells. */
+/* The preformatted fields of a range of rows, in column-major order. Only the first `filled` columns have slots. */
 typedef struct {
     size_t first, rows;
     uint32_t filled;
-    uint8_t sizes[CELLS], cells[(CELLS + 1) * MR_CELL];
+    uint8_t sizes[SLOTS], slots[(SLOTS + 1) * MR_CELL];
 } grid;
 
-/* Writes the rows of a grid that fit, and returns how many. `least` is the size of a row without its long texts. */
+/* Assembles lines from preformatted fields until the output is full, and advances *out. Returns the number of rows
+ * written. `row_overhead` is the maximum size of a row without its long strings. */
 static inline __attribute__((always_inline)) size_t put_rows(const mr_lines_style *style, const int is_json,
                                                              const mr_column *columns, uint32_t count,
-                                                             const grid *fields, size_t least, uint8_t **out,
+                                                             const grid *fields, size_t row_overhead, uint8_t **out,
                                                              const uint8_t *end)
 {
     const uint8_t delimiter = style->form == MR_LINES_TSV ? '\t' : style->delimiter;
     const size_t rows = fields->rows, filled = fields->filled;
     size_t i = 0;
-    for (uint8_t *at = *out; i < rows && least <= (size_t)(end - at); i++, *out = at) {
-        for (size_t c = 0, cell = i; c < count; c++, cell += rows) {
-            const size_t size = c < filled ? fields->sizes[cell] : NO_CELL;
+    for (uint8_t *dest = *out; i < rows && row_overhead <= (size_t)(end - dest); i++, *out = dest) {
+        for (size_t c = 0, slot = i; c < count; c++, slot += rows) {
+            const size_t size = c < filled ? fields->sizes[slot] : NO_SLOT;
             if (is_json) {
-                mr_bytes_copy(at, style->before[c].at, style->before[c].size);
-                at += style->before[c].size;
+                mr_bytes_copy(dest, style->before[c].at, style->before[c].size);
+                dest += style->before[c].size;
             }
-            if (__builtin_expect(size != NO_CELL, 1)) {
-                memcpy(at, fields->cells + cell * MR_CELL, MR_CELL / 2);
+            if (__builtin_expect(size != NO_SLOT, 1)) {
+                memcpy(dest, fields->slots + slot * MR_CELL, MR_CELL / 2);
                 if (size > MR_CELL / 2)
-                    memcpy(at + MR_CELL / 2, fields->cells + cell * MR_CELL + MR_CELL / 2, MR_CELL / 2);
-                at += size;
-            } else if (least + size_of_text(style, &columns[c], 1, fields->first + i) <= (size_t)(end - at)) {
-                at = put_field(at, style, &columns[c], fields->first + i);
+                    memcpy(dest + MR_CELL / 2, fields->slots + slot * MR_CELL + MR_CELL / 2, MR_CELL / 2);
+                dest += size;
+            } else if (row_overhead + text_size_max(style, &columns[c], 1, fields->first + i) <= (size_t)(end - dest)) {
+                dest = put_field(dest, style, &columns[c], fields->first + i);
             } else {
                 return i;
             }
             if (!is_json)
-                *at++ = delimiter;
+                *dest++ = delimiter;
         }
         if (is_json)
-            *at++ = '}';
-        at += is_json || !count;
-        at[-1] = '\n';
+            *dest++ = '}';
+        /* The LF replaces the last delimiter, if there is one. */
+        dest += is_json || !count;
+        dest[-1] = '\n';
     }
     return i;
 }
 
-/* Fields are formatted column by column, in loops without a dispatch on their type, and then copied row by row. */
+/* Writes rows as CSV, TSV or JSON lines. Fields are formatted column by column, in loops without type dispatch, and
+ * then copied to the output row by row. */
 mr_status mr_lines_write(const mr_lines_style *style, const mr_column *columns, uint32_t count, size_t rows,
-                         size_t *next, uint8_t *out, size_t room, size_t *written, size_t *want)
+                         size_t *next, uint8_t *out, size_t capacity, size_t *written, size_t *needed)
 {
-    const size_t least = size_without_text(style, count), fitting = count && count < CELLS ? CELLS / count : 1;
-    const size_t most = fitting < 32 ? fitting : fitting / 32 * 32; /* numbers are formatted in such groups */
-    uint8_t *at = out;
+    const size_t row_overhead = row_overhead_max(style, count),
+                 rows_fitting = count && count < SLOTS ? SLOTS / count : 1;
+    /* Numbers are formatted in groups of 32. */
+    const size_t rows_per_grid = rows_fitting < 32 ? rows_fitting : rows_fitting / 32 * 32;
+    uint8_t *dest = out;
     grid fields;
-    fields.filled = count < CELLS ? count : CELLS;
+    fields.filled = count < SLOTS ? count : SLOTS;
     while (*next < rows) {
         fields.first = *next;
-        fields.rows = rows - *next < most ? rows - *next : most;
-        for (size_t c = 0, cell = 0; c < fields.filled; c++, cell += fields.rows)
-            fill_cells(style, &columns[c], *next, fields.rows, fields.cells + cell * MR_CELL, fields.sizes + cell);
-        const size_t done = style->form == MR_LINES_JSON
-                                ? put_rows(style, 1, columns, count, &fields, least, &at, out + room)
-                                : put_rows(style, 0, columns, count, &fields, least, &at, out + room);
-        *next += done;
-        if (done < fields.rows) {
-            *written = (size_t)(at - out);
-            *want = 2 * least + size_of_text(style, columns, count, *next);
+        fields.rows = rows - *next < rows_per_grid ? rows - *next : rows_per_grid;
+        for (size_t c = 0, slot = 0; c < fields.filled; c++, slot += fields.rows)
+            fill_slots(style, &columns[c], *next, fields.rows, fields.slots + slot * MR_CELL, fields.sizes + slot);
+        const size_t rows_done = style->form == MR_LINES_JSON
+                                     ? put_rows(style, 1, columns, count, &fields, row_overhead, &dest, out + capacity)
+                                     : put_rows(style, 0, columns, count, &fields, row_overhead, &dest, out + capacity);
+        *next += rows_done;
+        if (rows_done < fields.rows) {
+            *written = (size_t)(dest - out);
+            *needed = 2 * row_overhead + text_size_max(style, columns, count, *next);
             return MR_NEED_FLUSH;
         }
     }
-    *written = (size_t)(at - out);
+    *written = (size_t)(dest - out);
     return MR_OK;
 }

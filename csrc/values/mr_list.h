@@ -1,4 +1,7 @@
-/* Lists of values as text in JSON, which grow value by value. The caller owns the text. */
+/* Builds JSON arrays one value at a time, in a buffer that the caller owns.
+ *
+ * A function that returns MR_NEED_ROOM has appended nothing: grow the buffer to `want` bytes, then call it again.
+ */
 #ifndef MR_LIST_H
 #define MR_LIST_H
 
@@ -8,7 +11,7 @@
 typedef struct {
     uint8_t *at;
     size_t used, room;
-    size_t want; /* with MR_NEED_ROOM: the room that it must have */
+    size_t want; /* after MR_NEED_ROOM: the required capacity */
 } mr_text;
 
 typedef struct {
@@ -17,25 +20,27 @@ typedef struct {
     mr_string text;
 } mr_value;
 
-/* How a list has infinities and NaN: as null, because JSON has not, or as Python's json reads them. */
+/* How to write NaN and infinities: as null, because JSON lacks them, or by the names that Python's json module reads.
+ */
 typedef enum { MR_LIST_NULLS = 0, MR_LIST_NAMES = 1 } mr_list_style;
 
-/* Whether so many more bytes fit; else sets what it wants. */
-static inline int mr_text_has_room(mr_text *text, size_t more)
+/* Returns whether `extra` more bytes fit, and sets text->want to the capacity that they need. */
+static inline int mr_text_has_room(mr_text *text, size_t extra)
 {
-    text->want = text->used + more;
+    text->want = text->used + extra;
     return text->want <= text->room;
 }
 
-/* Appends a string as it is. MR_NEED_ROOM: nothing was done; grow the text, then call again. So do the others. */
+/* Appends a string unchanged. After MR_NEED_ROOM, grow the buffer and call again. */
 mr_status mr_text_add(mr_text *text, mr_string string);
 
+/* Starts a JSON array. */
 mr_status mr_list_begin(mr_text *text);
 
-/* Appends a value `times` times. */
+/* Appends `times` copies of a value to the open array. */
 mr_status mr_list_add(mr_text *text, mr_list_style style, mr_value value, uint64_t times);
 
-/* Ends the list that begins at `start`; `reversed`: the values come the other way round. */
+/* Closes the array that begins at offset `start`. With `reversed`, also reverses the order of its values. */
 void mr_list_end(mr_text *text, size_t start, int reversed);
 
 #endif

@@ -1,4 +1,4 @@
-/* Texts that are no plain numbers: those that stand for a missing one, and codes with leading zeros. */
+/* Recognizes text that is not a plain number: missing-value markers, and codes with leading zeros. */
 #ifndef MR_MISSING_H
 #define MR_MISSING_H
 
@@ -6,7 +6,7 @@
 
 #include "base/mr_column.h"
 
-/* Returns a text without the blanks and tabs around it. */
+/* Returns the text without leading and trailing spaces and tabs. */
 static inline mr_string mr_trimmed(mr_string text)
 {
     while (text.size && (text.at[text.size - 1] == ' ' || text.at[text.size - 1] == '\t'))
@@ -16,7 +16,7 @@ static inline mr_string mr_trimmed(mr_string text)
     return text;
 }
 
-/* Whether a text is such a marker, in any case and with any blanks around it. The empty text is one. */
+/* Returns whether the text is empty or a missing-value marker such as "N/A", ignoring case and surrounding blanks. */
 static inline int mr_is_missing(mr_string text)
 {
     static const char markers[][8] = {
@@ -35,7 +35,7 @@ static inline int mr_is_missing(mr_string text)
     return 0;
 }
 
-/* Whether a number has zeros in front, as post codes do. */
+/* Returns whether a number has leading zeros, as postal codes do. */
 static inline int mr_has_leading_zeros(mr_string text)
 {
     size_t first = text.size && (*text.at == '-' || *text.at == '+');
