@@ -2,7 +2,7 @@
 
 #include "base/mr_utf8.h"
 
-#define SHORT_TEXT 16
+#define SHORT_TEXT 16 /* strings of up to this many bytes take a fixed-size copy */
 #define INLINE static inline __attribute__((always_inline)) /* so that only nested values cost a call */
 
 static inline int bit_at(const uint8_t *bits, uint64_t index)
@@ -118,7 +118,9 @@ INLINE mr_status put_member(const mr_layout *layout, const mr_arrow_source *sour
     if (is_null(layout, source, index))
         return MR_OK;
     const mr_status status = put_value(layout, source, validate, index, out);
-    return status ? status : mr_member_end(out, start) ? MR_OK : MR_NEED_ROOM;
+    if (status)
+        return status;
+    return mr_member_end(out, start) ? MR_OK : MR_NEED_ROOM;
 }
 
 /* Appends the encoding of an Arrow list, in packed form if its elements have a fixed width and none is null. */

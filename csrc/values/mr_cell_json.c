@@ -27,7 +27,11 @@ static uint8_t *put_float(uint8_t *dest, double real, mr_list_style style)
 {
     if (isfinite(real))
         return dest + mr_float64_format(real, dest);
-    return put_word(dest, style == MR_LIST_NULLS ? "null" : isnan(real) ? "NaN" : real > 0 ? "Infinity" : "-Infinity");
+    if (style == MR_LIST_NULLS)
+        return put_word(dest, "null");
+    if (isnan(real))
+        return put_word(dest, "NaN");
+    return put_word(dest, real > 0 ? "Infinity" : "-Infinity");
 }
 
 /* Writes a fixed-width scalar as JSON. Returns the end of the output, or NULL if the type or value is not supported. */
@@ -132,7 +136,9 @@ static mr_status member_from_json(const mr_layout *layout, mr_element value, mr_
     if (value.text.size == 4 && !memcmp(value.text.at, "null", 4))
         return MR_OK;
     const mr_status status = value_from_json(layout, value, out);
-    return status ? status : mr_member_end(out, start) ? MR_OK : MR_NEED_ROOM;
+    if (status)
+        return status;
+    return mr_member_end(out, start) ? MR_OK : MR_NEED_ROOM;
 }
 
 /* Encodes a JSON array as a list. */

@@ -78,8 +78,13 @@ static decimal read_decimal(mr_string text)
     number.places -= (int64_t)zeros;
     number.has_exponent = i < text.size;
     int64_t exponent = 0;
-    if (number.has_exponent && mr_int64_parse(text.at + i + 1, text.size - i - 1, &exponent) == MR_OK)
-        number.places -= exponent < INT32_MIN ? INT32_MIN : exponent > INT32_MAX ? INT32_MAX : exponent;
+    if (number.has_exponent && mr_int64_parse(text.at + i + 1, text.size - i - 1, &exponent) == MR_OK) {
+        if (exponent < INT32_MIN)
+            exponent = INT32_MIN;
+        else if (exponent > INT32_MAX)
+            exponent = INT32_MAX;
+        number.places -= exponent;
+    }
     return number;
 }
 

@@ -7,7 +7,7 @@
 #include "values/mr_lines.h"
 #include "values/mr_number.h"
 
-#define DEPTH_MAX 200
+#define DEPTH_MAX 200      /* deeper nesting falls back to Python */
 #define KEYS_MAX 2048      /* total keys of all open objects; more fall back to Python */
 #define INT_DIGITS_MAX 600 /* Python may be set to refuse ints of more than 640 digits */
 #define EXACT_DIGITS 15    /* a number with at most this many digits is the shortest form of its double */
@@ -170,7 +170,9 @@ static mr_status copy_members(parser *p, uint8_t closing, unsigned depth)
         } while (peek(p) == ',' && !(status = copy_byte(p)));
     }
     p->keys = first_key;
-    return status ? status : peek(p) == closing ? copy_byte(p) : MR_CORRUPT;
+    if (status)
+        return status;
+    return peek(p) == closing ? copy_byte(p) : MR_CORRUPT;
 }
 
 /* Validates the next JSON value, and writes it in canonical form. */

@@ -213,9 +213,11 @@ static uint8_t *put_field(uint8_t *out, const mr_lines_style *style, const mr_co
             memcpy(out, text.at, text.size);
             return out + text.size;
         }
-        return style->form == MR_LINES_CSV   ? put_csv_string(out, text, style)
-               : style->form == MR_LINES_TSV ? put_tsv_string(out, text)
-                                             : mr_lines_put_json(out, column->type, text);
+        if (style->form == MR_LINES_CSV)
+            return put_csv_string(out, text, style);
+        if (style->form == MR_LINES_TSV)
+            return put_tsv_string(out, text);
+        return mr_lines_put_json(out, column->type, text);
     }
     if (column->type == MR_TYPE_INT)
         return out + mr_int64_format((int64_t)column->numbers[row], out);

@@ -41,7 +41,13 @@ static uint8_t *put_value(mr_value value, mr_list_style style, uint8_t *out)
         return mr_lines_put_value(out, value.type, (int64_t)value.number, 1);
     if (real - real == 0)
         return out + mr_float64_format(real, out);
-    const char *word = style == MR_LIST_NULLS ? "null" : real != real ? "NaN" : real > 0 ? "Infinity" : "-Infinity";
+    const char *word;
+    if (style == MR_LIST_NULLS)
+        word = "null";
+    else if (real != real)
+        word = "NaN";
+    else
+        word = real > 0 ? "Infinity" : "-Infinity";
     memcpy(out, word, strlen(word));
     return out + strlen(word);
 }
