@@ -1,16 +1,16 @@
-/* Keys of columns: values as bytes that sort as the values do.
+/* Normalized keys: encodes column values as bytes that sort as the values do. Bytes are shown in hexadecimal.
  *
- *   key    := value of each column, one after the other
- *   value  := 01                          null, before all others
- *           | 18 - n, n bytes             a negative int: n is the size of its magnitude, whose complement follows
- *           | 18 + n, n bytes             another int, big-endian, without bytes for zeros in front
- *           | 30, 8 bytes                 a float: its bits, with the sign bit flipped if it is positive, else all
- *           | 40, bytes, 00               a string: 00 in it is written as 00 FF; the last column has no 00 at its end
- *           | 41, bytes, 00               a string of a binary column, in the same way
+ *   key    := the values of all columns, concatenated
+ *   value  := 01                  null, which sorts first
+ *           | 18 - n, n bytes     a negative int: the complement of its n-byte magnitude
+ *           | 18 + n, n bytes     any other int: big-endian, without leading zero bytes
+ *           | 30, 8 bytes         a float: the sign bit is flipped if it is positive, and all bits otherwise
+ *           | 40, bytes, 00       a string, with 00 escaped as 00 FF; the last column has no escapes or terminator
+ *           | 41, bytes, 00       a binary string, encoded in the same way
  *
- * All first bytes are from 01 to FE, so that what follows a string can never look like the FF after its 00. Of floats
- * there is one zero and one NaN, which comes after infinity. The code for ints keeps small ones short, so that a key of
- * a column or two often fits a prefix word (mr_key.h).
+ * All first bytes are in 01 to FE, so the value after a string's terminator cannot be mistaken for the FF of an escape.
+ * Floats have a single zero and a single NaN, which sorts after infinity. Small ints are short, so a key of one or two
+ * columns often fits in a prefix word (mr_key.h).
  */
 #ifndef MR_ORDERED_H
 #define MR_ORDERED_H
@@ -26,11 +26,12 @@
 #define MR_ORDERED_FLOAT 0x30
 #define MR_ORDERED_STRING 0x40
 #define MR_ORDERED_BINARY 0x41
-#define MR_ORDERED_NUMBER_MAX 9 /* bytes of a number */
+#define MR_ORDERED_NUMBER_MAX 9 /* maximum size of an encoded number */
 
 #define MR_ORDERED_SIGN ((uint64_t)1 << 63)
 
-/* Returns an integer that compares, without a sign, as the double with these bits does. */
+/* Maps the bits of a double to an unsigned integer with the same sort order. -0.0 equals 0.0, and all NaNs sort last.
+ */
 static inline uint64_t mr_ordered_of_float(uint64_t bits)
 {
     if ((bits & ~MR_ORDERED_SIGN) > (uint64_t)0x7FF << 52)
@@ -40,6 +41,7 @@ static inline uint64_t mr_ordered_of_float(uint64_t bits)
     return bits & MR_ORDERED_SIGN ? ~bits : bits | MR_ORDERED_SIGN;
 }
 
+/* Returns the bits of a double, given the result of mr_ordered_of_float(). */
 static inline uint64_t mr_float_of_ordered(uint64_t ordered)
 {
     return ordered & MR_ORDERED_SIGN ? ordered ^ MR_ORDERED_SIGN : ~ordered;
@@ -52,7 +54,7 @@ static inline unsigned mr_ordered_int_size(int64_t value)
     return magnitude ? (71 - (unsigned)__builtin_clzll(magnitude)) / 8 : 0;
 }
 
-/* Returns the bytes that follow the first one of an int, at the upper end of a word. */
+/* Returns the `size` bytes that follow an int's tag byte in a normalized key, left-aligned in a word. */
 static inline uint64_t mr_ordered_int_rest(int64_t value, unsigned size)
 {
     /* In two's complement, value - 1 is the complement of the magnitude. */
@@ -68,7 +70,7 @@ static inline uint64_t mr_ordered_int_word(int64_t value, unsigned size)
     return first << 56 | (mr_ordered_int_rest(value, size) >> 8 & ~(uint64_t)0xFF) | length;
 }
 
-/* Writes an int; always writes MR_ORDERED_NUMBER_MAX bytes. Returns the byte after it. */
+/* Appends an int to a normalized key, and returns its end. Always stores MR_ORDERED_NUMBER_MAX bytes. */
 static inline uint8_t *mr_ordered_put_int(uint8_t *out, int64_t value)
 {
     unsigned size = mr_ordered_int_size(value);
@@ -81,6 +83,7 @@ static inline uint8_t *mr_ordered_put_int(uint8_t *out, int64_t value)
     return out + 1 + size;
 }
 
+/* Appends a double, given as its bits, to a normalized key. Returns its end. */
 static inline uint8_t *mr_ordered_put_float(uint8_t *out, uint64_t bits)
 {
     uint64_t ordered = mr_ordered_of_float(bits);
@@ -92,13 +95,14 @@ static inline uint8_t *mr_ordered_put_float(uint8_t *out, uint64_t bits)
     return out + 9;
 }
 
-/* Returns the first byte of a string. */
+/* Returns the tag byte that starts a string or binary value in a normalized key. */
 static inline uint8_t mr_ordered_first(mr_type type)
 {
     return type == MR_TYPE_BINARY ? MR_ORDERED_BINARY : MR_ORDERED_STRING;
 }
 
-/* Writes what follows the first byte of a string. Each 00 takes two bytes; `last`: it is the last column. */
+/* Appends a string to a normalized key, after its tag byte, and returns its end. Unless it is the key's `last` column,
+ * each 00 is escaped as 00 FF, and a terminating 00 is added. */
 static inline uint8_t *mr_ordered_put_string(uint8_t *out, mr_string text, int last)
 {
     if (last || mr_bytes_are_plain(text.at, text.size)) {
@@ -108,20 +112,20 @@ static inline uint8_t *mr_ordered_put_string(uint8_t *out, mr_string text, int l
             *out++ = 0;
         return out;
     }
-    const uint8_t *at = text.at, *end = at + text.size, *zero;
-    while (at < end && (zero = memchr(at, 0, (size_t)(end - at)))) {
-        memcpy(out, at, (size_t)(zero + 1 - at));
-        out += zero + 1 - at;
+    const uint8_t *cursor = text.at, *end = cursor + text.size, *zero;
+    while (cursor < end && (zero = memchr(cursor, 0, (size_t)(end - cursor)))) {
+        memcpy(out, cursor, (size_t)(zero + 1 - cursor));
+        out += zero + 1 - cursor;
         *out++ = 0xFF;
-        at = zero + 1;
+        cursor = zero + 1;
     }
-    memcpy(out, at, (size_t)(end - at));
-    out += end - at;
+    memcpy(out, cursor, (size_t)(end - cursor));
+    out += end - cursor;
     *out++ = 0;
     return out;
 }
 
-/* Writes the value of a column in a row; `last`: it is the last one of the key. */
+/* Appends a column's value in a row to a normalized key, and returns its end. `last` marks the key's last column. */
 static inline uint8_t *mr_ordered_put(const mr_column *column, size_t row, int last, uint8_t *out)
 {
     if (column->nulls && column->null[row]) {
@@ -136,12 +140,12 @@ static inline uint8_t *mr_ordered_put(const mr_column *column, size_t row, int l
                                          : mr_ordered_put_int(out, (int64_t)column->numbers[row]);
 }
 
-/* Reads one value of a key. Returns the byte after it, or NULL if the bytes are none of this type. A string is given
- * with the FF after each 00 in it, of which *escapes is the number. */
-const uint8_t *mr_ordered_get(const uint8_t *at, const uint8_t *end, mr_type type, int last, int *null,
+/* Decodes one value of a normalized key. Returns its end, or NULL if the bytes are not a value of this type. A string
+ * is returned still escaped, and *escapes is the number of its 00 FF pairs. */
+const uint8_t *mr_ordered_get(const uint8_t *key, const uint8_t *end, mr_type type, int last, int *null,
                               uint64_t *number, mr_string *text, size_t *escapes);
 
-/* Returns the byte after a value of any type that ends by itself, or NULL. */
-const uint8_t *mr_ordered_skip(const uint8_t *at, const uint8_t *end);
+/* Skips a self-delimiting value of any type in a normalized key. Returns its end, or NULL if it is corrupt. */
+const uint8_t *mr_ordered_skip(const uint8_t *key, const uint8_t *end);
 
 #endif
