@@ -163,8 +163,11 @@ static uint8_t *put_decimal(uint8_t *out, uint64_t digits, int exponent)
 {
     uint8_t first = (uint8_t)('0' + digits / TEN16);
     uint64_t high = split_digits(digits / TEN8 % TEN8), low = split_digits(digits % TEN8);
-    /* Behind the first. */
-    int extra_digits = low ? 16 - __builtin_clzll(low) / 8 : high ? 8 - __builtin_clzll(high) / 8 : 0;
+    int extra_digits = 0; /* significant digits after the first */
+    if (low)
+        extra_digits = 16 - __builtin_clzll(low) / 8;
+    else if (high)
+        extra_digits = 8 - __builtin_clzll(high) / 8;
 
     if (exponent < -4 || exponent >= 16) {
         out[0] = first;
