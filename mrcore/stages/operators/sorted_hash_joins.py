@@ -1,12 +1,15 @@
-"""Runs a join whose rows must come in the order of a shuffle as a hash join in memory, if one input is small.
+"""Runs a join as an in-memory hash join if one input is small, while keeping the row order of a shuffled join.
 
-That input, the build side, is written to column files, and every task loads it. With few rows or few slots, one task
-does the whole join. Otherwise each task of a first step sorts a split of the probe side by key, and each task of a
-second step joins some key ranges of these files. If the next stage only transforms and writes the rows, the joining
-tasks do that, too.
+The small input, the build side, is written to column files, and every task loads it. With few rows or few slots, one
+task does the whole join. Otherwise there are two steps:
 
-The rows and their order are those of the shuffle, which runs after all if a task runs out of memory. The steps thus
-depend on the memory, so a resumable job always shuffles.
+1. Each task sorts one split of the probe side by key, and writes it to a file.
+2. Each task joins consecutive key ranges of all these files.
+
+If the next stage only transforms and writes the rows, the joining tasks do that too.
+
+The result has the same rows in the same order as the shuffled join, which is the fallback if a task runs out of memory.
+The steps thus depend on the memory, so a resumable job always shuffles.
 """
 
 from __future__ import annotations
@@ -38,24 +41,28 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.stages.operators.driver import OperatorTasks
 
-PROBE_ROWS_MIN = 20_000  # fewer rows are shuffled in the time of one more step
-SIZE_RATIO_MIN = 2  # of the probe rows of a task to the build rows, which each task loads again
-IDLE_ROWS_MAX = 7_000_000  # one task joins alone if its rows times the slots that it leaves idle are at most so many
-TASK_ROWS_MIN = 100_000  # in the second step
-ROW_BYTES = 16  # that a task holds for each row, besides its values
+PROBE_ROWS_MIN = 20_000  # shuffling fewer rows takes no longer than one extra step
+SIZE_RATIO_MIN = 2  # minimum ratio of a task's probe rows to the build rows, which every task loads again
+IDLE_ROWS_MAX = 7_000_000  # a single task does the join if its rows times the idle slots do not exceed this
+TASK_ROWS_MIN = 100_000  # minimum probe rows per task in the second step
+ROW_BYTES = 16  # a task's memory per row, in addition to the row's values
 
 Work = tuple[RowSource, tuple[int, int] | None]  # the probe rows of a task, and the key ranges that it joins
 
 
 class SortedJoinStrategy(JoinStrategy):
-    """The strategy of a join stage whose order of rows may show, given the partitions of its shuffle."""
+    """Chooses the strategy of a join whose row order can affect the result.
+
+    Args:
+        partitions: the number of partitions of the planned shuffle, whose order must be reproduced.
+    """
 
     def __init__(self, tasks: OperatorTasks, partitions: int) -> None:
         super().__init__(tasks)
         self._partitions = partitions
 
     def run(self) -> int | None:
-        """Returns the number of parts written; None if the shuffle has to run."""
+        """Tries the in-memory join. Returns the number of parts written, or None if the shuffle has to run."""
         if (join := self._eligible_join()) is None:
             return super().run()
         inputs = {number: rows for number, side in enumerate(join.inputs) if (rows := self._pipeline(number, side))}
@@ -71,16 +78,17 @@ class SortedJoinStrategy(JoinStrategy):
         return 0
 
     def _eligible_join(self) -> AdaptiveJoin | None:
+        """Returns the stage's join if its inputs, output and options allow a sorted hash join, or else None."""
         steps = self._steps
         stage = self._tasks.stage
-        # Only a shuffle compresses its files and sends slices of them. A pipe could not be read again for it.
+        # Only a shuffle compresses its files and sends slices of them. A pipe could not be reread for the fallback.
         needs_shuffle = steps.sizing.compresses_buckets(steps.options) or steps.sizing.has_streams
         if stage.join is None or needs_shuffle or steps.execution.is_resumable or steps.grant.skips:
             return None
         if type(stage.emit) is not Lines or stage.emit.grouped or stage.emit.folders or stage.partition_by:
             return None
         if (stage.left_columns is None and not stage.ordered) or (self._partitions > 1 and self._shows_parts):
-            return None  # each partition is a part
+            return None  # each shuffle partition must become its own part
         if native_reduce(stage) is None or any(key.as_float for key in stage.join.left.by):
             return None
         if any(isinstance(source.read, Shuffled) for source in stage.sources):
@@ -92,43 +100,57 @@ class SortedJoinStrategy(JoinStrategy):
 
     @property
     def _shows_parts(self) -> bool:
+        """Whether the result depends on how the stage's output is divided into parts."""
         return self._tasks.stage.limit is not None or has_visible_parts(self._graph, self._index)
 
     def _writer(self) -> tuple[OperatorTasks, RowWriting]:
-        """Returns the stage whose parts the join writes, and the steps from the joined rows to these."""
+        """Returns the stage whose output the join tasks write, and the steps from the joined rows to that output.
+
+        This is the next stage if it only transforms and writes the rows, and otherwise the join's own stage.
+        """
         stage = self._tasks.stage
         native = native_reduce(stage)
         assert native is not None
-        own = native[1]
+        join_writing = native[1]
         readers = self._graph.readers[self._index]
         if len(readers) != 1 or stage.kept or self._shows_parts:
-            return self._tasks, own
+            return self._tasks, join_writing
         reader = self._tasks.runner.tasks(readers[0])
-        source, *others = reader.stage.sources
-        if not isinstance(reader, type(self._tasks)) or reader.delivery is None or others or source.sides:
-            return self._tasks, own
-        later = native_map(reader.stage, source) if type(source.read) is MaterializedRows else None
-        if not isinstance(later, RowWriting) or ROW_NUMBER in later.columns:
-            return self._tasks, own
-        return reader, RowWriting(own.columns, (*own.steps, selection_of(later.columns), *later.steps), later.form)
+        source, *other_sources = reader.stage.sources
+        if not isinstance(reader, type(self._tasks)) or reader.delivery is None or other_sources or source.sides:
+            return self._tasks, join_writing
+        reader_writing = native_map(reader.stage, source) if type(source.read) is MaterializedRows else None
+        if not isinstance(reader_writing, RowWriting) or ROW_NUMBER in reader_writing.columns:
+            return self._tasks, join_writing
+        return reader, RowWriting(
+            join_writing.columns,
+            (*join_writing.steps, selection_of(reader_writing.columns), *reader_writing.steps),
+            reader_writing.form,
+        )
 
     def _join(
         self, join: AdaptiveJoin, inputs: dict[int, Pipeline], build: int, writer: OperatorTasks, writing: RowWriting
     ) -> list[TaskResult] | None:
-        """Returns the parts; None if a shuffle is better. Inputs that it has written are replaced in ``inputs``."""
+        """Runs the sorted hash join, and returns its parts, or None if the stage must fall back to a shuffle.
+
+        Any input that is materialized here is replaced in ``inputs``, so that the shuffle can reuse it.
+        """
         steps = self._steps
         sizing = steps.sizing
         probe = inputs[1 - build]
-        spare = min(steps.grant.memory, (sizing.memory - sizing.memory_least) // max(1, sizing.workers))
+        spare_bytes = min(steps.grant.memory, (sizing.memory - sizing.memory_least) // max(1, sizing.workers))
         sources = probe.sources(sizing.slots)
-        is_alone = len(sources) == 1 or (_is_columnar(probe) and _held_bytes(probe) <= spare // 4)
-        is_alone = (
-            is_alone and probe.rows * (sizing.slots - 1) <= IDLE_ROWS_MAX * probe.fraction * inputs[build].fraction
+        # Use one task if the probe side fits in its memory, and too little parallelism is lost to justify two steps.
+        is_single_task = len(sources) == 1 or (_is_columnar(probe) and _held_bytes(probe) <= spare_bytes // 4)
+        is_single_task = (
+            is_single_task
+            and probe.rows * (sizing.slots - 1) <= IDLE_ROWS_MAX * probe.fraction * inputs[build].fraction
         )
-        tasks = 1 if is_alone else len(sources)
-        if probe.rows < max(PROBE_ROWS_MIN, SIZE_RATIO_MIN * max(4, tasks) * inputs[build].rows):
+        task_count = 1 if is_single_task else len(sources)
+        # Give up if the build side is relatively large, the probe rows do not fit, or the key types differ.
+        if probe.rows < max(PROBE_ROWS_MIN, SIZE_RATIO_MIN * max(4, task_count) * inputs[build].rows):
             return None
-        if _held_bytes(probe) / tasks > spare // 2 or (not is_alone and self._shows_parts):
+        if _held_bytes(probe) / task_count > spare_bytes // 2 or (not is_single_task and self._shows_parts):
             return None
         native = native_reduce(self._tasks.stage)
         assert native is not None
@@ -136,26 +158,33 @@ class SortedJoinStrategy(JoinStrategy):
         if any(merging.left[left] != merging.right[right] for left, right in merging.keys):
             return None
         inputs[build] = self._materialize(inputs[build])
-        if join.filters == build and isinstance(probe.scan.form, Parquet):  # whose scan can skip rows undecoded
+        # A Parquet scan can skip filtered rows without decoding them.
+        if join.filters == build and isinstance(probe.scan.form, Parquet):
             runtime_filter, table = self._build_filter(join, build, inputs[build])
             probe = probe.then((runtime_filter,), (table,))
-        bytes_max = max(0, spare // 2 - probe.table_bytes)
+        bytes_max = max(0, spare_bytes // 2 - probe.table_bytes)
         plan = SortedJoin(merging, build, _whole(inputs[build]), writing, self._partitions, bytes_max)
-        if is_alone:
+        if is_single_task:
             return self._run(plan, probe, [(_whole(probe), (0, sys.maxsize))], writer)
+        # Step 1: sort each split of the probe side by key.
         if (runs := self._run(plan, probe, [(source, None) for source in probe.sources(sizing.slots)], None)) is None:
             return None
         steps.left.hold(self._index, [run.output for run in runs])
         probe = stored_rows([left_part(run) for run in runs], probe.columns)
-        inputs[1 - build] = probe  # the rows of each key are in their order, which is all that a shuffle needs
-        tasks = max(1, min(sizing.slots, int(probe.rows) // TASK_ROWS_MIN))
-        tasks *= math.ceil((_held_bytes(probe) + 1) / (tasks * spare // 4 + 1))
-        return self._run(replace(plan, new_keys_max=sys.maxsize), probe, _divide(runs, probe, tasks), writer)
+        # A fallback shuffle can read these files, because the rows of each key are still in order.
+        inputs[1 - build] = probe
+        # Step 2: join by key range, with enough tasks that each needs at most a quarter of its spare memory.
+        task_count = max(1, min(sizing.slots, int(probe.rows) // TASK_ROWS_MIN))
+        task_count *= math.ceil((_held_bytes(probe) + 1) / (task_count * spare_bytes // 4 + 1))
+        return self._run(replace(plan, new_keys_max=sys.maxsize), probe, _divide(runs, probe, task_count), writer)
 
     def _run(
         self, plan: SortedJoin, probe: Pipeline, work: list[Work], writer: OperatorTasks | None
     ) -> list[TaskResult] | None:
-        """Runs a step, which only sorts if there is no writer. Returns None if a task has given up."""
+        """Runs one task per entry of ``work``, and returns their results, or None if any task gave up.
+
+        Without a ``writer``, the tasks only sort their probe rows.
+        """
         steps = self._steps
         target = PartWrite(columns=probe.columns) if writer is None else writer.target
         specs = []
@@ -164,8 +193,8 @@ class SortedJoinStrategy(JoinStrategy):
             specs.append(TaskSpec(task, source, (operator,), target, steps.grant.memory, sync=False))
         step = Step("map", specs, reads_input=probe.reads_input)
         stage = writer or self._tasks
-        # A worker would have to send a data frame through a file. This process can use the memory of an idle worker,
-        # unless that may still hold the buffers of an earlier task.
+        # Build a data frame in this process, because a worker would have to send it through a file. This process can
+        # use the memory of an idle worker, unless that worker may still hold the buffers of an earlier task.
         is_frame = stage.delivery is not None and getattr(stage.delivery.sink, "memory_parts", None) is not None
         is_limited = steps.counters.memory_peak > plan.bytes_max // 2 or steps.options.retries.timeout_s
         if is_frame and len(specs) == 1 and _is_columnar(probe) and not is_limited:
@@ -180,27 +209,28 @@ class SortedJoinStrategy(JoinStrategy):
 
 
 def _divide(runs: list[TaskResult], probe: Pipeline, tasks: int) -> list[Work]:
-    """Divides the key ranges of sorted files among at most so many tasks, with about equal numbers of rows."""
-    ends = list(itertools.accumulate(map(sum, zip(*[run.sizes for run in runs], strict=True))))
-    cuts = {bisect.bisect_left(ends, probe.rows * task / tasks) + 1 for task in range(1, tasks)}
+    """Divides the key ranges of the sorted files among at most ``tasks`` tasks, with similar numbers of rows."""
+    cumulative_rows = list(itertools.accumulate(map(sum, zip(*[run.sizes for run in runs], strict=True))))
+    boundaries = {bisect.bisect_left(cumulative_rows, probe.rows * task / tasks) + 1 for task in range(1, tasks)}
     work: list[Work] = []
-    for first, stop in itertools.pairwise(sorted({0, *cuts, len(ends)})):
+    for start, stop in itertools.pairwise(sorted({0, *boundaries, len(cumulative_rows)})):
         spans = [
-            replace(span_of(left_part(run)), row_range=(sum(run.sizes[:first]), sum(run.sizes[:stop]))) for run in runs
+            replace(span_of(left_part(run)), row_range=(sum(run.sizes[:start]), sum(run.sizes[:stop]))) for run in runs
         ]
-        work.append((replace(probe.scan, spans=tuple(spans)), (first, stop)))
+        work.append((replace(probe.scan, spans=tuple(spans)), (start, stop)))
     return work
 
 
 def _is_columnar(rows: Pipeline) -> bool:
-    """Whether the splits need no preparation, such as to find where the rows of CSV begin."""
+    """Returns whether the input is columnar, so that its splits need no preparation, unlike those of CSV."""
     return rows.reads_columns or isinstance(rows.scan.form, Columnar)
 
 
 def _whole(rows: Pipeline) -> RowSource:
+    """Returns one source that reads all splits of a pipeline."""
     return replace(rows.scan, spans=tuple([span for spans in rows.splits for span in spans]))
 
 
 def _held_bytes(rows: Pipeline) -> float:
-    """Estimates the memory that rows take in a task. The size of text is known only in column files."""
+    """Estimates the bytes needed to hold all ``rows`` in memory. String sizes are known only for column files."""
     return rows.rows * ROW_BYTES + max(rows.raw_bytes, rows.rows * VALUE_BYTES * len(rows.columns))

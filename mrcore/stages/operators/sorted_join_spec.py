@@ -1,4 +1,4 @@
-"""What the driver tells a task of a sorted hash join. It stands apart, so that the driver loads no code of tasks."""
+"""The task arguments of a sorted hash join. They have their own module so that the driver imports no task code."""
 
 from __future__ import annotations
 
@@ -9,13 +9,14 @@ from mrcore.engine.spec import RowSource
 
 
 class SortedJoin(msgspec.Struct, frozen=True, array_like=True):
-    """The arguments of a task, whose source is the probe side."""
+    """The arguments of a sorted hash join task. The task's source is the probe side."""
 
     merging: RowMerging
     build: int  # the number of the build side among the join's inputs
-    build_rows: RowSource  # its column files
-    writing: RowWriting  # from the joined rows to the output
-    partitions: int  # of the shuffle whose order the rows get
+    build_rows: RowSource  # the column files of the build side
+    writing: RowWriting  # the steps from the joined rows to the output
+    partitions: int  # the partition count of the shuffle whose row order is reproduced
     bytes_max: int
-    new_keys_max: int = 1 << 15  # whose hash table stays in the cache
-    ranges: tuple[int, int] | None = None  # the first and the stop of its key ranges; None: it only sorts its source
+    # With more unmatched probe keys, the task gives up unless they repeat. A table of this size fits in the CPU cache.
+    new_keys_max: int = 1 << 15
+    ranges: tuple[int, int] | None = None  # (start, stop) of the key ranges to join; None: only sort the source

@@ -21,17 +21,22 @@ from mrcore.stages.operators.sorted_join_spec import SortedJoin
 
 
 def run_sorted_join(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Runs the task. If only a shuffle can do its work, it leaves no file, and its result has a ``doubt``."""
+    """Runs a task of a sorted hash join.
+
+    If the join is too large or a value overflows, the task writes no file, and sets ``doubt`` in its result so that the
+    driver falls back to a shuffle.
+    """
     try:
         return _join(spec, env)
     except (JoinTooLarge, OverflowError, MrcoreError) as error:
-        # The tasks of a shuffle hand an overflow to Python, which has wider ints and names the row.
+        # On overflow, a shuffle's tasks fall back to Python, which has wider ints and can name the row.
         if isinstance(error, MrcoreError) and not isinstance(error.__cause__, OverflowError):
             raise
         return TaskResult(spec.task, env.output, 0, 0, 0, 0, doubt=type(error).__name__)
 
 
 def _join(spec: TaskSpec, env: TaskEnv) -> TaskResult:
+    """Loads both sides into memory, and writes the joined rows, or only the probe rows, in shuffle order."""
     assert isinstance(spec.operator, CustomTask)
     env.drop()
     plan = msgspec.msgpack.decode(spec.operator.arguments, type=SortedJoin)
@@ -40,19 +45,19 @@ def _join(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     for span in plan.build_rows.spans:
         for batch in reader.batches(env.located(span)):
             join.add_build(batch)
-    sizes: list[int] = []
+    rows_per_range: list[int] = []
 
     def write_sorted(part: Part) -> None:
-        sizes.extend(join.sort(plan.partitions))
+        rows_per_range.extend(join.sort(plan.partitions))
         pipeline = RowPipeline(plan.writing.columns, () if plan.ranges is None else plan.writing.steps)
         output = PythonOutput(part, -1)
         write = writer_to(plan.writing, output)
         with contextlib.suppress(Enough):
             for batch in join.probe_rows() if plan.ranges is None else join.joined_rows(*plan.ranges):
-                for written in pipeline.run(batch):
-                    write(written)
+                for output_batch in pipeline.run(batch):
+                    write(output_batch)
                 env.progress(0)
         part.rows = output.records
 
     result = run_write_rows(spec, env, join.add_probe, write_sorted)
-    return msgspec.structs.replace(result, sizes=tuple(sizes), memory=result.memory + join.workspace.peak)
+    return msgspec.structs.replace(result, sizes=tuple(rows_per_range), memory=result.memory + join.workspace.peak)

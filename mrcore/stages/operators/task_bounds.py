@@ -1,8 +1,8 @@
 """Finds the stages whose result can depend on where one task ends and the next begins.
 
-Output must not depend on the number of workers. Such stages therefore have splits that follow from the input alone,
-and the stages whose parts they read one by one must not divide these by the workers either. Likewise, a
-stage whose reduce tasks are visible keeps one task for each partition.
+Output must not depend on the number of workers. So the splits of such a stage depend only on its input, and the same
+holds for earlier stages whose parts become its splits. Likewise, a stage whose user code can observe its reduce tasks
+keeps one task per partition.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _REPORTS = ("counter", "log", "status")  # attributes of ctx that reveal nothing
 
 
 def functions_see_tasks(stage: Stage) -> bool:
-    """Whether the user's code in the map tasks of a stage can tell which records share a task."""
+    """Returns whether user code in the stage's map tasks can observe which records share a task."""
     if any(sees_task(operator) for source in stage.sources for operator in source.operators):
         return True
     reducer = stage.reducer
@@ -40,21 +40,22 @@ def functions_see_tasks(stage: Stage) -> bool:
 
 
 def reducers_see_tasks(stage: Stage) -> bool:
-    """Whether the user's code in the reduce tasks of a stage can tell which keys share a task."""
+    """Returns whether user code in the stage's reduce tasks can observe which keys share a task."""
     reducer = stage.reducer
     if not isinstance(reducer, GroupPairs):
         return False
     assert stage.exchange is not None
     if stage.exchange.partitioner or reducer.setup or reducer.teardown or any(map(sees_task, stage.after)):
         return True
-    is_sort = bool(stage.after) and stage.after[0].method == "sort"  # whose one partition is the planner's choice
+    # A sort's single partition is chosen by the planner, not the user.
+    is_sort = bool(stage.after) and stage.after[0].method == "sort"
     if stage.exchange.partitions is not None and not is_sort and any(operator.calls_user for operator in stage.after):
-        return True  # the user has chosen which keys a function gets together
+        return True  # the user's partition count determines which keys a function receives together
     return reducer.reduce is not None and not _ignores_task(reducer.reduce.value, 4)
 
 
 def shows_parts(stage: Stage) -> bool:
-    """Whether the parts of a result are files, or may begin the compressed blocks of one."""
+    """Returns whether the stage's part boundaries are visible in a result, as files or as compressed blocks."""
     emit = stage.emit
     if not isinstance(emit, Lines) or emit.format == "rows":
         return False
@@ -62,34 +63,42 @@ def shows_parts(stage: Stage) -> bool:
 
 
 def sees_task(operator: Operator) -> bool:
-    """Whether an operator runs user code that can tell which elements share a task."""
+    """Returns whether an operator runs user code that can observe which elements share a task."""
     if not isinstance(operator, PythonFunction):
         return isinstance(operator, MapRowBatches)
     if operator.kind in ("batches", MAP_PARTITIONS) or operator.setup or operator.teardown:
-        return True  # batches end with the split, and a function may add up each of them
+        return True  # batches end at split boundaries, and a function may aggregate each batch
     if operator.kind == "map_record":
         return not _ignores_task(operator.function.value, 3)
     return _asks_for_task(operator.function.value)
 
 
 def _asks_for_task(function: Any) -> bool:
-    """Whether a function's own code may read ``mr.context().task``."""
+    """Returns whether a function's own bytecode may read ``mr.context().task``. Its callees are not inspected."""
     function = getattr(function, "__func__", function)
     if not isinstance(function, types.FunctionType) or "task" not in function.__code__.co_names:
         return False
     from mrcore.engine.context import context
 
+    # Search the function's globals and closure for context() itself, or for the mrcore package.
     names = function.__code__.co_names
     values = [function.__globals__.get(name) for name in names]
     for cell in function.__closure__ or ():
-        with contextlib.suppress(ValueError):  # it is empty
+        with contextlib.suppress(ValueError):  # an unbound closure cell
             values.append(cell.cell_contents)
     has_package = "mrcore" in names or any(value is sys.modules["mrcore"] for value in values)
     return any(value is context for value in values) or (has_package and "context" in names)
 
 
 def _ignores_task(method: Any, argument_count: int) -> bool:
-    """Whether ``map`` or ``reduce`` leaves out ``self``, which lasts for one task, and uses ``ctx`` only to report."""
+    """Returns whether the bytecode of a ``map`` or ``reduce`` method shows that it cannot observe its task.
+
+    The method must not use ``self``, whose state lasts for one task, and may use ``ctx`` only for counters, logs and
+    status.
+
+    Args:
+        argument_count: the expected number of parameters, from ``self`` to ``ctx``.
+    """
     function = getattr(method, "__func__", None)
     if not isinstance(function, types.FunctionType) or function.__code__.co_argcount != argument_count:
         return False
@@ -98,18 +107,19 @@ def _ignores_task(method: Any, argument_count: int) -> bool:
     import dis
 
     code = function.__code__
-    ctx = code.co_varnames[argument_count - 1]
-    used = {*code.co_cellvars, *code.co_freevars, *code.co_names}
-    for instruction, following in itertools.pairwise(dis.get_instructions(code)):
+    ctx_name = code.co_varnames[argument_count - 1]
+    # Collect every name that the code uses, except for a ctx that is directly followed by a reporting attribute.
+    used_names = {*code.co_cellvars, *code.co_freevars, *code.co_names}
+    for instruction, next_instruction in itertools.pairwise(dis.get_instructions(code)):
         if "FAST" in instruction.opname:  # since Python 3.13, one instruction may name two variables
             names = instruction.argval if isinstance(instruction.argval, tuple) else (instruction.argval,)
-            is_report = following.opname in ("LOAD_ATTR", "LOAD_METHOD") and following.argval in _REPORTS
-            used.update(names[:-1] if is_report and names[-1] == ctx else names)
-    return used.isdisjoint([code.co_varnames[0], ctx, "super", "locals", "vars", "eval", "exec"])
+            is_report = next_instruction.opname in ("LOAD_ATTR", "LOAD_METHOD") and next_instruction.argval in _REPORTS
+            used_names.update(names[:-1] if is_report and names[-1] == ctx_name else names)
+    return used_names.isdisjoint([code.co_varnames[0], ctx_name, "super", "locals", "vars", "eval", "exec"])
 
 
 def _is_exact(aggregate: Operator | None) -> bool:
-    """Whether an aggregate is one of mrcore's own, whose states merge to the same result in any grouping."""
+    """Returns whether an aggregate is built in, so that its states merge to the same result in any grouping."""
     if not isinstance(aggregate, PythonFunction):
         return aggregate is not None
     module = type(aggregate.function.value).__module__

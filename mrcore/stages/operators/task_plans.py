@@ -1,4 +1,4 @@
-"""Builds the plans that the tasks of a chain of operators read: a :class:`TaskPlan` for each source."""
+"""Builds the :class:`TaskPlan` for each source of a non-fused stage."""
 
 from __future__ import annotations
 
@@ -20,12 +20,14 @@ if TYPE_CHECKING:
     Layout = tuple[tuple[str, ...], str, tuple[tuple[int, bool, bool], ...]]
     """The layout of flat rows: the types of the columns, the role of the input, and the key."""
 
-LAYOUTS_MAX = 32  # for each role in a shuffle, as in mrcore.kernels.shuffle.flat_rows, which the driver does not load
-_TEXT_COLUMNS = {"tsv": 2, "text": 1}  # as mrcore.kernels.python.output.Output takes them
+# Maximum layouts per input role in a shuffle. Copied from mrcore.kernels.shuffle.flat_rows, which the driver does not
+# import.
+LAYOUTS_MAX = 32
+_TEXT_COLUMNS = {"tsv": 2, "text": 1}  # columns per output line, as mrcore.kernels.python.output.Output expects
 
 
 def task_plans(graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:
-    """Returns a plan for each source of a stage. What reduce tasks do is the same in all of them."""
+    """Returns a task plan for each source of a stage. The reduce side is identical in all of them."""
     stage = graph.stages[index]
     assert stage.reducer is None or isinstance(stage.reducer, GroupPairs)
     common = TaskPlan(
@@ -42,7 +44,7 @@ def task_plans(graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:
         has_layout = row_shuffle is not None and row_shuffle.own >= 0
         plan = msgspec.structs.replace(
             common,
-            # The reader of the rows runs the steps before a function of batches.
+            # The row reader runs the steps that precede a batch function.
             operators=source.operators[len(source.leading_steps) :] if source.row_batches else source.operators,
             encoding=source.read.encoding if isinstance(source.read, Text) else None,
             writing=native if isinstance(native, RowWriting) else None,
@@ -56,30 +58,37 @@ def task_plans(graph: StageGraph, index: int) -> tuple[TaskPlan, ...]:
 
 
 def _row_shuffles(graph: StageGraph, index: int) -> list[RowShuffle | None]:
-    """Returns the shuffle of each source if the stage has flat rows, or shares run files with one that has."""
+    """Returns for each source the layouts of the natively packed rows in the stage's shuffle.
+
+    All entries are None unless the stage shuffles such rows, or shares its run files with a stage that does.
+    """
     stage = graph.stages[index]
-    shared = next((source.read.stage for source in stage.sources if isinstance(source.read, Shuffled)), index)
-    sharing = graph.readers[shared] if isinstance(graph.stages[shared].emit, Runs) else ()
+    shuffle_stage = next((source.read.stage for source in stage.sources if isinstance(source.read, Shuffled)), index)
+    sharing_stages = graph.readers[shuffle_stage] if isinstance(graph.stages[shuffle_stage].emit, Runs) else ()
     pairings = _pairings(stage)
-    if not any(pairings) and not any(any(_pairings(graph.stages[other])) for other in sharing):
+    if not any(pairings) and not any(any(_pairings(graph.stages[reader])) for reader in sharing_stages):
         return [None] * len(stage.sources)
     layouts = [None if pairing is None else _layout_of(pairing) for pairing in pairings]
+    # Number the distinct layouts of each role. Sources beyond LAYOUTS_MAX get no layout, and fall back to Python.
     numbers: dict[Layout, int] = {}
     for role in ("right", "left", "sorted", "grouped"):
-        of_role = [layout for layout in layouts if layout is not None and layout[1] == role]
-        # A source that another stage has shuffled is the first or the last one. It has the number 0 there, and so here.
-        distinct = dict.fromkeys(reversed(of_role) if role == "left" else of_role)
-        numbers.update(zip(distinct, range(LAYOUTS_MAX), strict=False))
-    numbered = tuple([(*layout, number) for layout, number in numbers.items()])
+        role_layouts = [layout for layout in layouts if layout is not None and layout[1] == role]
+        # A source that another stage has shuffled comes first or last. Its layout has number 0 in that stage, so it
+        # must have number 0 here too.
+        distinct_layouts = dict.fromkeys(reversed(role_layouts) if role == "left" else role_layouts)
+        numbers.update(zip(distinct_layouts, range(LAYOUTS_MAX), strict=False))
+    numbered_layouts = tuple([(*layout, number) for layout, number in numbers.items()])
     positions: dict[Layout | None, int] = {layout: position for position, layout in enumerate(numbers)}
-    top = max([pairing.first for pairing in pairings if pairing and pairing.use == "grouped"], default=0)
-    return [RowShuffle(numbered, positions.get(layout, -1), top) for layout in layouts]
+    rows_per_group = max([pairing.first for pairing in pairings if pairing and pairing.use == "grouped"], default=0)
+    return [RowShuffle(numbered_layouts, positions.get(layout, -1), rows_per_group) for layout in layouts]
 
 
 def _pairings(stage: Stage) -> list[RowPairing | None]:
+    """Returns for each source how native code builds its shuffle records, or None if Python has to."""
     return [fusion.pairing_of(stage, source) for source in stage.sources]
 
 
 def _layout_of(pairing: RowPairing) -> Layout:
+    """Returns the layout of a source's shuffled rows: their column types, their role and their key."""
     types = tuple([column.type for column in columns_after(pairing.columns, pairing.steps)])
     return types, pairing.use, pairing.keys

@@ -1,4 +1,4 @@
-"""Runs the tasks of a chain of operators. Each phase has a module of its own, because many jobs have no shuffle."""
+"""Dispatches the tasks of non-fused stages. Each phase is imported on demand, as many jobs have no shuffle."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
         from mrcore.stages.operators.map_task import run_operator_map
 
         return run_operator_map(spec, env)
-    if len(spec.operators) > 1:  # the second one groups its rows for the next stage
+    if len(spec.operators) > 1:  # the second operator pre-aggregates the rows for the next stage
         from mrcore.stages.operators.grouped_merge import run_grouped_merge
 
         return run_grouped_merge(spec, env)

@@ -1,6 +1,6 @@
-"""Decides whether the map tasks of a source translate their functions; see :mod:`mrcore.engine.translation`.
+"""Decides whether a source's user functions are translated to run natively; see :mod:`mrcore.engine.translation`.
 
-The decision is no part of a job's identity or of its splits, so a job may be resumed with the other one.
+The decision affects neither the job's fingerprint nor its splits, so a resumed job may decide differently.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ if TYPE_CHECKING:
 
 
 class Decision(NamedTuple):
-    """What becomes of the operators of a source. Both fields are empty unless functions of the user's read text.
+    """Whether the operators of a source are translated. Both fields are empty unless user functions read text.
 
     Attributes:
-        sources: if they are translated, one for each operator.
-        obstacles: otherwise, why not.
+        sources: the source code of each operator, if they are translated.
+        obstacles: the reasons why they are not translated.
     """
 
     sources: tuple[FunctionSource | None, ...] = ()
@@ -38,7 +38,7 @@ class Decision(NamedTuple):
 
 
 def decide_translation(stage: Stage, source: Source) -> Decision:
-    """Tries to translate the operators of a source."""
+    """Tries to translate a source's operators for native execution, and returns the outcome."""
     if not isinstance(source.read, Text) or not any(operator.calls_user for operator in source.operators):
         return Decision()
     if obstacle := _general_obstacle(stage, source.read):
@@ -57,7 +57,7 @@ def decide_translation(stage: Stage, source: Source) -> Decision:
 
 
 def _general_obstacle(stage: Stage, text: Text) -> str:
-    """Returns what prevents translation whatever the functions are; empty if nothing does."""
+    """Returns a reason that prevents the translation of any function in this stage, or "" if there is none."""
     setting = os.environ.get("MRCORE_TRANSLATE") or "1"
     if setting not in ("0", "1"):
         raise UsageError(f"MRCORE_TRANSLATE is {setting!r}: set it to 0 to turn translation off, or to 1")
@@ -77,7 +77,7 @@ def _general_obstacle(stage: Stage, text: Text) -> str:
 
 
 def _own_obstacles(operators: Sequence[Operator]) -> tuple[str, ...]:
-    """Returns the first construct of each operator that would prevent translation in any chain."""
+    """Translates each operator in isolation, and describes the first untranslatable construct of each that fails."""
     from mrcore.engine.translation.assembler import Untranslatable
     from mrcore.engine.translation.chain import Translation, source_of
 

@@ -1,7 +1,8 @@
 """Runs the distribution shuffle of a word count or a sort of lines.
 
-Map tasks distribute records to buckets by key range, and reduce tasks sort each bucket once. A reduce task takes
-consecutive buckets, so their number follows the slots and not the part files. Parts of several pieces are then joined.
+Map tasks distribute records to buckets by key range, and reduce tasks sort each bucket once. Each reduce task takes
+consecutive buckets, so the number of tasks can match the slots rather than the part files. If several tasks write
+pieces of one part file, the pieces are concatenated afterwards.
 """
 
 from __future__ import annotations
@@ -29,16 +30,17 @@ TASK_BYTES_MIN = 2 * config.MIB  # the least input that justifies another reduce
 
 
 def run_distribution(tasks: TextTasks) -> Reduced:
-    """Runs the map and reduce tasks of a stage, and joins their pieces."""
+    """Runs the map and reduce tasks of a text stage with a bucket shuffle, and concatenates any part file pieces."""
     steps = tasks.steps
     index = tasks.index
     splits = tasks.splits
     delivery = tasks.delivery
-    take = tasks.joiner.take
+    take_part = tasks.joiner.take
     (part_spec,) = tasks.specs_reading(RunSource(), 1)
     order = tasks.reducer.order if isinstance(tasks.reducer, LineSort) else None
     has_parts = _has_parts(steps, index)
     layout = _layout(steps, index, part_spec.target, has_parts=has_parts)
+    # Choose the bucket boundaries: hash ranges if the order is irrelevant, or else key ranges from a sample.
     if counts_distinct_lines(steps.graph):
         buckets = buckets_of_hashes(splits.text_bytes, layout.tasks)
     elif order is None:
@@ -46,16 +48,18 @@ def run_distribution(tasks: TextTasks) -> Reduced:
     else:
         buckets = buckets_of_lines(steps.local_inputs(splits), order, layout, tasks.text.keys.recoding or "")
     task_count = buckets.partitions
-    is_joined = has_parts and task_count > layout.parts
+    needs_concatenation = has_parts and task_count > layout.parts
     spec = replace(part_spec, source=RunSource(is_unsorted=True))
-    if is_joined and isinstance(part_spec.target, PartWrite):
+    if needs_concatenation and isinstance(part_spec.target, PartWrite):
         spec = replace(spec, target=part_spec.target.piece, sync=False)
+    # If a sort keeps every line, the map tasks know each partition's output size. The reduce tasks can then write
+    # directly at their offsets in the result.
     may_place = delivery is not None and delivery.is_ordered and delivery.may_place
-    is_placed = may_place and order is not None and not order.unique
+    writes_in_place = may_place and order is not None and not order.unique
 
     def reduce_specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:
         targets: Sequence[Target] = [spec.target] * task_count
-        if is_placed and delivery is not None and isinstance(spec.target, PartWrite):
+        if writes_in_place and delivery is not None and isinstance(spec.target, PartWrite):
             sizes = [sum(result.sizes[task] for result in maps) for task in range(task_count)]
             targets = delivery.place(spec.target, sizes)
         return [replace(spec, task=task, target=target) for task, target in enumerate(targets)]
@@ -63,24 +67,26 @@ def run_distribution(tasks: TextTasks) -> Reduced:
     # Blocks that stay in the page cache are not compressed.
     compress = steps.options.cluster is not None or 2 * splits.text_bytes > resources.available_memory()
     compress = compress or steps.options.tmp_limit is not None
-    shuffle = ShuffleWrite(task_count, buckets=buckets, compress=compress, reports_sizes=is_placed)
-    merge = Merge("reduce", task_count, reduce_specs, is_known=not is_placed)
-    step = Step("map", tasks.specs_writing(shuffle), merge, reads_input=tasks.reads_input, is_interim=is_joined)
+    shuffle = ShuffleWrite(task_count, buckets=buckets, compress=compress, reports_sizes=writes_in_place)
+    merge = Merge("reduce", task_count, reduce_specs, is_known=not writes_in_place)
+    step = Step(
+        "map", tasks.specs_writing(shuffle), merge, reads_input=tasks.reads_input, is_interim=needs_concatenation
+    )
     steps.executor.grow(min(steps.sizing.workers, task_count))
     # The executor gives the step to the scheduler (mrcore.scheduler.scheduler). Each worker that gets one of its tasks
     # calls run() of mrcore.stages.text.tasks.
-    maps, pieces = steps.run(index, step, None if is_joined else take, pieces_of=part_spec.target)
-    if not is_joined:
+    maps, pieces = steps.run(index, step, None if needs_concatenation else take_part, pieces_of=part_spec.target)
+    if not needs_concatenation:
         return Reduced(maps, pieces, pieces)
     assert isinstance(part_spec.target, PartWrite)
     pieces_per_part = task_count // layout.parts
     groups = [pieces[start : start + pieces_per_part] for start in range(0, task_count, pieces_per_part)]
-    parts = steps.join(index, groups, part_spec.target, take)
+    parts = steps.join(index, groups, part_spec.target, take_part)
     return Reduced(maps, pieces, parts)
 
 
 def _has_parts(steps: StageSteps, index: int) -> bool:
-    """Whether the partitions of the plan must be kept, because they are files or decide an order."""
+    """Returns whether the planned partitions must be kept, because they become files or determine an order."""
     stage = steps.graph.stages[index]
     delivery = steps.deliveries.get(index)
     if isinstance(stage.emit, Top | Number):

@@ -1,8 +1,8 @@
-"""The tasks of fused stages on text, which make sorted lines, or sorted keys with their counts or postings.
+"""The driver side of text stages, which output sorted lines, or sorted keys with their counts or postings.
 
-The stage runner first calls ``run_instead``, which serves the stages that need only a number. It then calls
+The stage runner first calls ``run_instead``, which handles the stages whose result is only a number. It then calls
 ``run_special_shuffle``, and if that returns None, runs the default shuffle of ``map_specs`` and ``reduce_specs``. A
-word count of files takes the special shuffle, and goes on in :mod:`mrcore.stages.text.distribution`.
+word count of files uses the special shuffle, which is in :mod:`mrcore.stages.text.distribution`.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 
 
 class TextTasks(StageTasks):
-    """Makes a map task for each split of the text, and the reduce tasks for the partitions of its keys.
+    """Creates a map task for each split of the text, and the reduce tasks for the partitions of its keys.
 
     Attributes:
         splits: the splits of the text. If the stage shares an earlier stage's shuffle, that stage reads them.
@@ -61,7 +61,7 @@ class TextTasks(StageTasks):
         self._mapping_stage = self.graph.maps_of(index)
         self.splits = self.steps.sizing.splits[self._mapping_stage, 0]
         self._splitters: tuple[bytes, ...] | None = None
-        self._partitions: int | None = None  # until the keys have been sampled
+        self._partitions: int | None = None  # None until the keys have been sampled
 
     # ---- map tasks
 
@@ -97,6 +97,7 @@ class TextTasks(StageTasks):
         return self._partitions
 
     def _sample_splitters(self, partitions: int) -> tuple[bytes, ...]:
+        """Samples the input, and returns the splitter keys of up to ``partitions`` key ranges."""
         text = self.text
         if partitions == 1:
             return ()
@@ -119,6 +120,7 @@ class TextTasks(StageTasks):
         if self.index in steps.sizing.samples_splitters:
             self._partitions = len(maps[0].splitters or ()) + 1
         partitions = self._count_partitions()
+        # Only now is the size of a stream known, so recompute the workers and the memory for the reduce phase.
         read_bytes = sum(result.bytes_in for result in maps)
         sizing = size_reduce(self.graph, steps.options, steps.sizing, self.index, partitions, read_bytes)
         steps.sizing = sizing
@@ -182,13 +184,18 @@ class TextTasks(StageTasks):
     # ---- other ways to run
 
     def run_instead(self) -> int | None:
-        """Counts the keys with map tasks alone, unless the map tasks of an earlier stage have counted them already."""
+        """Computes a key count or a distinct-count estimate without a shuffle.
+
+        Reuses the count of an earlier stage's map tasks, if there is one. Returns 1 (the number of parts), or None if
+        the stage needs a shuffle.
+        """
         if not self.reducer.is_sketch:
             return None
         steps = self.steps
         assert self.delivery is not None
         if (key_count := steps.tokens.get(self._mapping_stage)) is not None:
-            steps.run(self.index, Step("map", []))  # tells a resumed job that the stage no longer needs its input
+            # The empty step records, for a resumed job, that this stage no longer needs its input.
+            steps.run(self.index, Step("map", []))
             self.delivery.take_number(key_count)
             return 1
         counts_all = self.stage.exchange is None
@@ -203,6 +210,7 @@ class TextTasks(StageTasks):
         return 1
 
     def run_special_shuffle(self) -> Reduced | None:
+        """Runs the bucket shuffle of files, or the two-step shuffle of a stream. Returns None if neither applies."""
         if not self.has_map_tasks:
             return None
         if self.reducer.shuffles_buckets(self.graph, self.index, self.steps.sizing):
@@ -219,10 +227,10 @@ class TextTasks(StageTasks):
 
 
 def merge_sketches(results: Iterable[TaskResult]) -> HyperLogLog:
-    """Returns the sketch of all keys that the tasks have seen.
+    """Merges the HyperLogLog sketches that the tasks wrote, and returns the sketch of all keys.
 
     Raises:
-        CorruptionError: a file is damaged.
+        CorruptionError: a file is corrupt.
     """
     from mrcore.engine.text.sketch import PRECISION
     from mrcore.kernels.aggregates.hyperloglog import HyperLogLog

@@ -1,4 +1,4 @@
-"""Turns text into postings within a budget: finds which keys each document has, and how often.
+"""The map side of an inverted index: counts each document's keys, and writes postings within a memory budget.
 
 A small table counts the keys of one document. At the document's end they go to the sort buffer as (key, document,
 count). When the buffer is full, it is written as a sorted run. Documents arrive in ascending order, so the postings of
@@ -20,12 +20,17 @@ if TYPE_CHECKING:
 
     from mrcore.storage.intermediate.runfile import RunWriter
 
+# Upper limits on the memory of the per-document count table and of the sort buffer.
 TABLE_BYTES = 16 << 20
 BUFFER_BYTES = 144 << 20
-MANY_KEYS = 30_000  # after so many, the table keeps its slots: growing again would cost more than walking over them
+# After a document with this many distinct keys, the table keeps its capacity: growing it again would cost more than
+# scanning its empty slots.
+MANY_KEYS = 30_000
+# The amount of text from which the sort buffer's key ranges are chosen.
 SAMPLE_BYTES = 1 << 20
-TOKENS_MAX = 1 << 31  # tokens of a document before its counts go to the buffer, which holds 32 bits for each
-KEY_SHARE = 12  # a key may take a twelfth of the memory: the merge holds it for two runs, and joins their postings
+TOKENS_MAX = 1 << 31  # a document's counts are flushed after this many tokens, because the buffer stores 32-bit counts
+# A key may use a twelfth of the memory, because the merge holds it for two runs, and concatenates their postings.
+KEY_SHARE = 12
 RECORD_BYTES = 16  # approximate size of a posting in the buffer
 
 
@@ -76,7 +81,7 @@ class Indexer:
         self._table.clear(keeps_slots=self._keeps_slots)
 
     def begin_document(self, document: int) -> None:
-        """Begins a document, to which the text fed next belongs. Its number must not be below that of the last one."""
+        """Assigns the text that is fed next to ``document``. Document numbers must not decrease."""
         self._document = document
 
     def end_document(self) -> None:
@@ -91,7 +96,10 @@ class Indexer:
         self._table.clear(keeps_slots=self._keeps_slots)
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        """Counts keys, like :meth:`mrcore.engine.text.combiner.Combiner.feed`."""
+        """Counts the keys in ``data[start:stop]`` for the current document, and returns the offset to continue from.
+
+        See :meth:`mrcore.engine.text.combiner.Combiner.feed`.
+        """
         offset = start
         while True:
             offset = self._table.feed(data, offset, stop, final)
@@ -101,7 +109,8 @@ class Indexer:
                 return offset
             if self._is_sampling:
                 return stop
-            if self._table.distinct or self._keeps_slots:  # kept slots may take the room of a long key
+            # The table is full. Flush it even if it is empty but has kept its capacity, which may crowd out a long key.
+            if self._table.distinct or self._keeps_slots:
                 self.end_document()
             elif (key_end := self._feed_oversized_key(data, offset, stop, final)) > offset:
                 offset = key_end
@@ -113,12 +122,13 @@ class Indexer:
         self._write_runs()
 
     def _feed_oversized_key(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        """Writes a key that exceeds the empty table as a run of its own; returns the offset to continue from."""
+        """Writes a key that is too large for the empty table as its own run. Returns the offset to continue from."""
         end = min(self._table.align(data, start + 1), stop) if start + 1 < stop else stop
         if end - start > self.scheme.memory // KEY_SHARE:
             raise TokenTooLong(start, end - start)
         if end == stop and not final:
             return start
+        # Spill the sort buffer first, to keep the postings in document order and to free its memory.
         self.spills += 1
         self._write_runs()
         self._buffer.release()
@@ -139,6 +149,7 @@ class Indexer:
         return end
 
     def _write_runs(self) -> None:
+        """Writes the sort buffer as sorted runs, and empties it."""
         run = self._run
         buffer = self._buffer
         assert run is not None

@@ -33,13 +33,13 @@ if TYPE_CHECKING:
 
 SKETCH_BYTES = 1 << 14  # the size of the file that a map task writes if the stage has no shuffle
 TOP_LINE_BYTES = 256  # memory for each line that a top-N keeps
-NAME_COPIES = 3  # how often a task of an index holds each file name
+NAME_COPIES = 3  # copies of each file name that an index task holds in memory
 NAME_BYTES = 40  # the overhead of each copy
-COUNT_DIGITS_MAX = 20  # the longest count in the text of an index
+COUNT_DIGITS_MAX = 20  # maximum digits of a count in the output of an index
 
 
 def text_of(stage: Stage) -> Text:
-    """Returns the text whose keys a stage counts, also if another stage's map tasks read it."""
+    """Returns the text scan of a stage, even if another stage's map tasks perform it."""
     (source,) = stage.sources
     read = source.read
     if isinstance(read, Shuffled) and read.source is not None:
@@ -49,9 +49,10 @@ def text_of(stage: Stage) -> Text:
 
 
 def counts_distinct_lines(graph: StageGraph) -> bool:
-    """Whether a job only counts distinct lines, so that its shuffle may order them by their hashes.
+    """Returns whether a job only counts distinct lines, so that its shuffle may order them by hash.
 
-    Such a job has no output directory. One with further stages may resume with runs that an earlier release wrote.
+    Such a job has no output directory. Jobs with further stages are excluded, because they may resume from runs that an
+    earlier release wrote.
     """
     stage = graph.stages[0]
     if len(graph.stages) > 1 or stage.reducer != Distinct() or not isinstance(stage.emit, Number):
@@ -60,11 +61,11 @@ def counts_distinct_lines(graph: StageGraph) -> bool:
 
 
 class TextReducer(StageKind, frozen=True):
-    """The base class, whose map tasks combine the keys of a text.
+    """Base class of the text reducers, whose map tasks combine the keys (words, n-grams or lines) of a text.
 
     Attributes:
-        line_content: what a line of its output holds, for :class:`ParseLines`.
-        map_output: the end of the line about map tasks in ``--dry-run``; see :class:`DryRun`.
+        line_content: the format of an output line, for :class:`ParseLines`.
+        map_output: the suffix of the line about map tasks in ``--dry-run``; see :class:`DryRun`.
     """
 
     folder = "text"
@@ -73,14 +74,15 @@ class TextReducer(StageKind, frozen=True):
 
     @property
     def is_sketch(self) -> bool:
-        """Whether map tasks do all the work, by a sketch of the keys or by counting them."""
+        """Whether map tasks alone compute the result, by counting the keys or adding them to a sketch."""
         return False
 
     def shuffles_buckets(self, graph: StageGraph, index: int, sizing: Sizing) -> bool:
-        """Whether the stage has a distribution shuffle (:mod:`mrcore.stages.text.distribution`), and no sorted runs.
+        """Returns whether the stage shuffles unsorted buckets (:mod:`mrcore.stages.text.distribution`), not sorted
+        runs.
 
-        That needs map and reduce tasks of its own, and plain text that can be sampled, unless the buckets are ranges
-        of hashes. A job that mrcore 0.9.0 began continues with the sorted runs that it has.
+        The stage must have its own map and reduce tasks, and plain text that can be sampled, unless the buckets are
+        hash ranges. A job that mrcore 0.9.0 started continues with its existing sorted runs.
         """
         stage = graph.stages[index]
         if graph.maps_of(index) != index or isinstance(stage.emit, Runs) or sizing.is_legacy:
@@ -107,8 +109,8 @@ class TextReducer(StageKind, frozen=True):
     def disk_use(self, stage: Stage, splits: Splits) -> DiskUse:
         """Estimates the run files and parts from the size of the text.
 
-        A token of n bytes and a separator becomes a record of n + 2 bytes, and the shortest tokens are few.
-        N-grams hold each token once more for each n.
+        A token of n bytes and its separator become a record of n + 2 bytes. The factor 5/4 suffices because there are
+        few distinct very short tokens. N-grams of length n repeat each token n times.
         """
         if self.is_sketch:
             return DiskUse(other_bytes=SKETCH_BYTES * len(splits.tasks))
@@ -156,24 +158,24 @@ class TextReducer(StageKind, frozen=True):
         return DryRun(self.map_output, show_exchange(stage, partitions, runs, show_tasks(partitions), work))
 
     def _stored_repr(self) -> str:
-        """Returns the reducer's text in the digest of a stage without rows, as mrcore 0.9.0 wrote it."""
+        """Returns the reducer's text for the fingerprint of a stage without rows, exactly as 0.9.0 wrote it."""
         raise NotImplementedError
 
     def _options(self, stage: Stage) -> dict[str, object]:
-        """Returns the verb and all options that decide the result."""
+        """Returns the verb and all options that affect the result, for the job's manifest."""
         raise NotImplementedError
 
     def _describe_combiner(self) -> str:
-        """Returns what map tasks do with equal keys; empty if they keep all."""
+        """Returns the ``explain()`` text of the map-side combiner, or "" if there is none."""
         return self.describe()
 
     def _describe_reduce(self, stage: Stage, ordering: str) -> str:
-        """Returns what reduce tasks do. ``ordering`` is the verb for how they bring the keys into order."""
+        """Returns the ``--dry-run`` text of the reduce tasks. ``ordering`` is "sort" or "merge"."""
         return f"{ordering}, add, top {stage.emit.limit}" if isinstance(stage.emit, Top) else f"{ordering}, add, all"
 
 
 class Count(TextReducer, frozen=True):
-    """Counts each key of a text, and leaves out those that occur fewer than ``least`` times."""
+    """Counts each key of a text, and drops keys that occur fewer than ``least`` times."""
 
     least: int = 1
 
@@ -189,7 +191,8 @@ class Count(TextReducer, frozen=True):
 
     def least_memory(self, graph: StageGraph, index: int, splits: Splits, sizing: Sizing) -> int:
         words = splits.size // 2 + 1 if splits.is_known else COUNT_MAX
-        lines = 2 * min(graph.stages[index].top or 0, words)  # a top collects twice its limit before it drops any
+        # A top-N buffers twice its limit before it drops any lines.
+        lines = 2 * min(graph.stages[index].top or 0, words)
         return max(super().least_memory(graph, index, splits, sizing), MERGE_LEAST + TOP_LINE_BYTES * lines)
 
     def _stored_repr(self) -> str:
@@ -199,7 +202,7 @@ class Count(TextReducer, frozen=True):
         return _key_options(verb_of(text_of(stage).keys), stage, min_count=self.least, top=stage.top)
 
     def _describe_combiner(self) -> str:
-        return "count"  # the minimum applies only to the whole count
+        return "count"  # the minimum applies only to the final count, not to partial counts
 
     def _describe_reduce(self, stage: Stage, ordering: str) -> str:
         if self.least > 1 and not isinstance(stage.emit, Top):
@@ -246,7 +249,7 @@ class Distinct(TextReducer, frozen=True):
 
 
 class Index(TextReducer, frozen=True):
-    """Lists the files of each key; with ``counts``, also how often it occurs in each."""
+    """Builds an inverted index: the files that contain each key and, with ``counts``, its frequency in each."""
 
     counts: bool = False
     map_output = ", with the files they are in"
@@ -264,14 +267,14 @@ class Index(TextReducer, frozen=True):
     def split_input(
         self, graph: StageGraph, index: int, source: Source, inputs: Splits, split_bytes: int | None, slots: int | None
     ) -> Splits:
-        """Postings list files by their numbers, so the files are numbered in the order of their names."""
+        """Sorts the files by name before splitting them, because postings list files in order of their numbers."""
         by_name = sorted(inputs.inputs, key=lambda file: shown_name(file.path))
         return super().split_input(graph, index, source, inputs._replace(inputs=by_name), split_bytes, slots)
 
     def partitioning(
         self, graph: StageGraph, index: int, splits: Splits, slots: int, *, in_process: bool
     ) -> Partitioning:
-        """The indexer cannot choose key ranges while it reads a stream."""
+        """Returns the partitions without online sampling: the indexer cannot choose key ranges while it reads."""
         return Partitioning(exchange_partitions(graph, index, splits, in_process=in_process))
 
     def least_memory(self, graph: StageGraph, index: int, splits: Splits, sizing: Sizing) -> int:
@@ -279,7 +282,7 @@ class Index(TextReducer, frozen=True):
         return max(_combiner_bytes(graph.stages[index], sizing.partitions[index]) + name_bytes, MERGE_LEAST)
 
     def disk_use(self, stage: Stage, splits: Splits) -> DiskUse:
-        """The parts have each word with the names of its files."""
+        """Estimates the intermediate files, allowing for a file name after each word in the part files."""
         count_bytes = COUNT_DIGITS_MAX if self.counts else 0
         part_bytes = sum(
             file.bytes * 5 // 4 + (file.bytes // 2 + 1) * (len(file.path) + 2 + count_bytes) for file in splits.inputs
@@ -324,10 +327,13 @@ class LineSort(TextReducer, frozen=True):
     def split_input(
         self, graph: StageGraph, index: int, source: Source, inputs: Splits, split_bytes: int | None, slots: int | None
     ) -> Splits:
-        """Pieces of compressed files end at LF and are named by their paths, so some files cannot be cut.
+        """Divides the input among map tasks, keeping certain compressed files whole.
+
+        Pieces of a compressed file end at an LF, and are identified by the file's path. So such a file cannot be split
+        if its records do not end in LF, or if it is listed twice.
 
         Raises:
-            InputError: a plain file ends inside a record of a fixed size.
+            InputError: an uncompressed file ends in the middle of a fixed-size record.
         """
         assert isinstance(source.read, Text)
         record_size = self.order.record_size
@@ -336,8 +342,8 @@ class LineSort(TextReducer, frozen=True):
                 raise partial_record(file.path, file.bytes, record_size)
         ends_at_lf = not record_size and self.order.terminator == ord("\n")
         times_named = Counter([file.path for file in inputs.inputs])
-        uncut = {path for path, times in times_named.items() if times > 1 or not ends_at_lf}
-        return split_inputs(inputs, source.read, split_bytes, slots, is_native=True, uncut=uncut)
+        unsplittable_paths = {path for path, times in times_named.items() if times > 1 or not ends_at_lf}
+        return split_inputs(inputs, source.read, split_bytes, slots, is_native=True, uncut=unsplittable_paths)
 
     def partitioning(
         self, graph: StageGraph, index: int, splits: Splits, slots: int, *, in_process: bool
@@ -347,7 +353,8 @@ class LineSort(TextReducer, frozen=True):
         return Partitioning(range_partitions(graph, index, splits, in_process=in_process))
 
     def disk_use(self, stage: Stage, splits: Splits) -> DiskUse:
-        record_bytes = splits.size * (5 + 8 * len(self.order.keys)) // 4  # the key of a short number is twice its line
+        # A short number's normalized key is twice as long as its line.
+        record_bytes = splits.size * (5 + 8 * len(self.order.keys)) // 4
         return DiskUse(record_bytes, record_bytes)
 
     def worker_modules(self, stage: Stage) -> tuple[str, ...]:
@@ -357,7 +364,7 @@ class LineSort(TextReducer, frozen=True):
         return repr(self.order)
 
     def _options(self, stage: Stage) -> dict[str, object]:
-        """Names each part of the order by its option, which is what the refusal of a resume shows."""
+        """Returns the sort order keyed by option name, because the error for a mismatched resume shows these names."""
         order = self.order
         return {
             "verb": "sort",
@@ -379,11 +386,12 @@ class LineSort(TextReducer, frozen=True):
 
 
 def verb_of(keys: KeyExtraction) -> str:
-    """Returns the command's verb that counts these keys."""
+    """Returns the command-line verb that counts these keys."""
     return "ngrams" if keys.ngrams or keys.cross_lines else "wordcount"
 
 
 def _key_options(verb: str, stage: Stage, **options: object) -> dict[str, object]:
+    """Returns the manifest of a text job: its verb, its tokenizer settings and ``options``."""
     text = text_of(stage)
     keys = text.keys
     manifest: dict[str, object] = {"verb": verb, "tokenizer": keys.tokenizer, "lower": keys.lower}
@@ -400,6 +408,7 @@ def _key_options(verb: str, stage: Stage, **options: object) -> dict[str, object
 
 
 def _combiner_bytes(stage: Stage, partitions: int) -> int:
+    """Returns the minimum memory of a map task's combiner and key extraction, in bytes."""
     from mrcore.engine.text.keys import expander_bytes
 
     return combiner_least(kept_apart(stage, partitions)) + expander_bytes(text_of(stage).keys)

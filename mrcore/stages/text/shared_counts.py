@@ -1,7 +1,7 @@
 """Finds the stages that need the same keys of the same text, so that lowering can give them one shuffle.
 
-Part files need partitions by hash, as many as the user wants. Stages without part files take the partitions that there
-are. If no stage has part files, the partitions are ranges of keys as soon as one stage needs its keys in order.
+A stage that writes part files needs hash partitions, as many as the user requested. Other stages accept any existing
+partitions. If no stage writes part files, the shuffle uses key ranges if any stage needs its keys sorted.
 """
 
 from __future__ import annotations
@@ -19,7 +19,10 @@ if TYPE_CHECKING:
 
 
 def count_shuffles(graph: StageGraph) -> Iterator[tuple[int, bytes, Stage]]:
-    """Yields the index of each such stage, a digest of its shuffle, and the stage that would only do that shuffle."""
+    """Yields (stage index, shuffle digest, shuffle-only stage) for each text stage that could share its shuffle.
+
+    Stages with equal digests can share one shuffle.
+    """
     by_keys: dict[bytes, list[int]] = {}
     for index, stage in enumerate(graph.stages):
         reducer = stage.reducer
