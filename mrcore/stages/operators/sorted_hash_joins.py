@@ -65,7 +65,10 @@ class SortedJoinStrategy(JoinStrategy):
         """Tries the in-memory join. Returns the number of parts written, or None if the shuffle has to run."""
         if (join := self._eligible_join()) is None:
             return super().run()
-        inputs = {number: rows for number, side in enumerate(join.inputs) if (rows := self._pipeline(number, side))}
+        inputs: dict[int, Pipeline] = {}
+        for number, side in enumerate(join.inputs):
+            if rows := self._pipeline(number, side):
+                inputs[number] = rows
         build = min(inputs, key=lambda number: inputs[number].rows)
         writer, writing = self._writer()
         if (parts := self._join(join, inputs, build, writer, writing)) is None:
@@ -210,7 +213,8 @@ class SortedJoinStrategy(JoinStrategy):
 
 def _divide(runs: list[TaskResult], probe: Pipeline, tasks: int) -> list[Work]:
     """Divides the key ranges of the sorted files among at most ``tasks`` tasks, with similar numbers of rows."""
-    cumulative_rows = list(itertools.accumulate(map(sum, zip(*[run.sizes for run in runs], strict=True))))
+    rows_per_range = map(sum, zip(*[run.sizes for run in runs], strict=True))
+    cumulative_rows = list(itertools.accumulate(rows_per_range))
     boundaries = {bisect.bisect_left(cumulative_rows, probe.rows * task / tasks) + 1 for task in range(1, tasks)}
     work: list[Work] = []
     for start, stop in itertools.pairwise(sorted({0, *boundaries, len(cumulative_rows)})):
