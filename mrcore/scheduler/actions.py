@@ -1,7 +1,7 @@
-"""What a scheduler wants done. Names are imperative; the actions of a list are carried out in its order.
+"""The scheduler's outputs: actions that the caller must carry out, in list order. Their names are imperative.
 
-Nothing behind an ``AppendJournal`` may be done before its record is durable. Several records may share one sync if
-everything that follows any of them waits for it. An action for a worker whose connection is gone is dropped.
+No action after an ``AppendJournal`` may be carried out until its record is durable. Several records may share one sync,
+provided that every action after any of them waits for that sync. An action for a disconnected worker is dropped.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from mrcore.scheduler.records import Record
 
 
 class InputRange(msgspec.Struct, frozen=True, gc=False):
-    """Outputs of a stage, by their places in its log: :meth:`mrcore.scheduler.scheduler.Scheduler.outputs`."""
+    """A range of positions in a stage's log of outputs; see :meth:`mrcore.scheduler.scheduler.Scheduler.outputs`."""
 
-    job: str  # that of the reader, or another one
+    job: str  # the job that wrote the outputs, which need not be the reader's job
     stage: int
     start: int
     stop: int
@@ -26,13 +26,13 @@ class Action(msgspec.Struct, frozen=True, gc=False):
 
 
 class AppendJournal(Action, frozen=True):
-    """Make this durable before going on."""
+    """Append this record to the journal, and make it durable before carrying out any later action."""
 
     record: Record
 
 
 class GrantLease(Action, frozen=True):
-    """Tell a worker that registered that it has a lease."""
+    """Notify a newly registered worker of its lease and its generation."""
 
     worker: str
     generation: int
@@ -41,7 +41,7 @@ class GrantLease(Action, frozen=True):
 
 
 class RevokeLease(Action, frozen=True):
-    """Tell a worker that sent something under this generation that the generation is over."""
+    """Notify a worker that the generation under which it sent a message is no longer valid."""
 
     worker: str
     generation: int
@@ -55,16 +55,16 @@ class StartAttempt(Action, frozen=True):
     attempt: AttemptId
     memory_bytes: int
     is_speculative: bool = False
-    inputs: tuple[InputRange, ...] = ()  # outputs of earlier stages, as far as they are there
-    inputs_total: int = 0  # how many there will be in the end
+    inputs: tuple[InputRange, ...] = ()  # the outputs of earlier stages that are available so far
+    inputs_total: int = 0  # the number of inputs that there will eventually be
     skip: tuple[bytes, ...] = ()  # records to skip
-    is_check: bool = False  # others have answered the task, and their answers must be durable before it starts
+    is_check: bool = False  # the attempt verifies other workers' results, which must be durable before it starts
 
 
 class ResumeAttempt(Action, frozen=True):
-    """A worker that registered goes on with an attempt, from now on under this generation.
+    """Let a worker that has registered again continue an attempt under its new generation.
 
-    Tell it all inputs again, because it may have missed some.
+    All inputs are sent again, because the worker may have missed some.
     """
 
     worker: str
@@ -75,7 +75,7 @@ class ResumeAttempt(Action, frozen=True):
 
 
 class AddInputs(Action, frozen=True):
-    """Tell a running attempt of more inputs, or of new ones in place of lost ones: of each task the last one counts."""
+    """Send a running attempt new inputs, or replacements for lost inputs. The latest output of each task wins."""
 
     worker: str
     generation: int
@@ -84,7 +84,7 @@ class AddInputs(Action, frozen=True):
 
 
 class CancelAttempt(Action, frozen=True):
-    """Have a worker stop an attempt and remove its file. It is no error if the worker does not run it."""
+    """Have a worker stop an attempt and remove its file. It is not an error if the attempt is not running there."""
 
     worker: str
     generation: int
@@ -95,35 +95,35 @@ class CancelAttempt(Action, frozen=True):
 class PublishOutput(Action, frozen=True):
     """Give an output its final name; only for stages that no other stage of the job reads.
 
-    If a worker holds the output, whoever submitted the job fetches it first, and then says so
-    (:class:`mrcore.scheduler.events.OutputPublished`). May be repeated after a recovery.
+    If a worker holds the output, the job's submitter first fetches it, and then reports
+    :class:`mrcore.scheduler.events.OutputPublished`. The action may be repeated after a recovery.
     """
 
     attempt: AttemptId
 
 
 class DiscardOutput(Action, frozen=True):
-    """Remove an output that does not count: its attempt had been told to stop, or the output counts as lost.
+    """Remove an output that will not be used, because its attempt was cancelled or the output was declared lost.
 
-    It is no error if the output is not there.
+    It is not an error if the output does not exist.
     """
 
     attempt: AttemptId
-    holder: str  # the worker on whose disk it is; empty: the disk that all share
+    holder: str  # the worker whose disk has the output; empty for the shared disk
 
 
 class EndJob(Action, frozen=True):
-    """Tell those who wait for a job that it has ended."""
+    """Notify the clients that wait for a job that it has ended."""
 
     job: str
-    outcome: str  # a final state of the job's table
+    outcome: str  # a final state of the job's state machine
     error: str = ""
-    attempt: AttemptId | None = None  # the one whose failure ended it; None after a recovery
+    attempt: AttemptId | None = None  # the attempt whose failure ended the job; None after a recovery
 
 
 class InterruptJob(Action, frozen=True):
-    """Tell those who wait for a job that no worker can go on with it now. It rests until it is submitted again."""
+    """Notify a job's waiting clients that no worker can run it now. It is suspended until it is submitted again."""
 
     job: str
     error: str
-    attempt: AttemptId  # the last one that has failed
+    attempt: AttemptId  # the last attempt that failed

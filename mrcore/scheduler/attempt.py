@@ -39,25 +39,28 @@ FINISHED, FAILED, LOST, VANISHED, CANCELLED, TIMED_OUT = map(
 )
 
 ATTEMPTS_PER_LIFE = 1000
-"""How many attempts a task may have while one coordinator lives. The next coordinator counts on from the next thousand,
-so that no two attempts ever have the same number, although the journal does not name an attempt when it starts."""
+"""The maximum attempts of a task during one coordinator's lifetime.
+
+The next coordinator numbers its attempts from the next multiple of this value. Attempt numbers are thus unique, even
+though the start of an attempt is not journaled.
+"""
 
 
 class Attempt:
     """An attempt that has not ended.
 
     Attributes:
-        id: its name.
+        id: its job, stage, task and attempt number.
         stage: the stage of its task.
-        worker: the one that runs it.
+        worker: the worker that runs it.
         state: RUN or STOPPING.
         started_ns: when it was started.
-        listed_ns: when its worker last said that it runs, or ``started_ns``.
-        progress_bytes: how much input it has processed, as its worker says.
-        progress_ns: when that number last rose, or ``started_ns``.
-        is_speculative: whether another attempt of the task ran when this one was started.
-        cursors: for each stage that it reads, how much of that stage's log of outputs it was told of.
-        stopped_for: why it was told to stop, if it was.
+        listed_ns: when its worker last reported it as running; initially ``started_ns``.
+        progress_bytes: the input bytes that it has processed, as reported by its worker.
+        progress_ns: when ``progress_bytes`` last increased; initially ``started_ns``.
+        is_speculative: whether another attempt of the task was running when it started.
+        cursors: for each stage that it reads, how many entries of that stage's output log it has been sent.
+        stopped_for: why it was cancelled, or None if it was not.
     """
 
     __slots__ = (

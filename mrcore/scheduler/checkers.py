@@ -1,18 +1,18 @@
-"""Checkers: who runs a task again whose result is to be checked (:mod:`mrcore.scheduler.verification`).
+"""Chooses the worker that reruns a task to verify its result, or *answer* (:mod:`mrcore.scheduler.verification`).
 
-A worker must neither foresee nor influence who checks what it said: otherwise two that conspire would check each other.
-So nobody is chosen before the answer is in the journal, and then a lot decides among all workers that may. The lot is
-made of the times, in ns, at which the coordinator heard this answer and all earlier ones. The records of answers have
-it, so a scheduler that replays the same events makes the same choice. With PBFT, the primary proposes these times, so
-one that lies can steer the lot. That gains it nothing unless more workers conspire than the job is protected from.
+A worker must be unable to predict or influence which worker checks its answer. Otherwise two colluding workers could
+check each other. So the checker is chosen only after the answer is journaled, pseudorandomly among all eligible
+workers. The random seed (the ``lot``) is a hash of the times, in ns, at which the coordinator received this answer and
+all earlier answers. The answer records store it, so a scheduler that replays the same events makes the same choice.
+With PBFT, the primary proposes these times, so a dishonest primary can bias the choice. That gains it nothing unless
+more workers collude than the job is configured to tolerate.
 
-A worker that has answered a task never gets it again. Workers on other hosts come first, if there are some. The task
-waits for the worker that was chosen, which takes it before new tasks. If that worker goes away, the lot falls again
-among the others. If another one has had nothing to do for as long as a task waits for the host of its input, it may
-take the task over, so that one slow worker does not keep a job from its end.
+A worker that has answered a task never checks it. Workers on other hosts are preferred. The task waits in the chosen
+worker's queue, which has priority over new tasks. If that worker leaves, another is drawn. A worker that has been idle
+for ``locality_ns`` may steal the task, so that one slow worker cannot keep a job from finishing.
 
-A task whose output was lost after enough workers had agreed needs one more attempt, and any worker may run that. One
-that gave readers other bytes comes last for a while.
+If an output is lost after a quorum has agreed on it, its task needs one more attempt, which any worker may run. A
+worker that served readers different bytes is temporarily chosen last.
 """
 
 from __future__ import annotations
@@ -33,36 +33,39 @@ if TYPE_CHECKING:
     from mrcore.scheduler.worker import Worker
 
 LOOKS_MAX = 16
-"""How many tasks of others an idle worker considers at a time."""
+"""The maximum number of tasks that an idle worker examines in each other worker's queue."""
 
 
-def draw_lot(last: int, more: int) -> int:
-    """Returns a lot, a number of 64 bits, from the last one and another number, such as the time."""
-    return int.from_bytes(hashlib.blake2b(b"%d %d" % (last, more), digest_size=8).digest(), "big")
+def draw_lot(previous: int, entropy: int) -> int:
+    """Returns the next 64-bit pseudorandom value, by hashing the previous value with a number such as the time."""
+    return int.from_bytes(hashlib.blake2b(b"%d %d" % (previous, entropy), digest_size=8).digest(), "big")
 
 
 def agreeing(answers: Sequence[AnswerGiven]) -> dict[bytes, dict[str, int]]:
-    """Returns by answer who gave it, each worker once, with its attempt."""
-    found: dict[bytes, dict[str, int]] = {}
-    for one in answers:
-        found.setdefault(one.digest, {}).setdefault(one.worker, one.attempt)
-    return found
+    """Groups a task's reported results by digest. Returns ``{digest: {worker: its first such attempt}}``."""
+    workers_by_digest: dict[bytes, dict[str, int]] = {}
+    for answer in answers:
+        workers_by_digest.setdefault(answer.digest, {}).setdefault(answer.worker, answer.attempt)
+    return workers_by_digest
 
 
 def may_run(stage: Stage, task: int, worker: Worker) -> bool:
-    """Whether an attempt of a task by a worker could tell anything new."""
+    """Returns whether ``worker`` may run a verified task: it has not yet answered it, or a quorum already agrees."""
     answers = stage.ledger.answers.get(task, ())
-    if all(one.worker != worker.name for one in answers):
+    if all(answer.worker != worker.name for answer in answers):
         return True
-    further = stage.job.ledger.options.verify_tasks
-    return any(len(workers) > further for workers in agreeing(answers).values())
+    extra_answers = stage.job.ledger.options.verify_tasks
+    return any(len(workers) > extra_answers for workers in agreeing(answers).values())
 
 
 def able_workers(core: Core, stage: Stage, task: int) -> list[Worker]:
-    """Returns the workers among which the lot decides: those on hosts that have not answered, if there are some."""
+    """Returns the live workers that are eligible to verify a task.
+
+    Where possible, this excludes workers on which the task recently failed, and hosts that have already answered it.
+    """
     spec = stage.spec
     build = stage.job.ledger.options.build
-    able = [
+    eligible = [
         worker
         for worker in core.workers.values()
         if worker.state == workers_of.LIVE
@@ -72,21 +75,24 @@ def able_workers(core: Core, stage: Stage, task: int) -> list[Worker]:
         and may_run(stage, task, worker)
     ]
     failed_on = stage.failed_on.get(task, {})
-    able = [worker for worker in able if failed_on.get(worker.name, 0) <= core.now_ns] or able
-    hosts = dict.fromkeys([one.host for one in stage.ledger.answers[task]])
-    return [worker for worker in able if worker.host not in hosts] or able
+    eligible = [worker for worker in eligible if failed_on.get(worker.name, 0) <= core.now_ns] or eligible
+    answered_hosts = dict.fromkeys([answer.host for answer in stage.ledger.answers[task]])
+    return [worker for worker in eligible if worker.host not in answered_hosts] or eligible
 
 
 def assign(core: Core, stage: Stage, task: int) -> None:
-    """Puts a pending task that has answers into the queue of the worker that is to run it next."""
-    stage.failed_on.setdefault(task, {})  # so that nobody takes it for a new one
-    able = able_workers(core, stage, task)
-    name = able[draw_lot(core.ledger.lot, task) % len(able)].name if able else ""
+    """Queues a pending task for verification on a pseudorandomly chosen eligible worker.
+
+    If no worker is eligible, the task is queued under the empty name.
+    """
+    stage.failed_on.setdefault(task, {})  # so that placement does not treat it as a task that has never run
+    eligible = able_workers(core, stage, task)
+    name = eligible[draw_lot(core.ledger.lot, task) % len(eligible)].name if eligible else ""
     stage.checks.setdefault(name, deque()).append(task)
 
 
 def reassign(core: Core) -> None:
-    """Chooses others for the tasks of workers that get no work any more, and for those that nobody could take."""
+    """Reassigns the verification tasks whose worker is no longer live, or for which no worker was eligible."""
     for job in core.working.values():
         for stage in job.stages:
             for name in [name for name in stage.checks if not _is_live(core, name)]:
@@ -101,7 +107,7 @@ def _is_live(core: Core, name: str) -> bool:
 
 
 def take(stage: Stage, worker: Worker) -> int:
-    """Takes a task that waits for this worker; returns -1 if there is none."""
+    """Dequeues and returns the next pending verification task of ``worker``, or -1 if there is none."""
     queue = stage.checks.get(worker.name)
     while queue:
         task = queue.popleft()
@@ -113,12 +119,15 @@ def take(stage: Stage, worker: Worker) -> int:
 
 
 def take_over(core: Core, stage: Stage, worker: Worker) -> int:
-    """Takes a task that waits for another worker, for one that has long been idle; returns -1 if there is none."""
+    """Steals a verification task from another worker's queue, if ``worker`` has been idle for ``locality_ns``.
+
+    Searches the longest queues first, from their ends. Returns the task, or -1 if there is none.
+    """
     if core.now_ns - max(worker.idle_ns, stage.opened_ns) < core.config.locality_ns:
         return -1
     for name in sorted(stage.checks, key=lambda name: (-len(stage.checks[name]), name)):
         queue = stage.checks[name]
-        for task in [queue[-1 - place] for place in range(min(len(queue), LOOKS_MAX))]:
+        for task in [queue[-1 - offset] for offset in range(min(len(queue), LOOKS_MAX))]:
             if stage.tasks[task] == PENDING and worker in able_workers(core, stage, task):
                 queue.remove(task)
                 if not queue:

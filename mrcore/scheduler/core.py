@@ -1,7 +1,7 @@
-"""What the scheduler's decisions share: the jobs, the workers, and the actions that the present event has led to.
+"""The scheduler's shared state: the jobs, the workers, and the actions that the current event has produced.
 
-A decision is a function in another module that takes the core. Only the functions of ``scheduler`` are called from
-outside.
+The scheduling policies are functions in other modules, which take the :class:`Core` as an argument. Code outside this
+package calls only the ``scheduler`` module.
 """
 
 from __future__ import annotations
@@ -36,25 +36,28 @@ class Core:
     """The state of a scheduler.
 
     Attributes:
-        config, ledger: settings, and what survives a crash.
-        jobs: the running ones, by name.
-        working: those of them that may have tasks to run; a complete job that is held is not among them.
-        workers: by name, the last generation of each; lost ones are remembered for a while.
-        leases: workers that have a lease or are absent; the lease that ends first is in front.
-        free: live workers with free slots; the one that has waited longest is in front.
-        lost: lost workers, the oldest in front.
-        lost_count: how many leases have run out in this life.
-        avoided: workers that get no work for a time.
-        reports: by holder of outputs, the readers that it did not answer not long ago.
-        paused: tasks in their back-off, as a heap of (when it ends, job number, stage, task).
-        now_ns: time of the present event; never goes back.
-        actions: those that the present event has led to.
-        has_new_pending: whether tasks have become pending, or can be started now that could not before.
-        newly_free: workers that have got a free slot.
-        turn: that of the job which was served last; a job that had no task to start cannot save up turns.
-        completed: whether a stage has become complete, so that its readers can be told of its last outputs.
-        ticked_ns, speculated_ns: when time last passed, and when slow attempts were last looked for.
-        task, attempt, stage, job, worker: the machines that step through their tables.
+        config: the settings.
+        ledger: the journaled state, which survives a crash.
+        jobs: the running jobs, by name.
+        working: the running jobs that may have tasks to run. This excludes complete jobs that are being held.
+        workers: the latest generation of each worker, by name. Lost workers are kept for a while.
+        leases: the workers that have a lease or are absent, earliest expiry first.
+        free: the live workers with free slots, longest waiting first.
+        lost: the lost workers, oldest first.
+        lost_count: the number of leases that have expired since this coordinator started.
+        avoided: the workers that are temporarily excluded from new tasks.
+        reports: the recent failed fetches, keyed by the worker that holds the outputs.
+        paused: the tasks in retry backoff, as a heap of (end time, job number, stage, task).
+        now_ns: the time of the current event. It never decreases.
+        generation, submitted: the counters from which worker generations and job numbers are assigned.
+        actions: the actions that the current event has produced.
+        has_new_pending: whether any task has become pending or newly able to start.
+        newly_free: the workers that have gained a free slot.
+        turn: the virtual time (``Job.turn``) of the job that was served last. It is a lower bound for all jobs, so that
+            an idle job cannot accumulate credit.
+        completed: whether a stage has completed, so that its last outputs can be sent to its readers.
+        ticked_ns, speculated_ns: the times of the last tick, and of the last check for slow attempts.
+        task, attempt, stage, job, worker: the state machines that validate and apply the transitions of each entity.
     """
 
     __slots__ = (
@@ -118,11 +121,12 @@ class Core:
 
     def journal(self, record: Record) -> None:
         """Adds a record to the journal and the ledger. Actions that follow it wait until the record is durable."""
-        self.ledger.apply(record)  # first: with a record that it refuses, no coordinator could begin again
+        # Apply it first: if the journal held a record that the ledger rejects, no coordinator could recover from it.
+        self.ledger.apply(record)
         self.actions.append(AppendJournal(record))
 
     def stage_of(self, attempt: AttemptId) -> Stage | None:
-        """Returns the stage of an attempt of which somebody has told us; None if there is no such task in it."""
+        """Returns the stage of an attempt ID from an event, or None if there is no such job, stage or task."""
         job = self.jobs.get(attempt.job)
         if job is None or not 0 <= attempt.stage < len(job.stages):
             return None
@@ -136,7 +140,7 @@ class Core:
         self.leases.move_to_end(worker.name)
 
     def hold(self, attempt: Attempt) -> None:
-        """Gives an attempt a slot of its worker."""
+        """Reserves a slot, memory and CPU for an attempt on its worker."""
         worker = attempt.worker
         spec = attempt.stage.spec
         worker.attempts[attempt.id] = attempt
@@ -145,7 +149,7 @@ class Core:
         worker.free_cpu_milli -= spec.cpu_milli
 
     def release(self, attempt: Attempt) -> None:
-        """Frees the slot of an attempt that has ended."""
+        """Frees the slot, memory and CPU of an attempt that has ended."""
         worker = attempt.worker
         spec = attempt.stage.spec
         del worker.attempts[attempt.id]
@@ -155,6 +159,7 @@ class Core:
         job = attempt.stage.job
         job.running -= 1
         job.speculative -= attempt.is_speculative
+        # Restart the worker's locality wait, unless the task was non-local or its inputs were still incomplete.
         hosts = attempt.stage.spec.hosts and attempt.stage.spec.hosts[attempt.id.task]
         if (not hosts or worker.host in hosts) and attempt.stage.state != stages_of.FETCHING:
             worker.idle_ns = self.now_ns
@@ -163,24 +168,30 @@ class Core:
             self.newly_free.append(worker)
 
     def cancel(self, attempt: Attempt, reason: CancelReason, event: int = attempts_of.CANCELLED) -> None:
-        """Tells an attempt to stop; its slot is free once it has. The caller takes it from the attempts of its task."""
+        """Asks the worker to stop an attempt, which keeps its slot until it has stopped.
+
+        The caller must remove the attempt from its task's running attempts.
+        """
         attempt.state = self.attempt.step(attempt.state, event)
         attempt.stopped_for = reason
         worker = attempt.worker
         self.actions.append(CancelAttempt(worker.name, worker.generation, attempt.id, reason))
 
     def forget(self, attempt: Attempt) -> bool:
-        """Takes an attempt from those that run its task; returns whether it was the last."""
+        """Removes an attempt from its task's running attempts, and returns whether it was the last."""
         running = attempt.stage.running
-        twins = running[attempt.id.task]
-        twins.remove(attempt)
-        if twins:
+        task_attempts = running[attempt.id.task]
+        task_attempts.remove(attempt)
+        if task_attempts:
             return False
         del running[attempt.id.task]
         return True
 
     def put_back(self, attempt: Attempt) -> None:
-        """Has a task tried again whose attempt ended by no fault of the task, unless a twin still runs."""
+        """Requeues the task of an ended attempt without backoff, unless another attempt of it is running.
+
+        This is for attempts that ended through no fault of the task.
+        """
         stage = attempt.stage
         task = attempt.id.task
         if not self.forget(attempt):
@@ -190,7 +201,7 @@ class Core:
             self.requeue(stage, task)
 
     def pause(self, attempt: Attempt, until_ns: int) -> None:
-        """Has a task tried again from ``until_ns`` on, after a failed attempt, unless a twin still runs."""
+        """Schedules a retry of a failed attempt's task for ``until_ns``, unless another attempt is running."""
         stage = attempt.stage
         task = attempt.id.task
         if not self.forget(attempt):
@@ -210,6 +221,6 @@ class Core:
         self.has_new_pending = True
 
     def discard(self, attempt: Attempt) -> None:
-        """Has the output of an attempt removed that does not count."""
+        """Requests the removal of an attempt's output, which will not be used."""
         holder = attempt.worker.name if attempt.worker.keeps_outputs else ""
         self.actions.append(DiscardOutput(attempt.id, holder))

@@ -1,7 +1,8 @@
-"""What happens to a scheduler. Names are in the past tense: whoever makes an event has seen it happen.
+"""The scheduler's inputs: events that the caller has observed. Their names are in the past tense.
 
-Where an event names a worker and a generation, the worker spoke under that generation. Only the scheduler compares it
-with the worker's last one. Lists come from outside; whoever received them has limited and checked them.
+If an event has a worker and a generation, the worker sent its message under that generation. Only the scheduler checks
+it against the worker's latest generation. Lists in events come from outside the process, and the code that received
+them must already have bounded and validated them.
 """
 
 from __future__ import annotations
@@ -18,10 +19,10 @@ from mrcore.scheduler.spec import JobOptions, StageSpec
 class EndCause(enum.Enum):
     """How the coordinator knows that a worker is gone."""
 
-    PROCESS_ENDED = "process_ended"  # it was our child, or its parent says so
-    DISCONNECTED = "disconnected"  # its side closed the connection in order, as the kernel does for a dead process
-    BROKEN = "broken"  # its connection broke; it may live on, and come back within its lease
-    GOODBYE = "goodbye"  # it said so
+    PROCESS_ENDED = "process_ended"  # it was the coordinator's child, or its parent reported the exit
+    DISCONNECTED = "disconnected"  # it closed the connection cleanly, as the OS does for a dead process
+    BROKEN = "broken"  # its connection broke; it may still be alive, and reconnect within its lease
+    GOODBYE = "goodbye"  # it announced its shutdown
 
 
 class Event(msgspec.Struct, frozen=True, gc=False):
@@ -29,26 +30,28 @@ class Event(msgspec.Struct, frozen=True, gc=False):
 
 
 class JobSubmitted(Event, frozen=True):
-    """Somebody wants a job done. If a job of this name has ended, the scheduler only reports its end again.
+    """A client has submitted a job.
 
-    If it runs, it takes over the options, and nothing else changes.
+    If a job of this name has ended, the scheduler only reports its end again. If such a job is running, it adopts the
+    new options, and nothing else changes.
     """
 
     job: str
     stages: tuple[StageSpec, ...]
     options: JobOptions = JobOptions()
-    payload: bytes = b""  # the driver's; journaled with the job
-    finished: tuple[AttemptCommitted, ...] = ()  # of a new job: what workers did for a coordinator whose log is lost
+    payload: bytes = b""  # the driver's opaque data; journaled with the job
+    # For a new job: the attempts that workers completed for a coordinator whose journal was lost.
+    finished: tuple[AttemptCommitted, ...] = ()
 
 
 class JobCancelled(Event, frozen=True):
-    """Somebody no longer wants a job."""
+    """A client has cancelled a job."""
 
     job: str
 
 
 class WorkerRegistered(Event, frozen=True):
-    """A worker wants a lease. If it has had one that still lasts, it says what it runs, and may go on with that."""
+    """A worker has requested a lease. If its previous lease is still valid, it may resume its running attempts."""
 
     worker: str
     slots: int
@@ -56,13 +59,14 @@ class WorkerRegistered(Event, frozen=True):
     cpu_milli: int
     host: str = ""
     keeps_outputs: bool = False  # whether its outputs are on a disk of its own
-    build: str = ""  # what it runs tasks with; see JobOptions.build
+    build: str = ""  # identifies the software with which it runs tasks; see JobOptions.build
     resumes: int = 0  # the last generation that it held; 0: none
-    running: tuple[tuple[AttemptId, int], ...] = ()  # as in a heartbeat; also those whose end it will say again
+    # As in a heartbeat, plus the ended attempts whose outcome the worker will report again.
+    running: tuple[tuple[AttemptId, int], ...] = ()
 
 
 class HeartbeatReceived(Event, frozen=True):
-    """A worker lives. It lists the attempts that it runs, each with the bytes of input that the task has processed.
+    """A worker has sent a heartbeat, which lists its running attempts with the input bytes that each has processed.
 
     Bytes that were only fetched do not count, because an attempt that waits for its last input would look nearly done.
     """
@@ -73,7 +77,7 @@ class HeartbeatReceived(Event, frozen=True):
 
 
 class WorkerDrained(Event, frozen=True):
-    """A worker, or somebody on its behalf, wants it to get no new attempts."""
+    """A worker has begun to drain, at its own request or on its behalf, and must get no new attempts."""
 
     worker: str
     generation: int
@@ -96,10 +100,10 @@ class AttemptFinished(Event, frozen=True):
     generation: int
     attempt: AttemptId
     output_bytes: int = 0
-    output_check: int = 0  # XXH3-64 of all its bytes
-    counters: dict[str, int] = {}  # of this attempt
-    result: bytes = b""  # the engine's own bytes
-    output_digest: bytes = b""  # if the job has its results checked: a cryptographic digest of all its bytes
+    output_check: int = 0  # XXH3-64 of the whole output
+    counters: dict[str, int] = {}  # the counters of this attempt alone
+    result: bytes = b""  # the engine's encoded task result, opaque to the scheduler
+    output_digest: bytes = b""  # if the job verifies its tasks: a cryptographic digest of the whole output
 
 
 class AttemptFailed(Event, frozen=True):
@@ -110,25 +114,25 @@ class AttemptFailed(Event, frozen=True):
     attempt: AttemptId
     failure: FailureClass
     text: str = ""
-    record: bytes = b""  # if a user's function failed on one: its name, the same in each attempt
+    record: bytes = b""  # identifies the record on which a user function failed, if any; stable across attempts
     is_local_fault: bool = False  # another machine may succeed: see mrcore.scheduler.local_faults
 
 
 class FetchFailed(Event, frozen=True):
-    """An output that should be there cannot be read. The attempt that found out goes on, and waits for a new one."""
+    """A committed output could not be read. The reading attempt keeps running, and waits for a replacement."""
 
-    worker: str  # the one that found out; empty: the coordinator did
+    worker: str  # the worker that tried to read it; empty for the coordinator
     generation: int
     output: AttemptId
     reason: LossReason
-    is_sure: bool = False  # UNREACHABLE: the coordinator has tried it itself, so nobody reaches the holder
+    is_sure: bool = False  # with UNREACHABLE: the coordinator could not reach the holder either
 
 
 class OutputPublished(Event, frozen=True):
-    """A committed output is now in a place that all share, or where whoever submitted the job wants it."""
+    """A committed output has reached shared storage, or the destination that the job's submitter chose."""
 
     attempt: AttemptId
 
 
 class TimePassed(Event, frozen=True):
-    """The driver says this every ``tick_ns``: then leases and pauses end, and the scheduler looks for slow attempts."""
+    """A timer tick, sent every ``tick_ns``. It expires leases and backoffs, and triggers checks for slow attempts."""

@@ -1,24 +1,25 @@
 """Failures: what the scheduler does when an attempt ends without an output.
 
 ===================  ==================  ================================================
-failure              counts              and
+failure              uses up an attempt  further effect
 ===================  ==================  ================================================
 USER_CODE            yes                 a record that fails twice is skipped, or the job ends
-LOST_WORKER          yes                 a record that fails twice is skipped, if it may be
-OUT_OF_MEMORY        yes                 the same
+LOST_WORKER          yes                 a record that fails twice is skipped, if allowed
+OUT_OF_MEMORY        yes                 as for LOST_WORKER
 TIMEOUT, DEFECT      yes
 DISK_FULL            yes                 the task moves to a worker with another disk, or the job stops
-BAD_INPUT            ends the job        another attempt would read the same, unless the fault is local
-CORRUPT_INPUT        no                  the output that it names is made again
-CANCELLED            no                  the attempt stopped though nobody had asked it to
+BAD_INPUT            ends the job        a retry would read the same input, unless the fault is local
+CORRUPT_INPUT        no                  the corrupt output is recomputed
+CANCELLED            no                  none; the attempt stopped without being asked to
 ===================  ==================  ================================================
 
-The death of a process counts, because the task may have caused it. The end of a lease does not, because it says nothing
-about the task. After each failure that counts, the task waits, twice as long each time, and is kept from that worker
-for the time of a lease more. Skipping is that of section 4.6 of the MapReduce paper (Dean and Ghemawat, OSDI 2004).
+The death of a process counts against the task's attempt limit, because the task may have caused it. An expired lease
+does not, because it reveals nothing about the task. After each counted failure, the task is retried with exponential
+backoff, and avoids that worker for one further lease period. Bad records are skipped as in section 4.6 of the MapReduce
+paper (Dean and Ghemawat, OSDI 2004).
 
-If several attempts in a row fail on a worker, and they are of different tasks, the scheduler avoids that worker for a
-time, provided that there is another one. For local faults, see :mod:`mrcore.scheduler.local_faults`.
+If consecutive attempts of different tasks fail on one worker, the scheduler temporarily excludes that worker, provided
+that another worker is available. For local faults, see :mod:`mrcore.scheduler.local_faults`.
 """
 
 from __future__ import annotations
@@ -38,12 +39,15 @@ if TYPE_CHECKING:
     from mrcore.scheduler.worker import Worker
 
 UNCOUNTED = (FailureClass.CORRUPT_INPUT, FailureClass.CANCELLED)
-_AVOIDANCES_MAX = 4  # how often the time is doubled at most
+_AVOIDANCES_MAX = 4  # the maximum number of times that a worker's exclusion time is doubled
 _NEVER_NS = 1 << 63
 
 
 def fail(core: Core, attempt: Attempt, failure: FailureClass, text: str, record: bytes) -> None:
-    """Handles the failure of an attempt that was not told to stop and that holds no slot any more."""
+    """Retries the task of a failed attempt, or fails its job, depending on the class of the failure.
+
+    The attempt must not have been cancelled, and must already have released its slot.
+    """
     if failure is FailureClass.BAD_INPUT:
         core.put_back(attempt)
         doom(core, attempt.stage.job, text, attempt.id)
@@ -54,6 +58,11 @@ def fail(core: Core, attempt: Attempt, failure: FailureClass, text: str, record:
 
 
 def _charge(core: Core, attempt: Attempt, failure: FailureClass, text: str, record: bytes) -> None:
+    """Counts a failure against the task's attempt limit, and schedules a retry with exponential backoff.
+
+    Skips a record that has failed twice, if the job allows it. Fails the job if no retry can succeed or no attempts
+    remain.
+    """
     stage = attempt.stage
     (name, index, task, number) = attempt.id
     worker = attempt.worker
@@ -68,9 +77,10 @@ def _charge(core: Core, attempt: Attempt, failure: FailureClass, text: str, reco
     until_ns = core.now_ns + pause_ns + core.config.lease_ns
     stage.failed_on.setdefault(task, {})[worker.name] = until_ns
     if failure is FailureClass.DISK_FULL:
-        full = stage.failed_on.setdefault(task, {})
-        full[worker.name] = _NEVER_NS
-        if not _has_other_disk(core, worker, full):
+        # Never retry the task on the worker whose disk is full.
+        excluded_until = stage.failed_on.setdefault(task, {})
+        excluded_until[worker.name] = _NEVER_NS
+        if not _has_other_disk(core, worker, excluded_until):
             doom(core, job, text, attempt.id)
             return
     if record and ledger.charged[task, record] > 1:
@@ -85,16 +95,19 @@ def _charge(core: Core, attempt: Attempt, failure: FailureClass, text: str, reco
 
 
 def may_move(core: Core, attempt: Attempt) -> bool:
-    """Whether a task that has found a full disk may have another attempt, on another disk."""
+    """Returns whether a task that hit a full disk has attempts left, and another worker's disk to try."""
     stage = attempt.stage
     task = attempt.id.task
-    full = stage.failed_on.get(task, {}) | {attempt.worker.name: _NEVER_NS}
+    excluded_until = stage.failed_on.get(task, {}) | {attempt.worker.name: _NEVER_NS}
     has_attempts = stage.ledger.failures[task] + 1 < stage.job.ledger.options.attempts_max
-    return has_attempts and _has_other_disk(core, attempt.worker, full)
+    return has_attempts and _has_other_disk(core, attempt.worker, excluded_until)
 
 
 def _has_other_disk(core: Core, worker: Worker, failed_on: dict[str, int]) -> bool:
-    """Whether a task may find room elsewhere. Workers that keep no outputs all write into the folder of the job."""
+    """Returns whether another live worker has a disk that the task has not yet found full.
+
+    Workers that keep no outputs all write to the job's directory, so they have no alternative disk.
+    """
     return worker.keeps_outputs and any(
         other.state == workers_of.LIVE and other.build == worker.build and failed_on.get(name) != _NEVER_NS
         for name, other in core.workers.items()
@@ -102,17 +115,17 @@ def _has_other_disk(core: Core, worker: Worker, failed_on: dict[str, int]) -> bo
 
 
 def _note(core: Core, worker: Worker, attempt: Attempt, failure: FailureClass) -> None:
-    """Remembers that an attempt failed on a worker, and avoids the worker after too many failures."""
+    """Records that an attempt failed on a worker, and excludes the worker after repeated failures or a full disk."""
     if worker.state != workers_of.LIVE:
         return
     worker.failures.append(attempt.id[:3])
-    enough = len(worker.failures) >= core.config.failures_to_avoid and len(set(worker.failures)) > 1
-    if enough or failure is FailureClass.DISK_FULL:
+    fails_repeatedly = len(worker.failures) >= core.config.failures_to_avoid and len(set(worker.failures)) > 1
+    if fails_repeatedly or failure is FailureClass.DISK_FULL:
         avoid(core, worker)
 
 
 def avoid(core: Core, worker: Worker) -> None:
-    """Gives a worker no work for a time, if another one can take it."""
+    """Temporarily excludes a worker from new tasks, provided that another live worker has the same build."""
     if worker.state == workers_of.LIVE and _has_live(core, worker.build, besides=worker):
         worker.state = core.worker.step(worker.state, workers_of.EXCLUDED)
         worker.avoided_until_ns = core.now_ns + (core.config.avoid_ns << min(worker.avoidances, _AVOIDANCES_MAX))
@@ -123,7 +136,7 @@ def avoid(core: Core, worker: Worker) -> None:
 
 
 def ban(core: Core, worker: Worker) -> None:
-    """Gives a worker no work any more, also if there is no other one."""
+    """Excludes a worker from new tasks indefinitely, even if there is no other worker."""
     if worker.state == workers_of.LIVE:
         worker.state = core.worker.step(worker.state, workers_of.EXCLUDED)
         core.free.pop(worker.name, None)
@@ -132,14 +145,17 @@ def ban(core: Core, worker: Worker) -> None:
 
 
 def pardon(core: Core, worker: Worker) -> None:
-    """Gives a worker work again that was banned."""
+    """Lifts the ban on a worker, so that it gets tasks again."""
     worker.avoided_until_ns = core.now_ns
     if worker.state == workers_of.AVOIDED:
         _take_back(core, worker)
 
 
 def readmit(core: Core) -> None:
-    """Gives work again to workers whose time is over, and to the first avoided one if no live one has its build."""
+    """Readmits the excluded workers whose exclusion has expired.
+
+    If a build has no live worker left, also readmits its first excluded worker that has not been evicted.
+    """
     for worker in list(core.avoided.values()):
         if worker.avoided_until_ns <= core.now_ns:
             _take_back(core, worker)
@@ -149,7 +165,7 @@ def readmit(core: Core) -> None:
 
 
 def _has_live(core: Core, build: str, besides: Worker | None = None) -> bool:
-    """Whether there is a live worker of a build, beside one of them."""
+    """Returns whether any live worker other than ``besides`` runs ``build``."""
     return any(
         worker.state == workers_of.LIVE and worker.build == build and worker is not besides
         for worker in core.workers.values()
@@ -157,6 +173,7 @@ def _has_live(core: Core, build: str, besides: Worker | None = None) -> bool:
 
 
 def _take_back(core: Core, worker: Worker) -> None:
+    """Returns an excluded worker to the live state, and makes its free slots available."""
     worker.state = core.worker.step(worker.state, workers_of.READMITTED)
     del core.avoided[worker.name]
     if worker.free_slots:
@@ -165,16 +182,16 @@ def _take_back(core: Core, worker: Worker) -> None:
 
 
 def time_out(core: Core) -> None:
-    """Ends attempts that have read nothing for longer than their job allows, if it sets a limit.
+    """Cancels and counts as failed the attempts that have read no input for longer than their job's timeout.
 
-    For an attempt that waits for inputs, the time begins when the last of them is there, because it has nothing to read
-    before that. While its worker has no connection, nobody can say what an attempt has read.
+    The clock starts only when all of an attempt's inputs are available, because it may have nothing to read before
+    then. Attempts on a disconnected worker are exempt, because their progress is unknown.
     """
     for job in list(core.jobs.values()):
         timeout_ns = job.ledger.options.timeout_ns
         if not timeout_ns:
             continue
-        late = [
+        stalled_attempts = [
             attempt
             for stage in job.stages
             if stage.state == stages_of.OPEN
@@ -183,7 +200,7 @@ def time_out(core: Core) -> None:
             if core.now_ns - max(attempt.progress_ns, stage.opened_ns) > timeout_ns
             and attempt.worker.state != workers_of.SUSPENDED
         ]
-        for attempt in late:
+        for attempt in stalled_attempts:
             if job.state == jobs_of.RUNNING and attempt.state == attempts_of.RUN:
                 core.cancel(attempt, CancelReason.TIMED_OUT, attempts_of.TIMED_OUT)
                 _charge(core, attempt, FailureClass.TIMEOUT, "it read nothing for too long", b"")

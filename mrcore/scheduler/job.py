@@ -1,4 +1,4 @@
-"""A job: stages in an order that follows from what they read. A record in the journal ends it for good."""
+"""A job: stages that are ordered by their data dependencies. A journal record ends it permanently."""
 
 from __future__ import annotations
 
@@ -27,17 +27,17 @@ class Job:
     """A job that has not ended.
 
     Attributes:
-        ledger: what is durable of it.
-        stages: in the order of the specification.
+        ledger: its journaled state.
+        stages: its stages, in the order of the specification.
         state: RUNNING until it ends.
-        number: jobs are numbered as they come.
-        turn: of jobs that hold equally many, the lowest comes first. It grows with each attempt, less if the weight is
-            large.
-        running: how many attempts hold a slot.
-        speculative: how many of these are second ones.
-        finals: how many stages that no other stage of the job reads are not complete.
-        unpublished: how many outputs of these stages are on disks of workers alone.
-        links: how many times its stages read stages of other jobs, or are read by them.
+        number: its sequence number, in submission order.
+        turn: its virtual time for stride scheduling. Among jobs with equal shares of the slots, the lowest goes first.
+            Each attempt advances it in inverse proportion to the job's weight.
+        running: the number of its attempts that hold a slot.
+        speculative: the number of these attempts that are speculative.
+        finals: the number of incomplete final stages, which no other stage of the job reads.
+        unpublished: the number of final stages' outputs that exist only on workers' disks.
+        links: the number of read dependencies between its stages and other jobs' stages, in either direction.
     """
 
     __slots__ = (
@@ -58,5 +58,5 @@ class Job:
 
     @property
     def is_running(self) -> bool:
-        """Whether it has not ended."""
+        """Whether the job has not yet ended."""
         return self.state == RUNNING

@@ -1,11 +1,15 @@
-"""Leases: which workers live, as far as the scheduler can know.
+"""Leases: how the scheduler determines which workers are alive.
 
-A worker that registers gets a lease, which its heartbeats renew, and a generation above all that were ever given. When
-the lease is over, the worker is lost. When its process has ended, its attempts are over at once, but the scheduler
-waits for the outputs that it holds until the lease is over. When its connection has broken, its attempts go on for as
-long as the lease. A message under any generation but the worker's last one changes nothing, and the scheduler answers
-that the generation is over (leases: Gray and Cheriton, SOSP 1989; fencing by generations: Burrows, Chubby, OSDI 2006,
-section 2.4).
+A worker that registers gets a lease, which its heartbeats renew, and a generation number greater than any issued
+before.
+
+- When the lease expires, the worker is lost.
+- When the worker's process exits, its attempts end at once, but its outputs are not declared lost until the lease
+  expires.
+- When its connection breaks, its attempts continue for as long as the lease lasts.
+
+A message with any generation but the worker's latest is ignored, and answered with ``RevokeLease``. For leases, see
+Gray and Cheriton, SOSP 1989. For fencing by generations, see Burrows, Chubby, OSDI 2006, section 2.4.
 """
 
 from __future__ import annotations
@@ -24,11 +28,14 @@ if TYPE_CHECKING:
     from mrcore.scheduler.events import HeartbeatReceived, WorkerDrained, WorkerEnded, WorkerRegistered
 
 LOST_MAX = 1000
-"""How many lost workers are remembered. They serve only to count the heartbeats of zombies."""
+"""The maximum number of lost workers to remember. They are kept only to count heartbeats from expired leases."""
 
 
 def register(core: Core, event: WorkerRegistered) -> None:
-    """Gives a worker a lease. It may go on with attempts that it ran under the last one, and the others are over."""
+    """Grants a worker a lease and a new generation.
+
+    The worker may resume attempts from its previous generation. The attempts that it does not resume are ended.
+    """
     old = core.workers.get(event.worker)
     if old is not None and old.state == workers_of.LOST:
         old = None
@@ -61,7 +68,7 @@ def register(core: Core, event: WorkerRegistered) -> None:
 
 
 def await_holder(core: Core, name: str) -> None:
-    """Gives a worker that holds outputs the time of a lease to come back after a recovery."""
+    """After a recovery, gives a worker that holds outputs one lease period to register again."""
     worker = Worker(name, 0)
     core.workers[name] = worker
     worker.state = core.worker.step(worker.state, workers_of.ENDED)
@@ -69,9 +76,9 @@ def await_holder(core: Core, name: str) -> None:
 
 
 def speaker(core: Core, name: str, generation: int) -> Worker | None:
-    """Returns the worker if this is its last generation.
+    """Returns the worker that sent a message, if ``generation`` is its current generation.
 
-    Otherwise has the sender told that the generation is over, and returns None.
+    Otherwise queues a ``RevokeLease`` for the sender, and returns None.
     """
     worker = core.workers.get(name)
     if worker is None or worker.generation != generation or worker.state in workers_of.GONE:
@@ -81,12 +88,12 @@ def speaker(core: Core, name: str, generation: int) -> Worker | None:
 
 
 def renew(core: Core, event: HeartbeatReceived) -> None:
-    """Handles a heartbeat: renews the worker's lease and notes what it runs."""
+    """Handles a heartbeat: renews the worker's lease, and reconciles the attempts that it lists."""
     worker = speaker(core, event.worker, event.generation)
     if worker is None:
-        known = core.workers.get(event.worker)
-        if known is not None and known.generation == event.generation:
-            known.state = core.worker.step(known.state, workers_of.HEARD)
+        stale_worker = core.workers.get(event.worker)
+        if stale_worker is not None and stale_worker.generation == event.generation:
+            stale_worker.state = core.worker.step(stale_worker.state, workers_of.HEARD)
         return
     worker.state = core.worker.step(worker.state, workers_of.HEARD)
     core.renew(worker)
@@ -101,19 +108,20 @@ def renew(core: Core, event: HeartbeatReceived) -> None:
         if progress_bytes > attempt.progress_bytes:
             attempt.progress_bytes = progress_bytes
             attempt.progress_ns = now_ns
-    if any(attempt.listed_ns != now_ns for attempt in attempts.values()):  # counting is not enough: it may list others
+    # Comparing counts would not suffice, because the heartbeat may list unknown attempts.
+    if any(attempt.listed_ns != now_ns for attempt in attempts.values()):
         _drop_unlisted(core, worker)
 
 
 def _drop_unlisted(core: Core, worker: Worker) -> None:
-    """Ends attempts that a worker has not listed for the time of a lease, because it cannot be running them."""
-    long_ago_ns = core.now_ns - core.config.lease_ns
+    """Ends the attempts that a worker has not listed for a whole lease period, since it cannot be running them."""
+    cutoff_ns = core.now_ns - core.config.lease_ns
     for attempt in list(worker.attempts.values()):
-        if attempt.listed_ns <= long_ago_ns:
-            ran = attempt.state == attempts_of.RUN
+        if attempt.listed_ns <= cutoff_ns:
+            was_running = attempt.state == attempts_of.RUN
             attempt.state = core.attempt.step(attempt.state, attempts_of.VANISHED)
             core.release(attempt)
-            if ran:  # the message to start it may still be under way: this one comes after it
+            if was_running:  # the start message may still be in transit, and this cancellation will follow it
                 core.put_back(attempt)
                 core.actions.append(CancelAttempt(worker.name, worker.generation, attempt.id, CancelReason.UNKNOWN))
 
@@ -142,18 +150,19 @@ def end(core: Core, event: WorkerEnded) -> None:
     if event.cause is EndCause.PROCESS_ENDED:
         for attempt in list(worker.attempts.values()):
             if attempt.state == attempts_of.RUN:
-                alone = len(worker.attempts) == 1  # with several, nobody knows which one read the record
+                # With several attempts, it is unknown which was reading the record.
+                is_only_attempt = len(worker.attempts) == 1
                 attempt.state = core.attempt.step(attempt.state, attempts_of.FAILED)
                 core.release(attempt)
                 text = event.text or f"the process of worker {worker.name} died"
-                failures.fail(core, attempt, FailureClass.LOST_WORKER, text, event.record if alone else b"")
+                failures.fail(core, attempt, FailureClass.LOST_WORKER, text, event.record if is_only_attempt else b"")
     _retire(core, worker)
 
 
 def expire(core: Core) -> None:
-    """Gives up workers whose lease is over, and the outputs that they hold."""
+    """Declares the workers with expired leases lost, along with the outputs that they hold."""
     leases = core.leases
-    lost = set()
+    lost_names = set()
     while leases:
         worker = next(iter(leases.values()))
         if worker.expires_ns > core.now_ns:
@@ -163,17 +172,20 @@ def expire(core: Core) -> None:
         core.lost[worker.name] = worker
         core.lost_count += 1
         if len(core.lost) > LOST_MAX:
-            forgotten, _ = core.lost.popitem(last=False)
-            del core.workers[forgotten]
+            oldest_name, _ = core.lost.popitem(last=False)
+            del core.workers[oldest_name]
         _retire(core, worker)
-        lost.add(worker.name)
-    if lost:
-        losses.lose_all_of(core, lost)
+        lost_names.add(worker.name)
+    if lost_names:
+        losses.lose_all_of(core, lost_names)
 
 
 def extend(core: Core, late_ns: int) -> None:
-    """Extends leases by the time that this process has slept: what workers said meanwhile is still to be read."""
-    latest_ns = core.now_ns + core.config.lease_ns  # for workers that were heard since
+    """Extends leases and timeouts by ``late_ns``, the time for which this process was suspended.
+
+    The heartbeats that workers sent in the meantime have not been read yet.
+    """
+    latest_ns = core.now_ns + core.config.lease_ns  # caps the leases that were renewed after the suspension
     for worker in core.leases.values():
         worker.expires_ns = min(worker.expires_ns + late_ns, latest_ns)
         for attempt in worker.attempts.values():
@@ -184,12 +196,12 @@ def extend(core: Core, late_ns: int) -> None:
 
 
 def _retire(core: Core, worker: Worker) -> None:
-    """Ends the attempts of a generation, by no fault of theirs."""
+    """Ends all attempts of a worker generation, and requeues their tasks without counting a failure."""
     core.free.pop(worker.name, None)
     core.avoided.pop(worker.name, None)
     for attempt in list(worker.attempts.values()):
-        ran = attempt.state == attempts_of.RUN
+        was_running = attempt.state == attempts_of.RUN
         attempt.state = core.attempt.step(attempt.state, attempts_of.LOST)
         core.release(attempt)
-        if ran:
+        if was_running:
             core.put_back(attempt)

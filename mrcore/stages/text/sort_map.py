@@ -20,14 +20,16 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Buckets, Span, TaskSpec
     from mrcore.formats.text.line_order import LineOrder
 
-MEMORY_MAX = GIANT_SHARE << 31  # offsets in a bucket have 32 bits, so more memory allows no longer lines
+MEMORY_MAX = GIANT_SHARE << 31  # bucket offsets have 32 bits, so more memory would not allow longer lines
 
 
 class LineFeed:
-    """Takes text as :class:`mrcore.engine.text.keys.KeyFeed` does, and writes its lines into a run file.
+    """Splits text into lines, distributes them to buckets by key range, and spills the buckets to a run file.
+
+    It has the interface of :class:`mrcore.engine.text.keys.KeyFeed`.
 
     Args:
-        scheme: the order, the buckets and the memory in bytes. A later task with the same scheme reuses the feed.
+        scheme: the sort order, the buckets and the memory in bytes. A later task with the same scheme reuses the feed.
 
     Attributes:
         sizes: the bytes of the lines in each partition, with their terminators.
@@ -44,6 +46,7 @@ class LineFeed:
         order, buckets, memory = scheme
         keys = LineKeys(order)
         self.memory = min(memory, MEMORY_MAX)
+        # A line is stored together with its normalized key, so the limit on its length depends on the key's growth.
         self.key_share = (GIANT_SHARE + 1) * (1 + -(-keys.bound(1 << 20) // (1 << 20)))
         self._record_size = order.record_size
         self.can_cut = not order.record_size
@@ -58,7 +61,7 @@ class LineFeed:
 
     @property
     def sink(self) -> LineFeed:
-        """The feed itself, which has the limits of a sink: ``window``, ``memory`` and ``key_share``."""
+        """This object, which has the ``window``, ``memory`` and ``key_share`` that callers read from a feed's sink."""
         return self
 
     def distribute(self, source: TextSource, run: RunWriter, env: TaskEnv) -> int:
@@ -70,12 +73,13 @@ class LineFeed:
         bytes_in = 0
         for span in source.spans:
             if (record_size := self._record_size) and not span.packing and not span.is_stream:
+                # Round the span up to the boundaries of the fixed-size records.
                 span = replace(
                     span, start=span.start + -span.start % record_size, stop=span.stop + -span.stop % record_size
                 )
             self._span = span
             self.locate(0)
-            bytes_in += feed_text(self, span, source, env, copied=False)  # type: ignore[arg-type]  # it acts as one
+            bytes_in += feed_text(self, span, source, env, copied=False)  # type: ignore[arg-type]  # like a KeyFeed
         self._write_buckets()
         return bytes_in
 
@@ -85,11 +89,11 @@ class LineFeed:
         self._buckets.locate(max(0, self._span.document), base)
 
     def align(self, data: Buffer, start: int) -> int:
-        """Returns the first offset from ``start`` on at which a line begins. Spans of records are aligned already."""
+        """Returns the first line start at or after ``start``. Spans of fixed-size records are already aligned."""
         return start if self._record_size else self._buckets.align(data, start)
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        """Takes the lines that end in ``data[start:stop]``, and returns the offset to continue from."""
+        """Distributes the complete lines in ``data[start:stop]``, and returns the offset to continue from."""
         buckets = self._buckets
         start = buckets.feed(data, start, stop, final)
         while buckets.full:
@@ -103,6 +107,7 @@ class LineFeed:
         return start
 
     def _write_buckets(self) -> None:
+        """Writes all buckets to the run file, with one segment per partition, and empties them."""
         buckets = self._buckets
         for partition in range(buckets.partitions):
             self._run.segment(partition, buckets.blocks(partition), lambda: buckets.records)

@@ -49,8 +49,9 @@ if TYPE_CHECKING:
     from mrcore.kernels.shuffle.merge import Merge
     from mrcore.stages.text.indexer import Indexer
 
+# The size of a top-N merge's output chunks. The minimum count can be raised only between chunks.
 TOP_BUFFER_BYTES = 64 << 10
-TOP_SPARE = 1000  # lines held beyond twice the wanted number before the smallest counts are dropped
+TOP_SPARE = 1000  # lines buffered beyond twice the top-N limit before the smallest counts are dropped
 DOCUMENT_COPIES = 3  # copies of the file names in memory, as objects and as text
 
 
@@ -71,7 +72,8 @@ def run(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     """Feeds the text of a split to the combiner, or to the indexer, which spills to the task's run file.
 
-    A word count goes on in :mod:`mrcore.engine.text.combiner`, and an index in :mod:`mrcore.stages.text.indexer`.
+    For a word count, continue reading in :mod:`mrcore.engine.text.combiner`; for an index, in
+    :mod:`mrcore.stages.text.indexer`.
     """
     source = spec.source
     target = spec.target
@@ -130,6 +132,7 @@ def run_map(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def _feed_all(source: TextSource, feed: KeyFeed, env: TaskEnv) -> int:
+    """Feeds the text of every span to ``feed``, and returns the number of bytes read."""
     return sum(feed_text(feed, span, source, env, copied=is_copied(source.keys)) for span in source.spans)
 
 
@@ -143,14 +146,14 @@ def _index_documents(source: TextSource, sink: Indexer, feed: KeyFeed, env: Task
     """Feeds each span to the indexer as a document; returns the number of bytes read."""
     from mrcore.stages.text.indexer import SAMPLE_BYTES
 
-    # The first text is fed twice: before it is indexed, it is a sample for the sort's key ranges.
+    # The start of the input is fed twice: first as a sample for the sort's key ranges, and then to be indexed.
     sample_bytes_left = SAMPLE_BYTES
     sink.begin_sample()
     for span in source.spans:
         if span.size > 0 and sample_bytes_left > 0:
             if span.packing and span.piece is None:  # only the sample is decompressed
                 span = msgspec.structs.replace(span, piece=(0, sample_bytes_left), entry=(0, 0))
-            # A small file turns out to be compressed only when it is read.
+            # A small file may turn out to be compressed only when it is read. Omit it from the sample.
             with contextlib.suppress(CompressedError), plain(span, source, env) as text:
                 sample = msgspec.structs.replace(text, stop=min(text.stop, text.start + sample_bytes_left))
                 sample_bytes_left -= feed_span(feed, sample, lambda count: None, copied=is_copied(source.keys))
@@ -164,6 +167,7 @@ def _index_documents(source: TextSource, sink: Indexer, feed: KeyFeed, env: Task
 
 
 def _run_sketch(spec: TaskSpec, source: TextSource, target: SketchWrite, env: TaskEnv) -> TaskResult:
+    """Runs a map task that only counts its keys, or adds them to a HyperLogLog sketch, and writes that state."""
     from mrcore.engine.text.sketch import KeyCounter, Sketch
 
     sink = (KeyCounter if target.counts_all else Sketch)(*table_keys(source.keys), spec.memory)
@@ -189,7 +193,7 @@ def _run_sketch(spec: TaskSpec, source: TextSource, target: SketchWrite, env: Ta
 
 
 def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Brings the equal keys of one partition together, and writes them as a part or only counts them.
+    """Sorts one partition, combines its equal keys, and writes them to a part file or only counts them.
 
     :mod:`mrcore.engine.shuffle.bucket_sorting` sorts unsorted buckets, such as those of a word count of files. Sorted
     runs are merged.
@@ -235,10 +239,11 @@ def run_reduce(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def _write_part(spec: TaskSpec, target: PartWrite, chunks: Iterable[bytes | memoryview], env: TaskEnv) -> Part:
-    """Writes the lines as they are, or as rows if the target has columns."""
-    # Passes over temporary files come before the first chunk, and may need every descriptor.
+    """Writes the output lines to a part file, converting them to rows if the target has columns. Returns the part."""
+    # Fetch the first chunk now: it triggers any intermediate merge passes, which may need every file descriptor.
     chunks = iter(chunks)
-    chunks = itertools.chain(iter([next(chunks, b"")]), chunks)  # unlike a list, its iterator lets go of the chunk
+    # Unlike a list, a list iterator releases the first chunk once it has been consumed.
+    chunks = itertools.chain(iter([next(chunks, b"")]), chunks)
     env.progress(0)
     with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
         if target.columns is None:
@@ -256,7 +261,7 @@ def _write_part(spec: TaskSpec, target: PartWrite, chunks: Iterable[bytes | memo
 def _plan_chunks(
     spec: TaskSpec, env: TaskEnv, merging: Merging, buffers: BlockBuffers, stack: contextlib.ExitStack
 ) -> tuple[Merge | BucketSorting, Iterable[bytes | memoryview]]:
-    """Returns the sorted records, and an iterable that yields the task's output while it consumes them."""
+    """Sets up the partition's sort or merge, and returns it with a lazy iterable of the task's output chunks."""
     operator = spec.operator
     target = spec.target
     if isinstance(operator, IndexKeys):
@@ -266,21 +271,22 @@ def _plan_chunks(
         postings = merging.final("records", None)
         documents = read_documents(env.file(operator.documents))
         if isinstance(target, PartWrite) and target.columns is not None:
+            # For row output, list the files by number. write_rows() substitutes their names.
             documents = [b"%d" % number for number in range(len(documents))]
         text = PostingsText(documents, operator.counts, merging.limits.out_bytes)
         return postings, text.lines(postings)
     form = target.form if isinstance(target, PartWrite) else "nothing"
     emit = "records" if form == "keys" else form
     top = target.top if isinstance(target, PartWrite) else None
-    least = operator.least if isinstance(operator, CountKeys) else 0
+    count_min = operator.least if isinstance(operator, CountKeys) else 0
     out_bytes = TOP_BUFFER_BYTES if top else None
     merge: Merge | BucketSorting
     if merging.kind.startswith("unsorted"):
         order = operator.order if isinstance(operator, SortLines) else None
-        sorting = BucketSorting(merging, emit, least, out_bytes, order, buffers)
+        sorting = BucketSorting(merging, emit, count_min, out_bytes, order, buffers)
         merge = stack.enter_context(contextlib.closing(sorting))
     else:
-        merge = merging.final(emit, least, out_bytes)
+        merge = merging.final(emit, count_min, out_bytes)
     if form == "keys":
         return merge, map(keys_of, merge)
     return merge, _top_lines(merge, top) if top else merge
@@ -289,9 +295,10 @@ def _plan_chunks(
 def _top_lines(merge: Merge | BucketSorting, top: int) -> Iterator[bytes]:
     """Yields the lines of the ``top`` largest counts, largest first, and equal counts in ascending order of their keys.
 
-    Once ``top`` lines are known, the merge drops whatever cannot be among them: keys arrive in ascending order, so a
-    later key needs a larger count than the smallest that is kept.
+    Once ``top`` lines are known, the merge is given a minimum count: keys arrive in ascending order, so a later key
+    must exceed the smallest count that is kept.
     """
+    # (negated count, key), so that an ascending sort gives the output order
     best: list[tuple[int, bytes]] = []
     for chunk in merge:
         for line in bytes(chunk).split(b"\n")[:-1]:
