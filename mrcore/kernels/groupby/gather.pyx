@@ -1,7 +1,8 @@
-"""Makes rows of the groups that a merge gives (``csrc/groupby/mr_result.h``).
+"""Turns merged groups into the result rows of an aggregation (``csrc/groupby/mr_result.h``).
 
-Results that need the series of a group, and lists, are gathered from the records behind it
-(``csrc/groupby/mr_gather.h``).
+Most results are computed from a group's aggregate states. Others, such as quantiles, need a *series*: the values of one
+column, in records that follow the group's own record. These results and all lists are *gathered* by
+``csrc/groupby/mr_gather.h``.
 """
 from cpython.buffer cimport PyBUF_WRITE
 from cpython.memoryview cimport PyMemoryView_FromMemory
@@ -20,25 +21,26 @@ from mrcore.kernels.values.columns cimport Columns
 
 from mrcore.kernels.values.value import TYPES
 
-RESULTS = (  # kinds of results, by their number in mr_result.h
+RESULTS = (  # in the order of mr_result_kind
     "key", "rows", "values", "state", "mean", "variance", "deviation", "correlation",
     "top", "largest", "all", "different", "about", "at", "between",
 )  # fmt: skip
-GATHERED = RESULTS.index("top")  # the first kind that csrc/groupby/mr_gather.h makes
+GATHERED = RESULTS.index("top")  # this and all later kinds are computed by csrc/groupby/mr_gather.h
 
 cdef enum:
-    SELECTED_MIN = 4 << 10  # words of a selection, whatever its memory
-    SPARE = 64 << 10  # room for short keys and texts at first
-    TEXT_KEPT = 256 << 10  # room for a text that a reader keeps from batch to batch
+    SELECTED_MIN = 4 << 10  # minimum capacity of a Selection in words, regardless of its memory limit
+    SPARE_BYTES = 64 << 10  # initial size of the buffer for decoded keys and strings
+    TEXT_RETAINED_MAX = 256 << 10  # larger text buffers are freed after each batch
 
 
 cdef class Selection:
-    """The memory in which a :class:`GroupReader` selects quantiles among packed values
-    (``csrc/aggregates/mr_select.h``).
+    """Working memory in which a :class:`GroupReader` selects the quantiles of unsorted values.
+
+    See ``csrc/aggregates/mr_select.h``.
 
     Args:
-        bytes_max: how much it may hold.
-        file: a :class:`mrcore.stages.aggregate.spilled_values.SpilledValues`, for groups that need more.
+        bytes_max: the memory limit.
+        file: a :class:`mrcore.stages.aggregate.spilled_values.SpilledValues`, to which larger groups spill.
     """
 
     cdef mr_selection selection
@@ -57,7 +59,10 @@ cdef class Selection:
         self.selection.read = read_words
 
     cdef bint transfer(self, str method, uint64_t offset, size_t count) noexcept:
-        """Calls the file. An error is kept until the kernel has returned."""
+        """Calls the spill file's ``read`` or ``write`` with ``count`` words, and returns whether it succeeded.
+
+        An exception is stored in ``error``, to be raised after the kernel has returned.
+        """
         try:
             words = PyMemoryView_FromMemory(<char *>self.words.address, count * sizeof(uint64_t), PyBUF_WRITE)
             getattr(self.file, method)(words, offset == 0)
@@ -67,27 +72,29 @@ cdef class Selection:
 
 
 cdef int write_words(void *selection, uint64_t offset, size_t count) noexcept with gil:
+    """Writes ``count`` words to the spill file on behalf of the C kernel. Returns whether it succeeded."""
     return (<Selection>selection).transfer("write", offset, count)
 
 
 cdef int read_words(void *selection, uint64_t offset, size_t count) noexcept with gil:
+    """Reads ``count`` words from the spill file on behalf of the C kernel. Returns whether it succeeded."""
     return (<Selection>selection).transfer("read", offset, count)
 
 
 cdef class GroupReader:
-    """Makes rows of the groups that a merge gives.
+    """Computes the result rows of an aggregation from merged group records or from a group table.
 
     Args:
-        keys: types of the key's columns.
-        states: what the groups keep.
-        results: ``(kind, index, nulls)`` of each column of the rows: one of :data:`RESULTS`; the index of the key's
-            column, of the state or of the series; and the index of the state that counts its nulls. Of some kinds
-            there are four more, see ``mr_result`` in ``csrc/groupby/mr_result.h``: other states, the type of the values
-            in the series, and two numbers. Lists are JSON, unless the type of their cells follows.
-        apart: the groups have series, see :class:`GroupTable`.
-        text_max: most bytes of the lists and other texts of a row, if there are lists or series.
-        names: lists have NaN and infinities by their names, as Python reads them; else as null.
-        selection: for series that have packs.
+        keys: the types of the key columns.
+        states: the aggregate states of a group.
+        results: ``(kind, index, nulls)`` for each output column: one of :data:`RESULTS`; the index of the key column,
+            state or series to read; and the index of the state that counts its nulls. Some kinds have four more items
+            (see ``mr_result`` in ``csrc/groupby/mr_result.h``): further states, the type of the series' values,
+            ``part`` and ``whole``. Lists are JSON, unless a cell type follows as the last item.
+        apart: whether series records follow the groups; see :class:`GroupTable`.
+        text_max: the limit in bytes on the lists and strings of one row. Applies only if there are lists or series.
+        names: whether lists contain NaN and Infinity by name, as Python reads them, instead of null.
+        selection: the working memory for series that arrive as packs of unsorted values.
 
     Attributes:
         columns: the rows of the last batch.
@@ -98,7 +105,7 @@ cdef class GroupReader:
     cdef States states
     cdef readonly Columns columns
     cdef Pages memory, spare, gathered, entries
-    cdef list texts  # of the results, if they are gathered
+    cdef list texts  # a text buffer per result; None unless there are lists or series
     cdef size_t text_max
     cdef Selection selection
 
@@ -118,19 +125,19 @@ cdef class GroupReader:
             type_number = TYPES.index(type)
             key[index] = <_c.mr_type>type_number
         types = []
-        for place, (kind, index, nulls, *more) in enumerate(results):
-            others, type, part, whole, *cell_type = more or ((), "int", 0, 1)
+        for position, (kind, index, nulls, *extra) in enumerate(results):
+            other_states, type, part, whole, *cell_type = extra or ((), "int", 0, 1)
             kind_number = RESULTS.index(kind)
             value_number = TYPES.index(type)
-            result[place].kind = <_c.mr_result_kind>kind_number
-            result[place].type = <_c.mr_type>value_number
-            result[place].index = index
-            result[place].nulls = nulls
-            result[place].part = part
-            result[place].whole = whole
-            for number, other in enumerate(others):
-                result[place].more[number] = other
-            types.append("".join(cell_type) or TYPES[<int>_c.mr_result_type(&result[place], key, &states.states)])
+            result[position].kind = <_c.mr_result_kind>kind_number
+            result[position].type = <_c.mr_type>value_number
+            result[position].index = index
+            result[position].nulls = nulls
+            result[position].part = part
+            result[position].whole = whole
+            for number, other in enumerate(other_states):
+                result[position].more[number] = other
+            types.append("".join(cell_type) or TYPES[<int>_c.mr_result_type(&result[position], key, &states.states)])
         self.columns = Columns(types)
         self.table.key = key
         self.table.key_count = len(keys)
@@ -145,6 +152,7 @@ cdef class GroupReader:
             self.open_gather(names)
 
     cdef int open_gather(self, bint names) except -1:
+        """Allocates the state and text buffers for results that are lists or need a group's individual values."""
         cdef size_t results = self.table.results
         self.gathered = Pages(results * (sizeof(mr_text) + sizeof(_c.mr_gathered)))
         self.gather.table = &self.table
@@ -157,16 +165,17 @@ cdef class GroupReader:
         return 0
 
     cdef int grow_text(self) except -1:
-        """Gives a result the room for text that it wants."""
+        """Grows the text buffer that the kernel asked for. Raises MemoryError if the row exceeds ``text_max``."""
         cdef mr_text *text = &self.gather.text[self.gather.needy]
-        cdef size_t row = text.want - text.used, result  # bytes of the open row
+        cdef size_t row_bytes = text.want - text.used, result  # the size of the row being built
         for result in range(self.table.results):
-            row += self.gather.text[result].used - self.gather.gathered[result].start
-        if row > self.text_max:
+            row_bytes += self.gather.text[result].used - self.gather.gathered[result].start
+        if row_bytes > self.text_max:
             raise MemoryError(self.gather.needy)
-        return self.take_room(text, self.texts[self.gather.needy])
+        return self.reserve_text(text, self.texts[self.gather.needy])
 
-    cdef int take_room(self, mr_text *text, Scratch scratch) except -1:
+    cdef int reserve_text(self, mr_text *text, Scratch scratch) except -1:
+        """Grows ``scratch`` to ``text.want`` bytes, keeping its contents, and points ``text`` at it."""
         scratch.used = text.used
         scratch.reserve(text.want - text.used)
         text.at = scratch.bytes
@@ -174,14 +183,14 @@ cdef class GroupReader:
         return 0
 
     cdef int free_texts(self) except -1:
-        """Lets go of the memory of long texts, when a batch was taken."""
+        """Frees oversized text buffers after the caller has consumed a batch."""
         cdef Scratch scratch
         for index, scratch in enumerate(self.texts or ()):
-            if scratch.room > TEXT_KEPT:
+            if scratch.room > TEXT_RETAINED_MAX:
                 scratch = Scratch()
                 self.texts[index] = scratch
                 self.gather.text[<size_t>index].want = 0
-                self.take_room(&self.gather.text[<size_t>index], scratch)
+                self.reserve_text(&self.gather.text[<size_t>index], scratch)
         return 0
 
     def read(self, const uint8_t[::1] block not None):
@@ -192,7 +201,7 @@ cdef class GroupReader:
             OverflowError: a sum of ints does not fit int64; its argument is the index of the result.
             MemoryError: a text is too large; its argument is the index of the result.
         """
-        cdef size_t at = 0
+        cdef size_t offset = 0
         cdef size_t rows = 0
         cdef size_t size = block.shape[0]
         cdef _c.mr_status status
@@ -200,12 +209,12 @@ cdef class GroupReader:
         self.spare.reserve(size)
         self.columns.owner = (block.base, self.spare)
         self.table.spare = <uint8_t *>self.spare.address
-        while at < size:
+        while offset < size:
             with nogil:
                 if self.gather.table == NULL:
-                    status = _c.mr_result_read(&self.table, &block[0], size, &at, &rows)
+                    status = _c.mr_result_read(&self.table, &block[0], size, &offset, &rows)
                 else:
-                    status = _c.mr_gather_read(&self.gather, &block[0], size, &at, &rows)
+                    status = _c.mr_gather_read(&self.gather, &block[0], size, &offset, &rows)
             if status == _c.MR_NEED_ROOM:
                 self.grow_text()
                 continue
@@ -216,28 +225,28 @@ cdef class GroupReader:
                 self.free_texts()
 
     def results(self, table not None, int64_t start, int64_t end):
-        """Yields :attr:`columns` for the groups of a table, in the order of their keys, as if a window's start and end
-        were the first two columns of the key. Errors are as above.
+        """Yields :attr:`columns` for the groups of a window's table, in key order.
 
-        None of the results may be gathered.
+        The window's ``start`` and ``end`` are treated as the first two key columns. :attr:`is_gathered` must be false.
+        Raises the same errors as :meth:`read`.
 
         Args:
             table: a :class:`GroupTable`, or a :class:`mrcore.kernels.streaming.dense.DenseTable`.
         """
         if self.gather.table != NULL:
-            raise ValueError("results that are gathered are not made of tables")
+            raise ValueError("results that are lists or need series cannot be read directly from a table")
         self.columns.owner = table
         if isinstance(table, DenseTable):
             return self.results_of_dense(table, start, end)
         return self.results_of_groups(table, start, end)
 
     def results_of_dense(self, DenseTable table not None, int64_t start, int64_t end):
-        """Does this for a dense table."""
+        """Yields the result batches of the window from ``start`` to ``end``, whose groups are in a dense table."""
         cdef int64_t[2] bounds = [start, end]
         cdef uint64_t next = 0
         cdef size_t rows = 0
         if self.states is not table.states or self.table.key_count != 3:
-            raise ValueError("these results are not made of such groups")
+            raise ValueError("the dense table does not have the reader's aggregate states and key columns")
         while next < table.table.range:
             self.check(mr_dense_results(&table.table, &next, bounds, &self.table, &rows))
             if rows:
@@ -245,12 +254,13 @@ cdef class GroupReader:
                 yield self.columns
 
     def results_of_groups(self, GroupTable table not None, int64_t start, int64_t end):
-        """Does this for another table."""
+        """Sorts a hash table's groups by key, and yields them as results of the window from ``start`` to ``end``."""
         cdef int64_t[2] bounds = [start, end]
         cdef size_t next = 0
         cdef size_t rows = 0
         cdef size_t count = table.table.used
         cdef mr_entry *entries
+        # Space for the entries, an equally large scratch array for the sort, and the keys.
         self.entries.reserve(2 * count * sizeof(mr_entry) + _c.mr_grouping_keys_size(&table.table))
         entries = <mr_entry *>self.entries.address
         if (
@@ -258,11 +268,13 @@ cdef class GroupReader:
             or self.table.key_count != table.table.by_count + 2
             or table.table.has_partials
         ):
-            raise ValueError("these results are not made of such groups")
+            raise ValueError(
+                "the group table must have the reader's aggregate states and key columns, and no partials"
+            )
         with nogil:
             _c.mr_grouping_entries(&table.table, entries, <uint8_t *>(entries + 2 * count))
             mr_sort_entries(entries, count, entries + count)
-        self.spare.reserve(SPARE)
+        self.spare.reserve(SPARE_BYTES)
         while next < count:
             self.table.spare = <uint8_t *>self.spare.address
             self.check(_c.mr_result_entries(&self.table, &table.states.packed, bounds, entries, count, &next,
@@ -274,15 +286,17 @@ cdef class GroupReader:
                 self.spare.reserve(2 * self.spare.size)
 
     def read_table(self, GroupTable table not None):
-        """Yields :attr:`columns` for the groups of a table, in the order in which they appeared. Strings point into the
-        table. Errors are as above.
+        """Yields :attr:`columns` for the groups of a table, in insertion order.
 
-        None of the results may be gathered.
+        Strings point into the table. :attr:`is_gathered` must be false. Raises the same errors as :meth:`read`.
         """
         cdef uint64_t first = 0
         cdef size_t rows
         if self.gather.table != NULL or self.states is not table.states or self.table.key_count != table.table.by_count:
-            raise ValueError("these results are not made of such groups")
+            raise ValueError(
+                "the group table must have the reader's aggregate states and key columns, and no result may be a "
+                "list or need a series"
+            )
         self.columns.owner = table
         while first < table.table.used:
             rows = min(table.table.used - first, <uint64_t>_c.MR_BATCH)
@@ -293,11 +307,11 @@ cdef class GroupReader:
 
     @property
     def is_gathered(self):
-        """Whether results are gathered, because they need series or are lists."""
+        """Whether any result is a list, or needs a group's individual values in addition to its states."""
         return self.gather.table != NULL
 
     def finish(self):
-        """Yields :attr:`columns` for the last batch, if it has rows, when all blocks were read. Errors are as above."""
+        """Yields :attr:`columns` for any rows that remain after the last block. Raises like :meth:`read`."""
         cdef size_t rows = 0
         if self.gather.table != NULL:
             self.check(_c.mr_gather_finish(&self.gather, &rows))
@@ -306,6 +320,7 @@ cdef class GroupReader:
             yield self.columns
 
     cdef int check(self, _c.mr_status status) except -1:
+        """Raises a stored spill file error, or the exception for a failed kernel status."""
         if self.selection is not None and self.selection.error is not None:
             error = self.selection.error
             self.selection.error = None

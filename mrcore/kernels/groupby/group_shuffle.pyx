@@ -1,7 +1,7 @@
-"""Both ends of the distribution shuffle of an aggregation.
+"""The map and reduce sides of an aggregation's distribution shuffle.
 
-:class:`GroupWriter` makes its records (``csrc/groupby/mr_group_records.h``), and :func:`blocks_of` joins the sorted
-records by key for :class:`mrcore.kernels.groupby.gather.GroupReader` (``csrc/groupby/mr_group_blocks.h``).
+:class:`GroupWriter` writes the shuffle records (``csrc/groupby/mr_group_records.h``). :func:`blocks_of` merges sorted
+records with equal keys for :class:`mrcore.kernels.groupby.gather.GroupReader` (``csrc/groupby/mr_group_blocks.h``).
 """
 from libc.string cimport memcpy, memmove
 
@@ -30,15 +30,15 @@ cdef extern from "groupby/mr_group_records.h" nogil:
         size_t *key_size
 
 cdef enum:
-    TEXT_BYTES = 32 << 10    # for a batch of records, unless one needs more
-    BLOCK_BYTES = 128 << 10  # with a load of buckets, it stays in the L2 cache
+    TEXT_BYTES = 32 << 10    # buffer for one batch of records; grows for a larger record
+    BLOCK_BYTES = 128 << 10  # output block size; fits in the L2 cache together with the loaded buckets
 
 
 cdef class KeySketch:
-    """Counts the keys of records.
+    """A HyperLogLog sketch that estimates the number of distinct record keys.
 
     Attributes:
-        keys: how many it has seen.
+        keys: the number of keys added, including duplicates.
     """
 
     cdef Pages registers
@@ -57,24 +57,24 @@ cdef class KeySketch:
 
     @property
     def distinct(self):
-        """About how many of them differ."""
+        """The estimated number of distinct keys."""
         cdef uint32_t counts[MR_HYPERLOGLOG_RANKS]
         mr_hyperloglog_count(<uint8_t *>self.registers.address, _c.MR_GROUP_SKETCH_PRECISION, counts)
         return mr_hyperloglog_estimate(counts, _c.MR_GROUP_SKETCH_PRECISION)
 
 
 cdef class GroupWriter:
-    """Gives groups, rows and logged values to a :class:`mrcore.kernels.shuffle.buckets.BucketWriter`, whose errors it
-    raises.
+    """Encodes groups, rows and logged values as shuffle records.
 
     Args:
-        splitters: the keys at which the partitions begin, except the first; None: they are by hash.
+        buckets: the :class:`mrcore.kernels.shuffle.buckets.BucketWriter` that receives them. Its errors propagate.
+        splitters: the keys at which the second and later partitions begin, or None for hash partitioning.
     """
 
     cdef _c.mr_group_records records
     cdef BucketWriter buckets
     cdef Pages text, bounds
-    cdef KeySketch sketch  # of the groups of single rows, which their partitions' hashes update
+    cdef KeySketch sketch  # counts the group keys in add_rows(), reusing the partitioning hashes
     cdef tuple splitters
 
     def __init__(self, BucketWriter buckets not None, splitters=None):
@@ -90,6 +90,7 @@ cdef class GroupWriter:
         self.set_text(TEXT_BYTES)
 
     cdef int set_text(self, size_t size) except -1:
+        """Replaces the record buffer with one of ``size`` bytes, freeing the old buffer first."""
         self.text = None
         self.text = Pages(size)
         self.records.text = <uint8_t *>self.text.address
@@ -97,7 +98,7 @@ cdef class GroupWriter:
         return 0
 
     cdef int distribute(self, uint8_t *sketch) except -1:
-        """Distributes the batch of records, and sizes the text for the next one."""
+        """Adds the current batch of records to the shuffle buffer, and resizes the record buffer for the next."""
         cdef _c.mr_group_records *records = &self.records
         _c.mr_group_records_partition(
             records, self.buckets.buffer.partitions, <_c.mr_string *>self.bounds.address, sketch
@@ -109,7 +110,7 @@ cdef class GroupWriter:
         return 0
 
     def add_table(self, GroupTable table not None, KeySketch sketch=None):
-        """Adds the groups of a table, or the values of a table for series."""
+        """Writes a table's groups (or a ``SeriesTable``'s values), and adds their keys to ``sketch`` if given."""
         cdef size_t next = 0
         while next < table.table.used:
             _c.mr_group_records_of_table(&self.records, &table.table, &next)
@@ -118,7 +119,10 @@ cdef class GroupWriter:
             self.distribute(NULL)
 
     def add_values(self, GroupTable table not None, uint32_t series, KeySketch sketch=None):
-        """Adds the values of a sorted series, which a table with partials has counted as the last column of its key."""
+        """Writes the records of a sorted series from a table of value counts.
+
+        The table must use partial aggregates, and have the value as the last column of its key.
+        """
         cdef size_t next = 0
         if not table.table.has_partials or not table.table.by_count or table.table.apart:
             raise ValueError("this table does not count the values of a series")
@@ -129,7 +133,10 @@ cdef class GroupWriter:
             self.distribute(NULL)
 
     def add_rows(self, GroupTable table not None, Columns columns not None, size_t first=0):
-        """Adds the records that the table would make of each row alone. Those of groups count for :attr:`distinct`."""
+        """Writes a record per row from ``first`` on, in the table's format but without pre-aggregation.
+
+        The keys count towards :attr:`distinct`, unless the table is a ``SeriesTable``.
+        """
         cdef size_t next = first
         while next < columns.rows:
             _c.mr_group_records_of_rows(&self.records, &table.table, columns.column, columns.rows, &next)
@@ -141,7 +148,7 @@ cdef class GroupWriter:
         cdef _c.mr_value_log *log
         cdef size_t index
         cdef int type
-        logs.high = max(logs.high, logs.rows, table.table.used)
+        logs.peak_rows = max(logs.peak_rows, logs.rows, table.table.used)
         for index in range(len(logs.series) if logs.rows else 0):
             log = &logs.logs[index]
             cursor = _c.mr_list_cursor(0, 0, 0)
@@ -157,7 +164,7 @@ cdef class GroupWriter:
 
     @property
     def distinct(self):
-        """About how many groups the rows have that were added since :meth:`reset_distinct`."""
+        """The estimated number of groups in the rows added since :meth:`reset_distinct`."""
         return self.sketch.distinct
 
     def reset_distinct(self):
@@ -166,17 +173,19 @@ cdef class GroupWriter:
 
 
 cdef class ValueLogs:
-    """The values of columns whose quantiles are selected, with the numbers of their groups
-    (``csrc/groupby/mr_value_log.h``).
+    """Buffers ``(group number, value)`` pairs for the columns whose quantiles are computed by selection.
+
+    See ``csrc/groupby/mr_value_log.h``.
 
     Args:
-        table: of the groups. It must not take rows after this object is gone.
-        series: number, column and type of each.
-        bytes_max: the memory that they may hold.
+        table: the table that numbers the groups. It points into this object, so it must not receive rows once this
+            object is freed.
+        series: ``(series number, column, type)`` for each logged column.
+        bytes_max: the memory limit.
 
     Attributes:
-        rows: how many were added since :meth:`GroupWriter.add_logs`.
-        room: the most rows, and the most groups of the table.
+        rows: the number of rows added since the last :meth:`GroupWriter.add_logs`.
+        room: the maximum number of rows, and also of groups in the table.
     """
 
     cdef _c.mr_value_log *logs
@@ -185,7 +194,7 @@ cdef class ValueLogs:
     cdef list arrays
     cdef tuple series
     cdef uint32_t *numbers
-    cdef size_t high
+    cdef size_t peak_rows
     cdef readonly size_t rows, room
 
     def __init__(self, GroupTable table not None, series, size_t bytes_max):
@@ -193,6 +202,7 @@ cdef class ValueLogs:
         self.table = table
         self.series = tuple(series)
         self.arrays = []
+        # A row takes 12 bytes per log, and 12 more in the sort arrays that the logs share.
         self.room = min(max(bytes_max // (12 * (count + 1)), <size_t>2 * _c.MR_BATCH), <size_t>1 << 31)
         self.tallies = Pages(_c.MR_TALLY_SLOTS * sizeof(_c.mr_tally))
         self.memory = Pages(count * sizeof(_c.mr_value_log) + _c.MR_BATCH * sizeof(uint32_t))
@@ -214,14 +224,17 @@ cdef class ValueLogs:
 
     @property
     def memory_bytes(self):
-        """The most bytes that were in use."""
-        return 12 * (len(self.series) + 1) * max(self.high, self.rows)
+        """The peak memory use in bytes."""
+        return 12 * (len(self.series) + 1) * max(self.peak_rows, self.rows)
 
     def add(self, Columns columns not None, size_t first, size_t stop):
-        """Adds the rows of a batch that the table has just taken."""
+        """Logs rows ``[first, stop)`` of a batch, which must just have been added to the group table."""
         cdef size_t index
         if not first <= stop <= columns.rows or max(self.rows + stop - first, self.table.table.used) > self.room:
-            raise IndexError(f"no room for rows {first} to {stop} behind {self.rows}")
+            raise IndexError(
+                f"cannot add rows {first} to {stop} to a value log of {self.rows} rows: the range is invalid, or the "
+                "log is full"
+            )
         for index in range(len(self.series)):
             _c.mr_value_log_add(
                 &self.logs[index], &columns.column[<size_t>self.series[index][1]], self.numbers, first, stop
@@ -230,7 +243,9 @@ cdef class ValueLogs:
 
 
 def blocks_of(BucketReader reader not None, States states not None):
-    """Yields blocks with a record for each key. Each is a view of one buffer, which the next block overwrites.
+    """Merges the reader's sorted records into one record per key, and yields them in blocks.
+
+    Each block is a view of a buffer that the next block overwrites.
 
     Raises:
         CorruptionError: a record does not parse.
@@ -242,10 +257,12 @@ def blocks_of(BucketReader reader not None, States states not None):
         with nogil:
             status = _c.mr_group_blocks_add(&blocks, reader.sorter)
         if status == _c.MR_NEED_FLUSH and blocks.done:
+            # Yield the finished records, and move the unfinished record to the front.
             yield memoryview(out)[:blocks.done]
             memmove(blocks.out, blocks.out + blocks.done, blocks.open)
             blocks.done = 0
         elif status == _c.MR_NEED_FLUSH:
+            # A single record does not fit in the buffer.
             larger = bytearray(blocks.want + BLOCK_BYTES)
             memcpy(<uint8_t *>larger, blocks.out, blocks.open)
             out = larger

@@ -6,8 +6,8 @@ from mrcore.kernels.shuffle.sort_buffer cimport SortBuffer
 
 
 cdef class States:
-    cdef mr_states states  # as merges have them
-    cdef mr_states packed  # as group tables have them
+    cdef mr_states states  # the layout used when merging
+    cdef mr_states packed  # the layout used in group tables
     cdef mr_state_folder folder
     cdef readonly tuple kinds
     cdef readonly bint can_join

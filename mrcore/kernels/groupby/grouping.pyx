@@ -1,9 +1,9 @@
-"""Groups rows by the values of columns, and keeps the states of aggregates for each group.
+"""Hash aggregation: groups rows by key columns, and updates each group's aggregate states.
 
-:class:`States` describes what a group keeps (``csrc/aggregates/mr_state.h``), :class:`GroupTable` finds the groups of
-rows (``csrc/groupby/mr_grouping.h``). Aggregates that need more than a state get the values of a group in an order: a
-:class:`SeriesTable` makes such series (``csrc/aggregates/mr_series.h``). :mod:`mrcore.kernels.groupby.gather` makes
-rows of merged groups.
+:class:`States` describes the states of a group (``csrc/aggregates/mr_state.h``), and :class:`GroupTable` is the hash
+table (``csrc/groupby/mr_grouping.h``). An aggregate that needs more than a state reads a *series*, the group's values
+in a defined order, which a :class:`SeriesTable` produces (``csrc/aggregates/mr_series.h``).
+:mod:`mrcore.kernels.groupby.gather` turns merged groups into result rows.
 """
 from mrcore.kernels.aggregates._c cimport (
     MR_TOP_MAX, mr_series, mr_series_kind, mr_state, mr_state_kind, mr_states, mr_states_can_join, mr_states_place,
@@ -18,39 +18,39 @@ from mrcore.kernels.values.columns cimport Columns
 
 from mrcore.kernels.values.value import TYPES
 
-KINDS = (  # of states, by their number in mr_state.h
+KINDS = (  # in the order of mr_state_kind
     "rows", "nulls", "sum", "min", "max", "first", "last", "top", "squares", "products",
 )  # fmt: skip
-SERIES = ("sorted", "input", "sketch")  # kinds of series, by their number in mr_series.h
+SERIES = ("sorted", "input", "sketch")  # in the order of mr_series_kind
 TOP_MAX = MR_TOP_MAX
 
 cdef enum:
     VALUE_BYTES = 4 << 10  # room for the encoded states of a group at first
-    SAMPLE = 8192
-    SAMPLED = 256          # one of so many keys is in a sample
-    COPIED = 4096          # groups that are copied at a time, which takes less than a millisecond
+    SAMPLE_KEYS_MAX = 8192
+    SAMPLE_STRIDE = 256          # one of so many keys is in a sample
+    GROUPS_PER_COPY = 4096          # groups that are copied at a time, which takes less than a millisecond
     KEY_BYTES = 16 << 10   # room for encoded keys at first
 
-cdef uint64_t ROWS_MAX = 0xFFFFFFFF - _c.MR_BATCH  # because numbers of nulls have 32 bits
+cdef uint64_t ROWS_MAX = 0xFFFFFFFF - _c.MR_BATCH  # null counts have 32 bits
 
 
 cdef int64_t int_of(uint64_t word):
-    """Returns the whole number of a prefix word (``csrc/values/mr_ordered.h``) that has all of it."""
+    """Decodes an int whose normalized key (``csrc/values/mr_ordered.h``) fits entirely in a 64-bit key prefix."""
     cdef int size = <int>(word >> 56) - MR_ORDERED_INT
     cdef uint64_t rest = (word << 8) >> (64 - 8 * abs(size)) if size else 0
     return <int64_t>rest if size >= 0 else <int64_t>rest - (<int64_t>1 << 8 * -size) + 1
 
 
 cdef class States:
-    """The states that a group keeps.
+    """Describes the aggregate states of a group, and their memory layout.
 
     Args:
-        kinds: ``(kind, type, column)`` of each state: one of :data:`KINDS`, the type of the column, and its index in a
-            batch. The first must be ``rows``. Two more numbers may follow: the other column of a pair, or the same one;
-            and for ``top`` how many values, at most :data:`TOP_MAX`.
+        kinds: ``(kind, type, column)`` for each state: one of :data:`KINDS`, and the type and index of the input
+            column. The first state must be ``rows``. Two more items may follow: the second input column (the first
+            again if there is none), and for ``top`` the number of values to keep, at most :data:`TOP_MAX`.
 
     Attributes:
-        can_join: whether :meth:`mrcore.kernels.streaming.dense.DenseTable.join` knows these states.
+        can_join: whether :meth:`mrcore.kernels.streaming.dense.DenseTable.join` supports these states.
     """
 
     def __init__(self, kinds):
@@ -58,15 +58,16 @@ cdef class States:
         cdef int kind_number, type_number
         self.kinds = tuple(kinds)
         if not self.kinds or self.kinds[0][0] != "rows":
-            raise ValueError("the first state of a group is the number of its rows")
+            raise ValueError("the first state of a group must be its row count, 'rows'")
         cdef size_t count = len(self.kinds)
         self.memory = Pages(count * 2 * sizeof(mr_state))
         state = <mr_state *>self.memory.address
-        for index, (kind, type, column, *more) in enumerate(self.kinds):
-            other, limit = more or (column, 0)
+        for index, (kind, type, column, *extra) in enumerate(self.kinds):
+            second_column, limit = extra or (column, 0)
             kind_number = KINDS.index(kind)
             type_number = TYPES.index(type)
-            state[index] = mr_state(<mr_state_kind>kind_number, <_c.mr_type>type_number, column, other, limit, 0, 0)
+            state[index] = mr_state(<mr_state_kind>kind_number, <_c.mr_type>type_number, column, second_column, limit,
+                                    0, 0)
             state[count + index] = state[index]
         self.states = mr_states(state, count, 0, 0, False)
         self.packed = mr_states(state + count, count, 0, 0, True)
@@ -80,21 +81,22 @@ cdef class States:
 
 
 cdef class GroupTable:
-    """Finds the groups of rows by their key, and adds the rows to the states of their groups.
+    """A hash table that maps each group's key to its aggregate states.
 
     Args:
-        by: indices of the columns that make the key.
-        states: what a group keeps.
-        bytes_max: most bytes that the table may hold.
-        apart: a :class:`SeriesTable` has the series of the groups, so keys must have its form.
-        windows: size of windows, and how often one begins, if the first two columns of the key are the ends of the
-            first and the last window of a row: :meth:`move` gives each window its groups.
-        inner: number of the last columns of the key that do not decide the partition of a group.
-        partials: rows go to partial aggregates first (``csrc/aggregates/mr_partials.h``), which is faster;
-            :meth:`mrcore.kernels.groupby.gather.GroupReader.results` cannot read such a table.
+        by: the indexes of the key columns.
+        states: the aggregate states of a group.
+        bytes_max: the table's memory limit.
+        apart: whether the groups also have series in a :class:`SeriesTable`, whose key encoding must then be used.
+        windows: the window size and slide, if the first two key columns are the end times of a row's first and last
+            window. :meth:`move` then emits each group once per window.
+        inner: the number of trailing key columns that do not affect partitioning.
+        partials: whether rows are first added to partial aggregates (``csrc/aggregates/mr_partials.h``). This is
+            faster, but :meth:`mrcore.kernels.groupby.gather.GroupReader.results` cannot read such a table.
 
     Attributes:
-        full: the last :meth:`add` found no room: empty the table with :meth:`move`, then add the rest.
+        full: whether the last :meth:`add` ran out of space. Empty the table with :meth:`move`, then add the remaining
+            rows.
     """
 
     def __init__(self, by, States states not None, size_t bytes_max, *, bint apart=False, windows=(0, 0),
@@ -106,14 +108,15 @@ cdef class GroupTable:
         self.open(by, &states.packed, bytes_max, apart)
 
     cdef int open(self, by, const mr_states *states, size_t bytes_max, bint apart) except -1:
-        cdef uint32_t *index
+        """Allocates the table's memory, and initializes the C table for the key columns ``by``."""
+        cdef uint32_t *key_columns
         self.bytes_max = bytes_max
         self.table.apart = apart
         self.columns = Pages((len(by) + 1) * sizeof(uint32_t))
-        index = <uint32_t *>self.columns.address
-        for place, column in enumerate(by):
-            index[place] = column
-        self.table.by = index
+        key_columns = <uint32_t *>self.columns.address
+        for position, column in enumerate(by):
+            key_columns[position] = column
+        self.table.by = key_columns
         self.table.by_count = len(by)
         self.table.states = states
         self.value = bytearray(VALUE_BYTES)
@@ -145,7 +148,7 @@ cdef class GroupTable:
         self.full = self.rows >= ROWS_MAX
         if self.full:
             return first
-        before = first
+        start_row = first
         while first < columns.rows:
             with nogil:
                 status = _c.mr_grouping_add(&self.table, columns.column, columns.rows, &first)
@@ -158,53 +161,57 @@ cdef class GroupTable:
                     raise MemoryError(f"a row is too large for a table of {self.bytes_max:,} bytes")
                 self.full = True
                 break
-        self.rows += first - before
+        self.rows += first - start_row
         return first
 
     cdef int make_key_room(self) except -1:
+        """Replaces the buffer for encoded keys with one of twice the size that the kernel requested."""
         self.key_room = Pages(2 * self.table.want_keys)
         self.table.keys = <uint8_t *>self.key_room.address
         self.table.keys_room = self.key_room.size
         return 0
 
     def keys(self):
-        """Returns the keys of all groups, in the order in which they appeared."""
+        """Returns the encoded keys of all groups, in insertion order."""
         cdef uint64_t group
         cdef size_t size = 0
         cdef const uint8_t *key
-        found = []
+        encoded_keys = []
         for group in range(self.table.used):
             key = _c.mr_grouping_key(&self.table, group, &size)
-            found.append((<const char *>key)[:size])
-        return found
+            encoded_keys.append((<const char *>key)[:size])
+        return encoded_keys
 
     def bounds(self):
-        """Returns the number of groups, and their least and greatest key, if the key is one column of whole numbers.
-        Nulls, and numbers of seven bytes or more, are left out."""
+        """Returns the group count, minimum key and maximum key of a table keyed by one integer column.
+
+        Null keys, and keys that need seven bytes or more, are ignored.
+        """
         cdef Pages sample = Pages((self.table.used + 1) * sizeof(uint64_t))
         cdef uint64_t *words = <uint64_t *>sample.address
-        cdef uint64_t least = 0
-        cdef uint64_t most = 0
+        cdef uint64_t minimum = 0
+        cdef uint64_t maximum = 0
         cdef uint64_t count = 0
-        cdef size_t at
-        for at in range(_c.mr_grouping_sample(&self.table, words, 2 * self.table.used + 1)):
-            if words[at] >> 56 == MR_ORDERED_NULL or words[at] & 0xFF >= 9:
+        cdef size_t i
+        for i in range(_c.mr_grouping_sample(&self.table, words, 2 * self.table.used + 1)):
+            if words[i] >> 56 == MR_ORDERED_NULL or words[i] & 0xFF >= 9:
                 continue
-            least = words[at] if not count or words[at] < least else least
-            most = words[at] if words[at] > most else most
+            minimum = words[i] if not count or words[i] < minimum else minimum
+            maximum = words[i] if words[i] > maximum else maximum
             count += 1
         if not count:
             return 0, 0, 0
-        return count, int_of(least), int_of(most)
+        return count, int_of(minimum), int_of(maximum)
 
     def choose_ranges(self, SortBuffer buffer not None, uint64_t records):
-        """Chooses the key ranges of an empty sort buffer by the keys of this table, for about ``records`` groups."""
-        wanted = min(<uint64_t>SAMPLE, records // SAMPLED + 64)  # some 30 for each range
-        buffer.set_ranges(_c.mr_grouping_sample(&self.table, buffer.sampled(), wanted), records)
+        """Sets an empty sort buffer's key ranges from a sample of this table, expecting about ``records`` groups."""
+        sample_size = min(<uint64_t>SAMPLE_KEYS_MAX, records // SAMPLE_STRIDE + 64)  # about 30 per range
+        buffer.set_ranges(_c.mr_grouping_sample(&self.table, buffer.sampled(), sample_size), records)
 
     def move(self, SortBuffer buffer not None):
-        """Moves the groups to a sort buffer of values. If that becomes full, returns False: clear it and repeat the
-        call.
+        """Moves all groups to a sort buffer, and returns True once the table is empty.
+
+        Returns False if the buffer fills up. The caller must then clear the buffer and call again.
 
         Raises:
             MemoryError: a group is larger than the whole buffer.
@@ -215,38 +222,36 @@ cdef class GroupTable:
         return True
 
     def copy(self, SortBuffer buffer not None, uint64_t group=0):
-        """Copies some groups of the table to a sort buffer of values.
-
-        Args:
-            group: the number of the first one.
+        """Copies a limited number of groups to a sort buffer, starting at group number ``group``.
 
         Returns:
-            With which group to continue, 0 if there are no more; and whether the buffer must be cleared before that.
+            The group at which to continue (0 if all were copied), and whether the buffer must be cleared first.
 
         Raises:
             MemoryError: a group is larger than the whole buffer.
         """
-        cdef bint is_full = not self.take(buffer, &group, min(group + COPIED, self.table.used))
+        cdef bint is_full = not self.take(buffer, &group, min(group + GROUPS_PER_COPY, self.table.used))
         return group if group < self.table.used else 0, is_full
 
     cdef bint take(self, SortBuffer buffer, uint64_t *group, uint64_t stop) except -1:
-        """Adds the groups before ``stop`` to a sort buffer. Returns False if that becomes full."""
-        cdef uint32_t want = 0
-        cdef size_t want_bytes = 0, room
+        """Adds groups ``group[0]`` to ``stop`` to a sort buffer, advancing ``group``. Returns False if it fills up."""
+        cdef uint32_t needed_chunks = 0
+        cdef size_t needed_bytes = 0, capacity
         cdef _c.mr_status status
         cdef uint8_t *value
         while True:
             value = <uint8_t *>self.value
-            room = len(self.value)
+            capacity = len(self.value)
             with nogil:
-                status = _c.mr_grouping_take(&self.table, &buffer.radix, group, stop, value, room, &want, &want_bytes)
+                status = _c.mr_grouping_take(&self.table, &buffer.radix, group, stop, value, capacity, &needed_chunks,
+                                             &needed_bytes)
             if status == _c.MR_OK:
                 return True
-            if not want_bytes:
+            if not needed_bytes:
                 break
-            self.value = bytearray(2 * want_bytes)
-        if want > buffer.radix.chunks:
-            raise MemoryError(f"a group needs {<uint64_t>want * MR_RADIX_CHUNK} bytes of a sort buffer of "
+            self.value = bytearray(2 * needed_bytes)
+        if needed_chunks > buffer.radix.chunks:
+            raise MemoryError(f"a group needs {<uint64_t>needed_chunks * MR_RADIX_CHUNK} bytes, but the buffer has "
                               f"{buffer.pool_bytes}")
         return False
 
@@ -258,13 +263,13 @@ cdef class GroupTable:
 
 
 cdef class SeriesTable(GroupTable):
-    """Counts the values of series, each behind the key of its group.
+    """A table that counts the values of each group, keyed by the group key followed by the value.
 
     Args:
-        by, inner: as of the groups' own table.
-        series: kind and column of each: one of :data:`SERIES`, and its index in a batch.
-        bytes_max: most bytes that the table may hold.
-        numbers: index of a column with the numbers of rows, if these come in another order; -1: there is none.
+        by, inner: the same as for the groups' :class:`GroupTable`.
+        series: ``(kind, column index)`` for each series, where the kind is one of :data:`SERIES`.
+        bytes_max: the table's memory limit.
+        numbers: the index of a column with the original row numbers if the rows were reordered, or else -1.
     """
 
     cdef mr_states counts
@@ -273,49 +278,50 @@ cdef class SeriesTable(GroupTable):
 
     def __init__(self, by, series, size_t bytes_max, *, uint32_t inner=0, int numbers=-1):
         cdef int kind_number
-        cdef mr_series *made
+        cdef mr_series *descriptors
         self.memory = Pages(len(series) * sizeof(mr_series))
         self.count = len(series)
-        made = <mr_series *>self.memory.address
+        descriptors = <mr_series *>self.memory.address
         for index, (kind, column) in enumerate(series):
             kind_number = SERIES.index(kind)
-            made[index] = mr_series(<mr_series_kind>kind_number, column, index, 0, 0, numbers + 1)
+            descriptors[index] = mr_series(<mr_series_kind>kind_number, column, index, 0, 0, numbers + 1)
         self.counts.words = _c.MR_GROUPING_SERIES_WORDS
         self.table.inner = inner
-        self.table.series = made
+        self.table.series = descriptors
         self.open(by, &self.counts, bytes_max, True)
 
     def choose(self, uint32_t series, uint64_t task, uint64_t row):
-        """Chooses the series for the next rows.
+        """Selects the series to which the next rows are added.
 
         Args:
-            task: number of the task; tasks ascend as the input does.
-            row: number of the batch's first row in this task.
+            task: the task number. Tasks are numbered in input order.
+            row: the number of the batch's first row within this task.
         """
-        cdef mr_series *found = <mr_series *>self.memory.address
+        cdef mr_series *descriptors = <mr_series *>self.memory.address
         if series >= self.count:
-            raise IndexError(f"series {series} of {self.count}")
-        found[series].task = task
-        found[series].row = row
-        self.table.series = &found[series]
+            raise IndexError(f"series {series} of {self.count} is out of range")
+        descriptors[series].task = task
+        descriptors[series].row = row
+        self.table.series = &descriptors[series]
 
     def skip(self, Columns columns not None, SortBuffer buffer not None, size_t first=0):
-        """Adds rows of a batch directly to a sort buffer of values; returns the first row that was not added.
+        """Adds rows directly to a sort buffer, bypassing the table. Returns the first row that was not added.
 
-        If that is not the end of the batch, the buffer is full: clear it and add the rest.
+        If rows remain, the buffer is full. The caller must then clear it and add the remaining rows.
 
         Raises:
             MemoryError: a row is larger than the whole buffer.
         """
-        cdef uint32_t want = 0
+        cdef uint32_t needed_chunks = 0
         cdef _c.mr_status status
         while True:
             with nogil:
-                status = _c.mr_grouping_pass(&self.table, columns.column, columns.rows, &first, &buffer.radix, &want)
-            if status == _c.MR_OK or want:
+                status = _c.mr_grouping_pass(&self.table, columns.column, columns.rows, &first, &buffer.radix,
+                                             &needed_chunks)
+            if status == _c.MR_OK or needed_chunks:
                 break
             self.make_key_room()
-        if want > buffer.radix.chunks:
-            raise MemoryError(f"a row needs {<uint64_t>want * MR_RADIX_CHUNK} bytes of a sort buffer of "
+        if needed_chunks > buffer.radix.chunks:
+            raise MemoryError(f"a row needs {<uint64_t>needed_chunks * MR_RADIX_CHUNK} bytes, but the buffer has "
                               f"{buffer.pool_bytes}")
         return first

@@ -1,9 +1,10 @@
-"""Drops rows on their way to a sort with a limit, once enough earlier rows come before them
-(``csrc/groupby/mr_top_bound.h``).
+"""Drops rows before a sort with a limit, once they cannot be among the first (``csrc/groupby/mr_top_bound.h``).
 
-Of n rows in random order, about ``limit * (1 + ln(n / limit))`` pass. The sort gives the same result without the
-others, because it is stable. A scan can test the leading columns against the same bound, before it reads the rest of a
-row.
+The filter samples passing rows as *candidates*. It periodically sorts them, keeps the first ``limit``, and makes the
+last of these the *bound*. A row passes only if it sorts before the bound; dropping ties is correct because the sort is
+stable. Of n rows in random order, about ``limit * (1 + ln(n / limit))`` pass.
+
+A scan can test the leading key columns against the same bound before it reads the rest of a row.
 """
 from libc.string cimport memset
 
@@ -19,31 +20,34 @@ cdef enum:
     CANDIDATE_BYTES = 200     # of a candidate's objects, besides its key and values
     VALUE_BYTES = 48
     FIRST_CREDIT = 128        # rows that may become candidates at first, besides twice the limit
-    ROWS_A_CREDIT = 32        # then one in so many, so that rows in the reverse order cost little
+    ROWS_PER_CREDIT = 32        # then one in so many, so that rows in the reverse order cost little
     CANDIDATE_COST = 8        # in rows that are sorted: so many pass for each before a large limit gets candidates
     CACHED_CANDIDATES = 16384
     UNCACHED_COST = 128       # more, for each further one: so many objects are slow to sort and to collect
 
 
 cdef class TopFilter:
-    """Keeps a bound that ``limit`` rows reach, and drops the rows that do not come before it.
+    """Drops the rows that cannot be among the first ``limit`` rows of a sort.
 
-    The bound is that of a sample of the rows that have passed. Any sample is correct; a smaller one drops fewer rows.
+    The bound comes from a sample of the rows that have passed. Any sample is correct; a smaller one drops fewer rows.
 
     Args:
-        types: of the columns of a batch.
+        types: the column types of a batch.
         order: ``(column, descends)`` for each column of the sort key.
-        limit: how many rows are wanted, at least one.
-        bytes_max: the memory that it may hold for keys.
+        limit: the number of rows wanted, at least 1.
+        bytes_max: the memory limit for the sampled keys.
 
     Attributes:
-        key_types: of the columns of the sort key.
+        key_types: the types of the sort key's columns.
     """
 
     def __init__(self, types, order, size_t limit, size_t bytes_max):
         cdef size_t index
         if not limit or not order:
-            raise ValueError(f"the first {limit} rows in an order of {len(order)} columns")
+            raise ValueError(
+                f"a top-k filter needs a positive limit and a sort key, got limit {limit} and {len(order)} key "
+                "columns"
+            )
         self.layout = RowLayout(types, "sorted", [(column, False, descends) for column, descends in order])
         self.layout.layout.count = 0  # no values follow these keys
         self.key_count = len(order)
@@ -63,9 +67,9 @@ cdef class TopFilter:
         self.bytes_max = bytes_max if self.limit * CANDIDATE_BYTES < bytes_max else 0
 
     def keep(self, Columns columns not None):
-        """Returns the rows of a batch that may be among the first. They are valid as long as the batch is."""
+        """Returns the rows of a batch that may be among the first ``limit``, valid as long as the batch is."""
         cdef size_t count = columns.rows
-        cdef size_t offered, index
+        cdef size_t sampled, index
         if columns.types != self.layout.types:
             raise ValueError(f"columns of the types {columns.types}, and a filter of {self.layout.types}")
         if self.rows_to_wait:
@@ -73,17 +77,19 @@ cdef class TopFilter:
             return columns
         if self.has_bound:
             count = _c.mr_top_bound_select(self.bound, self.key_count, False, columns.column, count, self.selection)
-        self.credit += 1 + columns.rows // ROWS_A_CREDIT
-        offered = min(count, self.credit) if self.held_bytes < self.bytes_max else 0
-        self.credit -= offered
-        for index in range(count - offered, count):
+        # Sample the last passing rows as candidates, as far as credit and memory allow.
+        self.credit += 1 + columns.rows // ROWS_PER_CREDIT
+        sampled = min(count, self.credit) if self.held_bytes < self.bytes_max else 0
+        self.credit -= sampled
+        for index in range(count - sampled, count):
             self.offer(columns, self.selection[index] if self.has_bound else index)
-        if offered and <size_t>len(self.candidates) >= self.limit + (self.limit // 8 if self.has_bound else 0):
+        # Update the bound once there are `limit` candidates, and then whenever there are an eighth more.
+        if sampled and <size_t>len(self.candidates) >= self.limit + (self.limit // 8 if self.has_bound else 0):
             self.tighten()
-        return columns if count == columns.rows else taken(columns, self.selection, count, self.kept)
+        return columns if count == columns.rows else take_rows(columns, self.selection, count, self.kept)
 
     cdef int offer(self, Columns columns, size_t row) except -1:
-        """Makes a row a candidate: its sort key, its size in bytes, and its values."""
+        """Records a row as a candidate for the bound, as ``(normalized key, memory size, key values)``."""
         cdef mr_flat_batch batch
         cdef const mr_column *column
         cdef uint8_t *scratch = <uint8_t *>self.scratch.address
@@ -113,7 +119,7 @@ cdef class TopFilter:
         for _, size, _ in self.candidates[self.limit:]:
             self.held_bytes -= size
         del self.candidates[self.limit:]
-        self.bound_values = self.candidates[-1][2]  # into which the bound points
+        self.bound_values = self.candidates[-1][2]  # keeps the strings alive that the bound points to
         for index in range(self.key_count):
             value = self.bound_values[index]
             self.bound[index].is_null = value is None
@@ -125,8 +131,7 @@ cdef class TopFilter:
         return 0
 
     cdef void test_leading(self, const mr_column *columns, uint32_t count, size_t rows, uint64_t *truths) noexcept:
-        """Writes a 1 for each row that may pass, and a 0 for the others, given the first ``count`` columns of its key.
-        """
+        """Sets ``truths`` to 1 for each row that may pass and 0 otherwise, given the first ``count`` key columns."""
         cdef _c.mr_top_bound *leading = self.bound + self.key_count
         cdef size_t index
         if not self.has_bound:
@@ -144,19 +149,23 @@ cdef class TopFilter:
 
 
 def numbered_rows(Columns rows not None, Columns numbers not None, Columns into not None):
-    """Returns ``into`` with the rows of a batch whose numbers are in the last column of another one."""
+    """Fills ``into`` with the rows of ``rows`` whose indexes are in the last column of ``numbers``, and returns it."""
     cdef uint32_t[1024] selection
     cdef size_t index
     if into.types != rows.types or numbers.types[-1:] != ("int",):
-        raise ValueError(f"rows of the types {rows.types} into {into.types}, by numbers of {numbers.types}")
+        raise ValueError(
+            f"expected equal source and target types, and row numbers in a last int column, got {rows.types}, "
+            f"{into.types} and {numbers.types}"
+        )
     for index in range(numbers.rows):
         if numbers.column[numbers.count - 1].numbers[index] >= rows.rows:
-            raise IndexError(f"a number beyond {rows.rows} rows")
+            raise IndexError(f"a row number is out of range for a batch of {rows.rows} rows")
         selection[index] = <uint32_t>numbers.column[numbers.count - 1].numbers[index]
-    return taken(rows, selection, numbers.rows, into)
+    return take_rows(rows, selection, numbers.rows, into)
 
 
-cdef Columns taken(Columns rows, const uint32_t *selection, size_t count, Columns into):
+cdef Columns take_rows(Columns rows, const uint32_t *selection, size_t count, Columns into):
+    """Copies the selected rows to ``into``, and returns it. Strings still point into ``rows``."""
     _c.mr_top_rows_take(rows.column, rows.count, selection, count, into.column)
     into.rows = count
     into.decode = rows.decode

@@ -1,5 +1,8 @@
-"""The first rows of each group in some order, at both ends of the distribution shuffle
-(``csrc/groupby/mr_top_rows.h``).
+"""Selects the top rows of each group, on both sides of the distribution shuffle (``csrc/groupby/mr_top_rows.h``).
+
+On the map side, :class:`TopPacker` keeps a heap per group with the sort key prefixes of its best rows. It drops rows
+that are worse than all of them, and periodically prunes displaced rows from the shuffle buffer. On the reduce side,
+:class:`TopRecords` sorts each group's remaining records, and keeps the first ``limit``.
 """
 from libc.string cimport memmove, memset
 
@@ -23,17 +26,17 @@ cdef enum:
     MEMORY_MIN = 1 << 20      # with less, no row is dropped
     PRUNE_MIN = 32 << 10      # records from which the buffer is pruned
     TRIAL_GROUPS = 256 << 10  # from so many groups on, a table in which nine of ten rows were new is given up
-    PAUSE = 8                 # if a table dropped few rows, so many times as many bypass it
+    PAUSE_FACTOR = 8                 # if a table dropped few rows, so many times as many bypass it
 
 
 cdef class TopPacker:
-    """Adds those rows to a shuffle that may be among the first of their group. Call :meth:`trim` at the end.
+    """Writes to a shuffle only the rows that may be among the first of their group. Call :meth:`trim` at the end.
 
     Args:
-        layout: of the role ``grouped``.
+        layout: a row layout with the role ``grouped``.
         order: ``(column, as_float, descends)`` for each column of the sort key.
-        limit: how many rows of a group are wanted, at least one.
-        bytes_max: the memory that it may hold.
+        limit: the number of rows to keep per group, at least 1.
+        bytes_max: the memory limit.
     """
 
     cdef BucketWriter writer
@@ -41,25 +44,27 @@ cdef class TopPacker:
     cdef RowLayout order
     cdef object packer
     cdef GroupTable table
-    cdef Columns chosen  # with their sort keys as a last column
+    cdef Columns survivors  # the rows that passed, with their sort keys as an extra last column
     cdef Pages scratch, heaps, owners
     cdef _c.mr_top_bounds bounds
     cdef mr_flat_batch batch
     cdef uint32_t[1024] numbers, rows
-    cdef size_t known, kept  # records of the buffer that have owners, and that were left when it was pruned
+    cdef size_t tracked, pruned_count  # records of the buffer that have owners, and that were left when it was pruned
     cdef uint64_t written    # by the writer, when these were counted
     cdef uint64_t passed     # of the table's rows
     cdef uint64_t pause      # rows that are still to bypass the table
 
     def __init__(self, BucketWriter writer not None, RowLayout layout not None, order, size_t limit, size_t bytes_max):
         if layout.role != "grouped" or not limit:
-            raise ValueError(f"the first {limit} rows of groups, in a layout of the role {layout.role}")
+            raise ValueError(
+                f"expected a positive limit and a layout with the role grouped, got {limit} and {layout.role}"
+            )
         self.writer = writer
         self.layout = layout
         self.packer = RowPacker(writer, layout)
         self.order = RowLayout(layout.types, "sorted", order)
         self.order.layout.count = 0  # no values follow these keys
-        self.chosen = Columns(layout.stored_types)
+        self.survivors = Columns(layout.stored_types)
         self.scratch = Pages(SCRATCH_BYTES)
         self.bounds.limit = limit
         self.bounds.groups = bytes_max // 3 // _c.MR_TOP_ROWS_RANK_BYTES // limit
@@ -73,10 +78,10 @@ cdef class TopPacker:
         self.bounds.heaps = self.heaps.address
 
     def add(self, Columns columns not None):
-        """Adds a batch.
+        """Writes the rows of a batch that may be among the first of their group to the shuffle.
 
         Raises:
-            RecordTooLarge: there is no room for a row.
+            RecordTooLarge: a row does not fit in the shuffle buffer.
         """
         cdef size_t first = 0, stop
         if columns.types != self.layout.types:
@@ -86,165 +91,177 @@ cdef class TopPacker:
                 stop = self.table.add(columns, first)
             except MemoryError:  # a key is larger than the table
                 break
-            self.choose(columns, first, stop, True)
+            self.filter_and_send(columns, first, stop, True)
             if stop < columns.rows or self.table.table.used > max(<uint64_t>TRIAL_GROUPS, self.table.rows // 10 * 9):
                 self.clear()
             first = stop
-        self.choose(columns, first, columns.rows, False)
+        # The remaining rows bypass the table, and are sent unfiltered.
+        self.filter_and_send(columns, first, columns.rows, False)
         self.pause -= min(self.pause, columns.rows - first)
 
     cdef int clear(self) except -1:
-        """Forgets all groups."""
+        """Empties the table and the heaps, and pauses filtering if it dropped less than a quarter of the rows."""
         self.trim()
-        self.pause = PAUSE * self.table.rows if 4 * self.passed > 3 * self.table.rows else 0
-        self.known = 0
+        self.pause = PAUSE_FACTOR * self.table.rows if 4 * self.passed > 3 * self.table.rows else 0
+        self.tracked = 0
         self.passed = 0
         memset(self.heaps.address, 0, min(self.table.table.used, self.bounds.groups) * self.bounds.limit
                * _c.MR_TOP_ROWS_RANK_BYTES)
         self.table.clear()
 
-    cdef int choose(self, Columns columns, size_t row, size_t stop, bint has_groups) except -1:
-        """Makes the sort keys of some rows, and sends those that pass."""
+    cdef int filter_and_send(self, Columns columns, size_t row, size_t stop, bint has_groups) except -1:
+        """Encodes the sort keys of rows ``[row, stop)``, and sends the rows that pass their group's heap.
+
+        Without ``has_groups``, the rows have no group numbers, and all are sent.
+        """
         cdef mr_flat_batch *batch = &self.batch
-        cdef _c.mr_string *keys = self.chosen.column[columns.count].strings
-        cdef uint8_t *at
-        cdef size_t count, want, i
+        cdef _c.mr_string *keys = self.survivors.column[columns.count].strings
+        cdef uint8_t *out
+        cdef size_t count, needed, i
         while row < stop:
-            at = <uint8_t *>self.scratch.address
+            out = <uint8_t *>self.scratch.address
             count = 0
             while row < stop:
-                want = mr_flat_put_keys(&self.order.layout, columns.column, row, stop, at,
-                                        <uint8_t *>self.scratch.address + self.scratch.size - at, batch)
-                if want:
+                needed = mr_flat_put_keys(&self.order.layout, columns.column, row, stop, out,
+                                        <uint8_t *>self.scratch.address + self.scratch.size - out, batch)
+                if needed:
                     break
                 row += batch.count
                 if has_groups:
                     _c.mr_top_rows_filter(&self.bounds, self.numbers, batch)
+                # Compact the keys of the passing rows, to reuse the space of the dropped ones.
                 for i in range(batch.count):
-                    memmove(at, batch.key[i], batch.key_size[i])
-                    keys[count] = _c.mr_string(at, batch.key_size[i])
+                    memmove(out, batch.key[i], batch.key_size[i])
+                    keys[count] = _c.mr_string(out, batch.key_size[i])
                     self.rows[count] = batch.row[i]
-                    at = at + batch.key_size[i]
+                    out = out + batch.key_size[i]
                     count = count + 1
             if count:
                 self.send(columns, count, has_groups)
-            self.scratch.reserve(want)
+            self.scratch.reserve(needed)
         return 0
 
     cdef int send(self, Columns columns, size_t count, bint has_groups) except -1:
+        """Writes the ``count`` rows listed in ``self.rows`` to the shuffle buffer, and prunes it when that is due."""
         cdef mr_buckets_buffer *buffer = &self.writer.buffer
         cdef uint32_t *owners
-        cdef size_t behind
-        _c.mr_top_rows_take(columns.column, columns.count, self.rows, count, self.chosen.column)
-        self.chosen.rows = count
-        self.packer.add(self.chosen)
+        cdef size_t from_end
+        _c.mr_top_rows_take(columns.column, columns.count, self.rows, count, self.survivors.column)
+        self.survivors.rows = count
+        self.packer.add(self.survivors)
         if not has_groups:
             return 0
-        self.note_written()
+        self.reset_if_flushed()
         self.passed += count
         owners = <uint32_t *>self.owners.address
-        while self.known < min(buffer.count, self.owners.size // sizeof(uint32_t)):
-            behind = buffer.count - self.known  # earlier records are those of functions, or have bypassed the table
-            owners[self.known] = self.numbers[self.rows[count - behind]] if behind <= count else _c.MR_TOP_ROWS_NO_GROUP
-            self.known += 1
-        if buffer.count >= max(<size_t>PRUNE_MIN, 2 * self.kept) or (
-            4 * buffer.count > 5 * self.kept
+        # Record the group of each new record, which pruning needs.
+        while self.tracked < min(buffer.count, self.owners.size // sizeof(uint32_t)):
+            from_end = buffer.count - self.tracked  # earlier records are those of functions, or have bypassed the table
+            owners[self.tracked] = self.numbers[self.rows[count - from_end]] if from_end <= count else _c.MR_TOP_ROWS_NO_GROUP
+            self.tracked += 1
+        # Prune if the record count has doubled, or has grown by a quarter and the buffer is over 7/8 full.
+        if buffer.count >= max(<size_t>PRUNE_MIN, 2 * self.pruned_count) or (
+            4 * buffer.count > 5 * self.pruned_count
             and buffer.used + buffer.count * MR_BUCKETS_RECORD_ROOM > buffer.room // 8 * 7
         ):
             self.trim()
         return 0
 
-    cdef void note_written(self) noexcept:
+    cdef void reset_if_flushed(self) noexcept:
+        """Resets the counts of buffered records if the writer has flushed its buffer since the last call."""
         if self.written != self.writer.records:
             self.written = self.writer.records
-            self.known = 0
-            self.kept = 0
+            self.tracked = 0
+            self.pruned_count = 0
 
     cpdef trim(self):
-        """Drops the rows from the writer's buffer that later ones have displaced."""
-        cdef size_t before = self.writer.buffer.count
-        self.note_written()
-        if self.known:
-            _c.mr_top_rows_prune(&self.bounds, &self.layout.layout, <uint32_t *>self.owners.address, &self.known,
+        """Removes the rows from the writer's buffer that better rows of their group have displaced."""
+        cdef size_t count_before = self.writer.buffer.count
+        self.reset_if_flushed()
+        if self.tracked:
+            _c.mr_top_rows_prune(&self.bounds, &self.layout.layout, <uint32_t *>self.owners.address, &self.tracked,
                                  &self.writer.buffer)
-        self.kept = self.writer.buffer.count
-        self.passed -= min(self.passed, before - self.kept)
+        self.pruned_count = self.writer.buffer.count
+        self.passed -= min(self.passed, count_before - self.pruned_count)
 
 
 cdef class TopRecords(BucketReader):
-    """Has the first records of each key that another reader sorts, in the order of their sort keys.
+    """Wraps a shuffle reader, and returns only the first ``limit`` records of each key, ordered by sort key.
 
-    It holds up to twice as many records of one key as are wanted.
+    It buffers up to ``2 * limit`` records of one key.
 
     Args:
-        layouts: of the flat rows among them.
-        limit: how many are wanted, at least one.
+        layouts: the layouts of the records that are flat rows.
+        limit: the number of records to keep per key, at least 1.
     """
 
     cdef BucketReader source
     cdef _c.mr_top_selector selector
-    cdef Scratch records, spare, listed, sort_keys, scratch
-    cdef size_t count, open  # of the entries in `listed`; the first of the key that the next load may continue
+    cdef Scratch records, spare, entry_buffer, sort_keys, scratch
+    # Of the entries in `entry_buffer`; the first of the key that the next load may continue.
+    cdef size_t count, open_start
 
     def __init__(self, BucketReader source not None, layouts, size_t limit):
         cdef RowLayout layout
         if not limit:
-            raise ValueError("at least one row of each group is wanted")
+            raise ValueError("the limit must be at least one row per group")
         self.source = source
         self.selector.limit = limit
         self.sorter = &self.reader.sorter
         self.room = source.room
-        self.records, self.spare, self.listed, self.sort_keys, self.scratch = [Scratch() for _ in range(5)]
+        self.records, self.spare, self.entry_buffer, self.sort_keys, self.scratch = [Scratch() for _ in range(5)]
         for layout in layouts:
             self.selector.heads[layout.layout.tag - MR_FLAT_TAG] = (layout.layout.first_count + 1) // 2
             self.selector.heads[layout.layout.tag - MR_FLAT_TAG + MR_FLAT_LOSSY] = (layout.layout.first_count + 1) // 2
 
     cdef bint load(self) except -1:
+        """Loads the top records of the next complete keys into ``sorter``. Returns False at the end of the input."""
         cdef mr_bucket_entry *entries
-        cdef size_t held
+        cdef size_t carried_over
         self.sorter.count = 0
         self.sorter.next = 0
         while not self.sorter.count and not self.is_over:
-            if self.open or self.count // 2 > self.selector.limit:
+            if self.open_start or self.count // 2 > self.selector.limit:
                 self.keep_open()
-            held = self.count
+            carried_over = self.count
             self.is_over = not self.source.load()
             self.records_in = self.source.records_in
             self.append()
-            entries = <mr_bucket_entry *>self.listed.bytes
-            self.open = self.count
+            entries = <mr_bucket_entry *>self.entry_buffer.bytes
+            # Hold back the last key, unless the input has ended. A nonzero `word` marks the first entry of a key.
+            self.open_start = self.count
             if not self.is_over:
-                self.open -= 1
-                while self.open >= max(held, <size_t>1) and not entries[self.open].word:
-                    self.open -= 1
-                self.open = self.open if self.open >= held else 0
+                self.open_start -= 1
+                while self.open_start >= max(carried_over, <size_t>1) and not entries[self.open_start].word:
+                    self.open_start -= 1
+                self.open_start = self.open_start if self.open_start >= carried_over else 0
             self.sorter.data = self.records.bytes
             self.sorter.entries = entries
-            self.sorter.count = self.select(entries, self.open)
+            self.sorter.count = self.select(entries, self.open_start)
         self.records_out += self.sorter.count
         return self.sorter.count > 0
 
     cdef int append(self) except -1:
-        """Copies the records of the source's load."""
+        """Appends the records that the source has just loaded to this reader's buffers."""
         cdef const mr_bucket_sorter *load = self.source.sorter
         if self.records.used + load.used >= <size_t>3 << 30:
             raise BudgetError(
                 f"the first {self.selector.limit:,} rows of a group exceed 1.5 GiB: use sort_by() instead"
             )
-        self.listed.used = self.count * sizeof(mr_bucket_entry)
-        self.listed.put(<const uint8_t *>load.entries, load.count * sizeof(mr_bucket_entry))
+        self.entry_buffer.used = self.count * sizeof(mr_bucket_entry)
+        self.entry_buffer.put(<const uint8_t *>load.entries, load.count * sizeof(mr_bucket_entry))
         self.records.reserve(load.used + MR_BUCKET_SLACK)
-        self.records.used = _c.mr_top_rows_move(load.data, <mr_bucket_entry *>self.listed.bytes + self.count,
+        self.records.used = _c.mr_top_rows_move(load.data, <mr_bucket_entry *>self.entry_buffer.bytes + self.count,
                                                 load.count, self.records.bytes, self.records.used)
         self.count += load.count
         return 0
 
     cdef int keep_open(self) except -1:
-        """Drops all records but the first ones of the open key."""
-        cdef mr_bucket_entry *entries = <mr_bucket_entry *>self.listed.bytes
-        self.count = self.select(entries + self.open, self.count - self.open)
-        memmove(entries, entries + self.open, self.count * sizeof(mr_bucket_entry))
-        self.open = 0
+        """Discards the finished keys, and compacts the unfinished last key to its top ``limit`` records."""
+        cdef mr_bucket_entry *entries = <mr_bucket_entry *>self.entry_buffer.bytes
+        self.count = self.select(entries + self.open_start, self.count - self.open_start)
+        memmove(entries, entries + self.open_start, self.count * sizeof(mr_bucket_entry))
+        self.open_start = 0
         self.spare.used = 0
         self.spare.reserve(self.records.used)
         self.spare.used = _c.mr_top_rows_move(self.records.bytes, entries, self.count, self.spare.bytes, 0)
@@ -252,6 +269,7 @@ cdef class TopRecords(BucketReader):
         return 0
 
     cdef size_t select(self, mr_bucket_entry *entries, size_t count) except? 0:
+        """Reduces ``entries`` in place to the top ``limit`` of each key, and returns how many remain."""
         self.sort_keys.reserve(self.records.used + 4 * count + MR_BUCKET_SLACK)
         self.scratch.reserve(2 * count * sizeof(mr_bucket_entry))
         self.selector.keys = self.sort_keys.bytes

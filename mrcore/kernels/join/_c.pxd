@@ -1,4 +1,4 @@
-# What the kernels use of csrc/join/. Those of this folder cimport it as `_c`.
+# Cython declarations for csrc/join/. The kernels in this package cimport this file as `_c`.
 from mrcore.kernels.base._c cimport *
 
 cdef extern from "join/mr_lookup.h" nogil:

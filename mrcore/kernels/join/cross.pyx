@@ -8,19 +8,19 @@ cdef enum:
 
 
 cdef class CrossProduct:
-    """Gives the columns of a batch, and behind them those of the right rows.
+    """Cross-joins each left batch with the right input. The output has the left columns, then the right columns.
 
-    Later steps may change a batch in place, so no batch comes out twice: values that repeat are gathered anew.
+    Later steps may modify a batch in place, so repeated values are copied again for every output batch.
 
     Args:
-        types, right_types: of the columns of a batch, and of the right rows.
-        right: all right rows as one batch; or a function that reads them, in batches that it decodes for each call.
+        types, right_types: the column types of the left and of the right input.
+        right: the whole right input as one batch, or a function that returns freshly decoded batches on every call.
     """
 
     cdef tuple types, right_types
     cdef object right
     cdef Columns gathered, results
-    cdef uint32_t[ROWS_MAX] left_rows, right_rows  # of each pair
+    cdef uint32_t[ROWS_MAX] left_rows, right_rows  # the source rows of each output row
 
     def __init__(self, types, right_types, right):
         self.types = tuple(types)
@@ -32,19 +32,19 @@ cdef class CrossProduct:
         self.results = Columns(self.types + self.right_types)
 
     def run(self, Columns left not None):
-        """Returns the pairs of a batch: as one batch, or as an iterable of them, each valid until the next."""
+        """Returns the joined rows for a left batch: one batch, or an iterable of batches, each valid until the next."""
         check_batch(left, self.types)
         if not isinstance(self.right, Columns):
             return self.pairs_with_batches(left)
         cdef Columns right = self.right
         if right.rows != 1 or not left.rows:
             return self.pairs_with_batch(left, right)
-        self.pass_on(left, 0)
-        self.gather(right, left.count, self.right_rows, left.rows)  # these indices have stayed 0
+        self.share_columns(left, 0)
+        self.gather(right, left.count, self.right_rows, left.rows)  # `right_rows` is still all zeros
         return self.finish(left.rows, left, right)
 
     def pairs_with_batch(self, Columns left, Columns right):
-        """Yields full batches, in which the right rows repeat."""
+        """Yields the cross product of two batches, in batches of up to ``ROWS_MAX`` rows."""
         cdef size_t left_row = 0
         cdef size_t right_row = 0
         cdef size_t count
@@ -63,7 +63,7 @@ cdef class CrossProduct:
             yield self.finish(count, left, right)
 
     def pairs_with_batches(self, Columns left):
-        """Yields each batch of right rows once for each left row."""
+        """Yields the cross product of a left batch and the right input, which is reread for each left row."""
         cdef size_t left_row, pair
         cdef Columns right
         for left_row in range(left.rows):
@@ -72,23 +72,24 @@ cdef class CrossProduct:
             for right in self.right():
                 check_batch(right, self.right_types)
                 self.gather(left, 0, self.left_rows, right.rows)
-                self.pass_on(right, left.count)
+                self.share_columns(right, left.count)
                 yield self.finish(right.rows, left, right)
 
     cdef void gather(self, Columns side, size_t first, const uint32_t *rows, size_t count) noexcept:
-        """Sets the results from column ``first`` on to some rows of one side."""
+        """Copies the given rows of one input to the result columns, starting at column ``first``."""
         cdef size_t index
         for index in range(side.count):
             _c.mr_lookup_take(&side.column[index], rows, count, &self.gathered.column[first + index])
             self.results.column[first + index] = self.gathered.column[first + index]
 
-    cdef void pass_on(self, Columns side, size_t first) noexcept:
-        """Sets them to all rows of one side, without a copy."""
+    cdef void share_columns(self, Columns side, size_t first) noexcept:
+        """Uses the columns of one input as result columns, starting at column ``first``, without copying."""
         cdef size_t index
         for index in range(side.count):
             self.results.column[first + index] = side.column[index]
 
     cdef Columns finish(self, size_t rows, Columns left, Columns right):
+        """Returns the result batch with its row count set, keeping both inputs alive."""
         self.results.rows = rows
         self.results.owner = (left, right)
         return self.results
