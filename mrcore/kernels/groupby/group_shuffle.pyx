@@ -83,7 +83,10 @@ cdef class GroupWriter:
         self.sketch = KeySketch()
         self.splitters = tuple(splitters or ())
         if splitters is not None and len(splitters) + 1 != buckets.buffer.partitions:
-            raise ValueError(f"{len(splitters)} splitters for {buckets.buffer.partitions} partitions")
+            raise ValueError(
+                f"{buckets.buffer.partitions} partitions need one splitter fewer than that, got {len(splitters)} "
+                "splitters"
+            )
         self.bounds = Pages(len(self.splitters) * sizeof(_c.mr_string))
         for index, key in enumerate(self.splitters):
             (<_c.mr_string *>self.bounds.address)[<size_t>index] = _c.mr_string(key, len(key))

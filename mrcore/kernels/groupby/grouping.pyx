@@ -25,11 +25,11 @@ SERIES = ("sorted", "input", "sketch")  # in the order of mr_series_kind
 TOP_MAX = MR_TOP_MAX
 
 cdef enum:
-    VALUE_BYTES = 4 << 10  # room for the encoded states of a group at first
-    SAMPLE_KEYS_MAX = 8192
-    SAMPLE_STRIDE = 256          # one of so many keys is in a sample
-    GROUPS_PER_COPY = 4096          # groups that are copied at a time, which takes less than a millisecond
-    KEY_BYTES = 16 << 10   # room for encoded keys at first
+    VALUE_BYTES = 4 << 10  # initial size of the buffer for a group's encoded states
+    SAMPLE_KEYS_MAX = 8192  # limit on the sample from which key ranges are chosen
+    SAMPLE_STRIDE = 256  # the sample has one key per this many records
+    GROUPS_PER_COPY = 4096  # keeps one copy() call under a millisecond
+    KEY_BYTES = 16 << 10  # initial size of the buffer for encoded keys
 
 cdef uint64_t ROWS_MAX = 0xFFFFFFFF - _c.MR_BATCH  # null counts have 32 bits
 

@@ -16,14 +16,16 @@ from mrcore.kernels.shuffle.flat_rows cimport RowLayout
 from mrcore.kernels.values.columns cimport Columns
 
 cdef enum:
-    SCRATCH_BYTES = 64 << 10  # for a sort key; a row with a longer one never becomes the bound
-    CANDIDATE_BYTES = 200     # of a candidate's objects, besides its key and values
-    VALUE_BYTES = 48
-    FIRST_CREDIT = 128        # rows that may become candidates at first, besides twice the limit
-    ROWS_PER_CREDIT = 32        # then one in so many, so that rows in the reverse order cost little
-    CANDIDATE_COST = 8        # in rows that are sorted: so many pass for each before a large limit gets candidates
-    CACHED_CANDIDATES = 16384
-    UNCACHED_COST = 128       # more, for each further one: so many objects are slow to sort and to collect
+    SCRATCH_BYTES = 64 << 10  # buffer for one sort key; a row with a longer key never becomes the bound
+    CANDIDATE_BYTES = 200  # estimated Python object overhead of a candidate
+    VALUE_BYTES = 48  # estimated overhead per key column of a candidate
+    # Each candidate costs one credit. This limits the overhead when rows arrive in reverse order and all pass.
+    FIRST_CREDIT = 128  # the initial credit, in addition to twice the limit
+    ROWS_PER_CREDIT = 32
+    # With a large limit, sampling starts only after enough rows have passed to justify the cost of the candidates.
+    CANDIDATE_COST = 8  # a candidate costs as much as sorting this many rows
+    CACHED_CANDIDATES = 16384  # more objects than this are slow to sort and to garbage-collect
+    UNCACHED_COST = 128  # the extra cost of each candidate beyond CACHED_CANDIDATES
 
 
 cdef class TopFilter:
@@ -71,7 +73,7 @@ cdef class TopFilter:
         cdef size_t count = columns.rows
         cdef size_t sampled, index
         if columns.types != self.layout.types:
-            raise ValueError(f"columns of the types {columns.types}, and a filter of {self.layout.types}")
+            raise ValueError(f"expected columns of types {self.layout.types}, got {columns.types}")
         if self.rows_to_wait:
             self.rows_to_wait -= min(self.rows_to_wait, count)
             return columns

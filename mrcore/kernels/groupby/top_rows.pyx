@@ -22,11 +22,11 @@ from mrcore.kernels.values.columns cimport Columns
 from mrcore.kernels.shuffle.flat_rows import RowPacker
 
 cdef enum:
-    SCRATCH_BYTES = 64 << 10  # for the sort keys of a batch, unless one needs more
-    MEMORY_MIN = 1 << 20      # with less, no row is dropped
-    PRUNE_MIN = 32 << 10      # records from which the buffer is pruned
-    TRIAL_GROUPS = 256 << 10  # from so many groups on, a table in which nine of ten rows were new is given up
-    PAUSE_FACTOR = 8                 # if a table dropped few rows, so many times as many bypass it
+    SCRATCH_BYTES = 64 << 10  # buffer for the sort keys of a batch; grows for a longer key
+    MEMORY_MIN = 1 << 20  # with a smaller budget, no rows are dropped on the map side
+    PRUNE_MIN = 32 << 10  # the record count at which pruning of the shuffle buffer starts
+    TRIAL_GROUPS = 256 << 10  # beyond this size, the table is cleared if over 90% of its rows began a new group
+    PAUSE_FACTOR = 8  # if a table dropped few of its rows, this many times as many rows bypass it
 
 
 cdef class TopPacker:
@@ -49,10 +49,11 @@ cdef class TopPacker:
     cdef _c.mr_top_bounds bounds
     cdef mr_flat_batch batch
     cdef uint32_t[1024] numbers, rows
-    cdef size_t tracked, pruned_count  # records of the buffer that have owners, and that were left when it was pruned
-    cdef uint64_t written    # by the writer, when these were counted
-    cdef uint64_t passed     # of the table's rows
-    cdef uint64_t pause      # rows that are still to bypass the table
+    cdef size_t tracked  # the number of buffered records whose group is recorded in `owners`
+    cdef size_t pruned_count  # the number of buffered records after the last pruning
+    cdef uint64_t written  # `writer.records` when the two counts above were last reset
+    cdef uint64_t passed  # the number of the table's rows that were not dropped
+    cdef uint64_t pause  # the number of upcoming rows that bypass the table
 
     def __init__(self, BucketWriter writer not None, RowLayout layout not None, order, size_t limit, size_t bytes_max):
         if layout.role != "grouped" or not limit:
@@ -85,7 +86,7 @@ cdef class TopPacker:
         """
         cdef size_t first = 0, stop
         if columns.types != self.layout.types:
-            raise ValueError(f"columns of the types {columns.types}, and a layout of {self.layout.types}")
+            raise ValueError(f"expected columns of types {self.layout.types}, got {columns.types}")
         while first < columns.rows and self.table is not None and not self.pause:
             try:
                 stop = self.table.add(columns, first)
@@ -156,8 +157,11 @@ cdef class TopPacker:
         owners = <uint32_t *>self.owners.address
         # Record the group of each new record, which pruning needs.
         while self.tracked < min(buffer.count, self.owners.size // sizeof(uint32_t)):
-            from_end = buffer.count - self.tracked  # earlier records are those of functions, or have bypassed the table
-            owners[self.tracked] = self.numbers[self.rows[count - from_end]] if from_end <= count else _c.MR_TOP_ROWS_NO_GROUP
+            from_end = buffer.count - self.tracked
+            if from_end <= count:
+                owners[self.tracked] = self.numbers[self.rows[count - from_end]]
+            else:  # an earlier record, which came from a user function or bypassed the table
+                owners[self.tracked] = _c.MR_TOP_ROWS_NO_GROUP
             self.tracked += 1
         # Prune if the record count has doubled, or has grown by a quarter and the buffer is over 7/8 full.
         if buffer.count >= max(<size_t>PRUNE_MIN, 2 * self.pruned_count) or (
@@ -198,8 +202,8 @@ cdef class TopRecords(BucketReader):
     cdef BucketReader source
     cdef _c.mr_top_selector selector
     cdef Scratch records, spare, entry_buffer, sort_keys, scratch
-    # Of the entries in `entry_buffer`; the first of the key that the next load may continue.
-    cdef size_t count, open_start
+    cdef size_t count  # the number of entries in `entry_buffer`
+    cdef size_t open_start  # the first entry of the last key, which may continue in the next load
 
     def __init__(self, BucketReader source not None, layouts, size_t limit):
         cdef RowLayout layout

@@ -97,5 +97,7 @@ cdef class CrossProduct:
 
 cdef int check_batch(Columns batch, tuple types) except -1:
     if batch.types != types or batch.rows > ROWS_MAX:
-        raise ValueError(f"{batch.rows} rows of the types {batch.types}, not {types}")
+        raise ValueError(
+            f"expected at most {ROWS_MAX} rows of the types {types}, got {batch.rows} rows of {batch.types}"
+        )
     return 0
