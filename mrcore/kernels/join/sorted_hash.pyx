@@ -1,15 +1,14 @@
-"""A hash join in memory whose rows come in the order of a shuffled one: by partition, key, left row and right row.
+"""An in-memory hash join with the output order of a shuffle join: by partition, key, left row and right row.
 
-One hash table numbers the keys of both inputs, and a counting sort groups the rows by these numbers. So only the
-distinct keys are compared and sorted. Keys with a null have the number 0 on the right and 1 on the left, so they
-match nothing.
+One hash table numbers the keys of both inputs, and a counting sort groups the rows by key number, so only the distinct
+keys are compared and sorted. Keys that contain a null get number 0 on the right and 1 on the left, so they never match.
 
-Rows are read in another order than they were added. Each is therefore packed into a record, which costs one cache miss
-instead of one for each column::
+Rows are read in a different order than they were added. Each row is therefore packed into a record, which costs one
+cache miss instead of one per column::
 
     batch = Entry{rows} record{rows}
     record = field{columns}
-    field = size:u8 bytes | LONG size:u32 bytes | NULL_FIELD     a number lacks its high zero bytes
+    field = size:u8 bytes | LONG size:u32 bytes | NULL_FIELD     a number omits its high zero bytes
 """
 cimport cython
 from libc.stdint cimport UINT32_MAX
@@ -33,10 +32,10 @@ cdef enum:
     RANGES_MAX = 256
     LONG = 254
     NULL_FIELD = 255
-    FIELD_BYTES_MAX = 9  # besides its text
-    SLACK = 64  # bytes behind the last record, for loads that are wider than a value
-    BLOCK_BYTES_MAX = 16 << 20  # unless a batch needs more
-    STEP_ROWS = 32  # that are unpacked column by column, while their records stay in the L1 cache
+    FIELD_BYTES_MAX = 9  # excluding string data
+    SLACK = 64  # padding after the last record, for loads that are wider than a value
+    BLOCK_BYTES_MAX = 16 << 20  # limit on one allocation for records, unless a single batch needs more
+    STEP_ROWS = 32  # rows unpacked together, column by column, while their records stay in the L1 cache
 
 cdef uint64_t[9] LOW_BYTES = [int.from_bytes(b"\xff" * size) for size in range(9)]
 
@@ -44,7 +43,7 @@ ctypedef const uint8_t *Record
 
 cdef struct Entry:
     uint32_t key
-    uint32_t offset  # of the record in its batch
+    uint32_t offset  # the record's offset from the start of its batch
 
 
 class JoinTooLarge(Exception):
@@ -57,19 +56,19 @@ def _refuse_to_spill(size):
 
 @cython.final
 cdef class _PackedRows:
-    """The records of one input. After :meth:`group`, those of key k are ``records[starts[k] : starts[k + 1]]``."""
+    """The packed rows of one input. After :meth:`group`, key k has ``records[starts[k] : starts[k + 1]]``."""
 
     cdef Workspace workspace
     cdef PartitionKeys keys
     cdef tuple by
     cdef list blocks
-    cdef list batches  # the address and the rows of each
+    cdef list batches  # (address, row count) of each packed batch
     cdef uint8_t *unused  # the rest of the last block
     cdef size_t unused_bytes, rows
     cdef Record *records
     cdef uint64_t *starts
-    cdef Record no_row  # has only nulls
-    cdef Record[ROWS_MAX] chosen  # for unpack()
+    cdef Record null_row  # a record whose fields are all null
+    cdef Record[ROWS_MAX] chosen  # the records for unpack() to decode
     cdef Columns columns
 
     def __init__(self, Workspace workspace, types, by):
@@ -78,7 +77,7 @@ cdef class _PackedRows:
         self.by = tuple(by)
         self.blocks = []
         self.batches = []
-        self.no_row = <Record>memset(self.allocate(len(types) + SLACK, False), NULL_FIELD, len(types))
+        self.null_row = <Record>memset(self.allocate(len(types) + SLACK, False), NULL_FIELD, len(types))
         self.columns = Columns(types)
 
     cdef uint8_t *allocate(self, size_t size, bint is_zeroed) except NULL:
@@ -87,7 +86,7 @@ cdef class _PackedRows:
         return block.address
 
     cdef int pack(self, Columns batch, const uint64_t *keys, const uint32_t *rows, size_t count) except -1:
-        """Adds some rows of a batch, given the key numbers of all."""
+        """Packs the ``count`` rows listed in ``rows``. ``keys`` has the key number of every row in the batch."""
         cdef const mr_column *columns = batch.column
         cdef size_t index, column, width = batch.count
         cdef size_t size = count * (sizeof(Entry) + width * FIELD_BYTES_MAX) + SLACK
@@ -112,11 +111,12 @@ cdef class _PackedRows:
         return 0
 
     cdef int group(self, size_t key_count) except -1:
+        """Sorts the records by key number with a stable counting sort, filling ``records`` and ``starts``."""
         cdef size_t address, count, index
         cdef Entry entry
         self.records = <Record *>self.allocate(self.rows * sizeof(Record), False)
         self.starts = <uint64_t *>self.allocate((key_count + 2) * sizeof(uint64_t), True)
-        cdef uint64_t *next_record = self.starts + 1  # that of each key ends as the start of the following key
+        cdef uint64_t *next_record = self.starts + 1  # each key's write position ends up as the next key's start
         for address, count in self.batches:
             for index in range(count):
                 next_record[(<Entry *>address)[index].key + 1] += 1
@@ -133,7 +133,7 @@ cdef class _PackedRows:
         return self.starts[key + 1] - self.starts[key]
 
     cdef Columns unpack(self, size_t rows):
-        """Returns the chosen records as a batch."""
+        """Decodes the first ``rows`` records in ``chosen``, and returns them as a batch."""
         cdef size_t first, stop, row, column, width = self.columns.count
         for column in range(width):
             self.columns.column[column].nulls = 0
@@ -151,7 +151,10 @@ cdef class _PackedRows:
         return self.columns
 
     cdef int append_keys(self, Array sort_keys, size_t start, size_t stop, size_t partitions) except -1:
-        """Appends for each of these keys its partition as a byte, and its form in ``csrc/shuffle/mr_flat.h``."""
+        """Appends a sort key for each key number in ``[start, stop)``.
+
+        A sort key is the partition as one byte, followed by the shuffle key of ``csrc/shuffle/mr_flat.h``.
+        """
         cdef Columns encoded = Columns(["binary"])
         cdef const uint32_t *by = <uint32_t *><uint8_t *>self.keys.by
         cdef size_t first, row, key, part, size, parts = len(self.by)
@@ -159,12 +162,13 @@ cdef class _PackedRows:
         cdef uint8_t *end
         for first in range(start, stop, ROWS_MAX):
             encoded.rows = min(stop - first, <size_t>ROWS_MAX)
+            # Unpack one row per key, to get the key's values.
             for key in range(first, first + encoded.rows):
-                self.chosen[key - first] = self.records[self.starts[key]] if self.count_of(key) else self.no_row
+                self.chosen[key - first] = self.records[self.starts[key]] if self.count_of(key) else self.null_row
             self.unpack(encoded.rows)
             size = encoded.rows * (2 + parts * FIELD_BYTES_MAX)
             for part in range(parts):
-                size += 2 * text_bytes(self.columns, by[part])  # a zero byte takes two
+                size += 2 * text_bytes(self.columns, by[part])  # a zero byte is escaped as two bytes
             self.keys.scratch = self.workspace.grown(self.keys.scratch, 0, size)
             end = self.keys.scratch.address
             for row in range(encoded.rows):
@@ -181,12 +185,13 @@ cdef class _PackedRows:
 
 
 cdef size_t text_bytes(Columns batch, size_t column) noexcept:
-    """Returns at least the size of a column's text."""
+    """Returns an upper bound on the size of a column's string data, or 0 if it is not text."""
     cdef const mr_column *values = &batch.column[column]
     return _c.mr_array_text_size(values, batch.rows) if _c.mr_type_is_text(values.type) else 0
 
 
 cdef inline uint8_t *put_field(const mr_column *column, size_t row, uint8_t *out) noexcept:
+    """Writes a row's value as a size-prefixed field at ``out``, and returns the position after it."""
     cdef uint32_t size
     cdef uint64_t number
     cdef mr_string text
@@ -210,7 +215,7 @@ cdef inline uint8_t *put_field(const mr_column *column, size_t row, uint8_t *out
 
 
 cdef inline void get_fields(Record *records, size_t first, size_t stop, mr_column *column) noexcept:
-    """Reads the next field of some records, and moves these behind it."""
+    """Decodes the next field of records ``[first, stop)`` into a column, and advances their pointers past it."""
     cdef mr_string *strings = column.strings if _c.mr_type_is_text(column.type) else NULL
     cdef uint64_t *numbers = column.numbers
     cdef size_t row, size
@@ -234,15 +239,16 @@ cdef inline void get_fields(Record *records, size_t first, size_t stop, mr_colum
 
 @cython.final
 cdef class SortedHashJoin:
-    """Takes all rows of the build side, then all of the probe side, and gives batches after :meth:`sort`.
+    """Joins two inputs in memory: add the build side, add the probe side, call :meth:`sort`, then read the batches.
 
-    A batch is valid until the next one. The keys are divided into ranges that depend only on the build side, so
-    several tasks can agree on them. Any method may raise :class:`JoinTooLarge`, except those that give batches.
+    Each batch is valid until the next is requested. The keys are divided into ranges that depend only on the build
+    side, so several tasks agree on them. Any method may raise :class:`JoinTooLarge`, except those that yield batches.
 
     Args:
         merging: a :class:`mrcore.engine.operators.program.RowMerging`.
-        build: the input that comes first; 0 is the right one.
-        new_keys_max: with more unmatched keys, it gives up unless they repeat, because a shuffle is faster then.
+        build: which input is the build side; 0 is the right input.
+        new_keys_max: the number of distinct unmatched probe keys beyond which the join gives up, unless these keys
+            repeat. A shuffle is faster in that case.
     """
 
     cdef readonly Workspace workspace
@@ -254,7 +260,7 @@ cdef class SortedHashJoin:
     cdef size_t build_keys  # the build side has the key numbers below this
     cdef size_t new_keys_max, probe_rows_seen
     cdef RowOrder order
-    cdef list bounds  # the rank of the first key of each range, and the number of keys
+    cdef list bounds  # the rank of each range's first key, followed by the number of keys
 
     def __init__(self, merging, int build, size_t bytes_max, size_t new_keys_max):
         left, right, how, taken, keys = merging
@@ -262,7 +268,10 @@ cdef class SortedHashJoin:
         self.left = _PackedRows(self.workspace, left, [column for column, _ in keys])
         self.right = _PackedRows(self.workspace, right, [column for _, column in keys])
         if not keys or self.left.keys.key_types != self.right.keys.key_types:
-            raise ValueError(f"keys of {self.left.keys.key_types} and of {self.right.keys.key_types}")
+            raise ValueError(
+                f"both sides need non-empty join keys of the same types, got {self.left.keys.key_types} and "
+                f"{self.right.keys.key_types}"
+            )
         self.build = self.right if build == RIGHT else self.left
         self.probe = self.left if build == RIGHT else self.right
         self.table = Partitions(self.build.keys, 0)
@@ -292,6 +301,7 @@ cdef class SortedHashJoin:
             self.add(self.probe, batch, True, self.keeps_right)
 
     cdef int add(self, _PackedRows side, Columns batch, bint keeps_matched, bint keeps_unmatched) except -1:
+        """Numbers the keys of a batch, and stores its matched rows, its unmatched rows, or both, in ``side``."""
         cdef uint64_t[ROWS_MAX] keys
         cdef uint32_t[ROWS_MAX] rows
         cdef size_t row, column, count = 0
@@ -304,16 +314,18 @@ cdef class SortedHashJoin:
             _c.mr_partition_insert(&self.table.table, &side.keys.keys, keys)
         else:
             _c.mr_partition_find(&self.table.table, &side.keys.keys, keys)
+        # A key with a null gets the number reserved for its side.
         for column in side.by:
             for row in range(batch.rows if batch.column[column].nulls else 0):
                 keys[row] = <uint64_t>(side is self.left) if batch.column[column].null[row] else keys[row]
+        # List the rows to keep, without branching.
         for row in range(batch.rows):
             rows[count] = row
             count += keeps_matched if (keys[row] >= NULL_KEYS) & (keys[row] < self.build_keys) else keeps_unmatched
         return side.pack(batch, keys, rows, count) if count else 0
 
     def sort(self, uint8_t partitions):
-        """Sorts the keys as a shuffle with so many partitions does; returns the number of probe rows in each range."""
+        """Sorts the keys as a shuffle into ``partitions`` partitions would. Returns the probe rows per key range."""
         cdef size_t key_count = self.table.table.count
         self.build.group(key_count)
         self.probe.group(key_count)
@@ -326,7 +338,7 @@ cdef class SortedHashJoin:
         return self.divide(self.order.entries(), key_count)
 
     cdef list divide(self, const uint64_t *ranked_keys, size_t key_count):
-        """Ends a range with every n-th key of the build side."""
+        """Divides the sorted keys into ranges of equally many build keys, and returns each range's probe row count."""
         cdef size_t stride = self.build_keys // RANGES_MAX + 1
         cdef size_t rank, rows = 0
         cdef size_t build_keys_seen = 0
@@ -359,7 +371,7 @@ cdef class SortedHashJoin:
             yield self.probe.unpack(rows)
 
     def joined_rows(self, first_range, stop_range):
-        """Yields the result for some ranges of keys."""
+        """Yields the joined batches of key ranges ``[first_range, stop_range)``."""
         cdef size_t start = self.bounds[min(first_range, len(self.bounds) - 1)]
         cdef size_t rank, stop = self.bounds[min(stop_range, len(self.bounds) - 1)]
         cdef const uint64_t *ranked_keys = self.order.entries()
@@ -372,8 +384,8 @@ cdef class SortedHashJoin:
             right_count = self.right.count_of(key)
             if not self.keeps(left_count, right_count):
                 continue
-            lefts = self.left.records + self.left.starts[key] if left_count else &self.left.no_row
-            rights = self.right.records + self.right.starts[key] if right_count else &self.right.no_row
+            lefts = self.left.records + self.left.starts[key] if left_count else &self.left.null_row
+            rights = self.right.records + self.right.starts[key] if right_count else &self.right.null_row
             for left_row in range(left_count or 1):
                 for right_row in range(1 if self.is_filter else right_count or 1):
                     self.left.chosen[rows] = lefts[left_row]
@@ -386,12 +398,13 @@ cdef class SortedHashJoin:
             yield self.unpack(rows)
 
     cdef inline bint keeps(self, size_t left_count, size_t right_count) noexcept:
-        """Whether a key with so many rows is in the result."""
+        """Returns whether a key with these numbers of left and right rows appears in the output."""
         if left_count:
             return self.keeps_matches if right_count else self.keeps_left
         return right_count != 0 and self.keeps_right
 
     cdef Columns unpack(self, size_t rows):
+        """Decodes the chosen left and right records, and returns them as one joined batch."""
         cdef Columns left = self.left.unpack(rows)
         cdef Columns right = self.right.unpack(rows if self.taken or self.keeps_right else 0)
         cdef size_t column, right_column
@@ -406,7 +419,7 @@ cdef class SortedHashJoin:
 
 
 cdef void fill_nulls(mr_column *left_key, const mr_column *right_key, size_t rows) noexcept:
-    """Gives the rows that have no left partner the key of their right row."""
+    """Replaces null left keys with the right key, for the unmatched right rows of an outer join."""
     cdef size_t row
     for row in range(rows if left_key.nulls else 0):
         if left_key.null[row] and not right_key.null[row]:

@@ -24,7 +24,10 @@ cdef enum:
 
 
 cdef inline const char *utf8_of(object text, Py_ssize_t *size) except? NULL:
-    """Returns the UTF-8 of a str; NULL if it has a lone surrogate. A ``try`` would cost more than the conversion."""
+    """Returns the UTF-8 bytes of a str and sets ``size``, or returns NULL if it has a lone surrogate.
+
+    The error is cleared through the C API, because a ``try`` would cost more than the conversion.
+    """
     if is_ascii(text):
         size[0] = character_count(text)
         return <const char *>characters_of(text)
@@ -34,40 +37,41 @@ cdef inline const char *utf8_of(object text, Py_ssize_t *size) except? NULL:
     return encoded
 
 
-cdef inline const char *short_utf8_of(object text, Py_ssize_t *size, uint8_t *space) except? NULL:
-    """Does :func:`utf8_of`, but may write the result to ``space``, which has SHORT_UTF8_BYTES.
+cdef inline const char *short_utf8_of(object text, Py_ssize_t *size, uint8_t *buffer) except? NULL:
+    """Returns the UTF-8 bytes of a str like :func:`utf8_of`, but encodes short strings into ``buffer``.
 
-    Python allocates a copy and keeps it with the str, which takes longer than to convert a word.
+    ``buffer`` must hold SHORT_UTF8_BYTES. Python would allocate a copy and cache it in the str, which takes longer than
+    encoding a word.
     """
     if is_ascii(text) or not is_compact(text) or character_count(text) > SHORT_CHARACTERS or character_size(text) > 2:
         return utf8_of(text, size)
     cdef const void *characters = characters_of(text)
     cdef int width = character_size(text)
-    cdef uint8_t *at = space
+    cdef uint8_t *out = buffer
     cdef uint32_t code
     cdef Py_ssize_t index
     for index in range(character_count(text)):
         code = character_at(width, characters, index)
         if code < 0x80:
-            at[0] = code
-            at += 1
+            out[0] = code
+            out += 1
         elif code < 0x800:
-            at[0] = 0xC0 | code >> 6
-            at[1] = 0x80 | code & 0x3F
-            at += 2
+            out[0] = 0xC0 | code >> 6
+            out[1] = 0x80 | code & 0x3F
+            out += 2
         elif 0xD800 <= code <= 0xDFFF:
             return NULL
         else:
-            at[0] = 0xE0 | code >> 12
-            at[1] = 0x80 | code >> 6 & 0x3F
-            at[2] = 0x80 | code & 0x3F
-            at += 3
-    size[0] = at - space
-    return <const char *>space
+            out[0] = 0xE0 | code >> 12
+            out[1] = 0x80 | code >> 6 & 0x3F
+            out[2] = 0x80 | code & 0x3F
+            out += 3
+    size[0] = out - buffer
+    return <const char *>buffer
 
 
 cdef inline object str_of(const uint8_t *text, size_t size, const char *errors):
-    """Decodes UTF-8. Single characters are left to Python, which has one shared object for each."""
+    """Decodes UTF-8 with a fast path for ASCII. Single characters are left to Python, which caches them."""
     if size < 2 or not mr_bytes_are_plain(text, size):
         return PyUnicode_DecodeUTF8(<char *>text, size, <char *>errors)
     decoded = new_str(size, 0x7F)
@@ -76,7 +80,7 @@ cdef inline object str_of(const uint8_t *text, size_t size, const char *errors):
 
 
 cdef inline int append(Scratch out, const void *source, size_t size) except -1:
-    """Does :meth:`Scratch.put`, mostly without a call."""
+    """Appends bytes to ``out``: an inline :meth:`Scratch.put`, which usually needs no function call."""
     mr_bytes_copy(room_for(out, size), <const uint8_t *>source, size)
     out.used += size
     return 0

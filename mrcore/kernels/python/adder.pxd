@@ -7,7 +7,7 @@ from mrcore.kernels.python.chain cimport Sink
 from mrcore.kernels.python.pairs cimport PairWriter
 
 cdef enum:
-    BATCH = 256  # most pairs that wait
+    BATCH = 256  # the maximum number of buffered pairs
 
 
 @cython.final
@@ -25,10 +25,10 @@ cdef class FloatAdder(Sink):
     cdef PairWriter writer
     cdef AccumulatorTable table
     cdef size_t room, waiting, used
-    cdef Py_UCS4 plain  # the letter of the keys' type if their bytes need no encoding by the writer; otherwise 0
+    cdef Py_UCS4 plain  # the keys' type code if they can be encoded without the writer; otherwise 0
     cdef int64_t added, bypass, bypass_next
     cdef Pages pages
-    cdef Scratch terms  # of a sum, while the state of a mean is written
+    cdef Scratch terms  # the encoded sum, while the state of a mean is being written
     cdef uint8_t *text
     cdef const uint8_t *keys[BATCH]
     cdef uint32_t[BATCH] sizes

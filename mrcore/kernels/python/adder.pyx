@@ -1,9 +1,9 @@
 # cython: language_level=3
-"""Adds up the floats of each key before they reach a sort buffer, as :mod:`mrcore.kernels.python.pairs` does with ints.
+"""A combiner that sums the floats of each key, as :mod:`mrcore.kernels.python.pairs` does for ints.
 
-A :class:`FloatAdder` stands between a chain and its writer. Keys wait in a batch, so that the cache lines of the
-table are prefetched before they are needed. If most pairs bring a new key, the table has only costs. So after a trial
-the pairs may bypass it for a while, which doubles each time that the next trial has the same result.
+A :class:`FloatAdder` sits between a chain of user functions and its writer. It buffers pairs in batches, so that the
+hash table's cache lines can be prefetched. If most pairs have a new key, the table is pure overhead. After such a
+trial, pairs bypass the table for a period that doubles with each consecutive failed trial.
 """
 cimport cython
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_GET_SIZE
@@ -23,30 +23,30 @@ from mrcore.kernels.python.pairs cimport PairWriter, take_word
 from mrcore.kernels.shuffle._c cimport MR_RADIX_ADD_SLACK
 
 cdef enum:
-    TEXT = 64 << 10  # most bytes of the keys that wait
+    KEY_BUFFER_BYTES = 64 << 10  # most bytes of the keys that wait
     KEY_MAX = 4096   # longer keys do not wait
 
 cdef enum:
     START_BITS = 12        # 64 KiB of slots
-    ARENA_CHUNK = 1 << 18  # size of the first chunk, which holds any entry; each further one doubles, up to
+    ARENA_CHUNK = 1 << 18  # size of the first chunk, which fits any entry; later chunks double in size
     ARENA_CHUNK_MAX = 64 << 20
 
+# The number of pairs after which the table is first checked for too many distinct keys.
 cdef int64_t TRIAL_PAIRS = 1 << 16
-# keys per pair: after the trial, and when the table is full
+# Distinct keys per pair above which the table is bypassed: at that first check, and when the table is full.
 cdef double TRIAL_DISTINCT_MAX = 0.75
 cdef double DISTINCT_MAX = 0.5
-# pairs past the table: at first, and at most
+# The initial and the maximum number of pairs in one bypass period.
 cdef int64_t BYPASS_PAIRS = 1 << 20
 cdef int64_t BYPASS_PAIRS_MAX = 1 << 24
 
 
 @cython.final
 cdef class AccumulatorTable:
-    """The memory of a :class:`FloatAdder`'s table (``csrc/aggregates/mr_accumulate.h``), which is reused from task to
-    task.
+    """The hash table of a :class:`FloatAdder` (``csrc/aggregates/mr_accumulate.h``), reused across tasks.
 
-    Cost: 16 bytes per slot, of which at most two thirds are filled. Each key takes 32 bytes, and its own bytes rounded
-    up to a multiple of 8; and 272 bytes more if its values are too far apart for a sum of 128 bits.
+    Each slot takes 16 bytes, and at most two thirds of the slots are used. Each key takes 32 bytes plus its length
+    rounded up to a multiple of 8, and 272 more bytes if its values differ too much in magnitude for a 128-bit sum.
     """
 
     def __cinit__(self):
@@ -61,7 +61,7 @@ cdef class AccumulatorTable:
         return self.slots.size + sum((<Pages>pages).size for pages in self.arena)
 
     cdef int grow(self) except -1:
-        """Gives the table what it has asked for: another chunk of the arena, or twice as many slots."""
+        """Adds an arena chunk or doubles the number of slots, whichever the C table has run out of."""
         cdef Pages pages
         if self.table.want_bytes:
             pages = Pages(min(ARENA_CHUNK << min(len(self.arena), 16), <size_t>ARENA_CHUNK_MAX))
@@ -84,20 +84,21 @@ cdef class AccumulatorTable:
         return 0
 
     cdef void allocate_from(self, Pages chunk) noexcept:
+        """Makes the table allocate its next entries from the start of ``chunk``."""
         self.table.arena = <uint8_t *>chunk.address
         self.table.arena_room = chunk.size
 
 
 @cython.final
 cdef class FloatAdder(Sink):
-    """Adds up the floats of each key, and gives the sums or means to a writer, together with all other pairs.
+    """Sums the float values of each key before passing them to a writer, and forwards all other pairs.
 
     Args:
-        writer: takes the pairs whose value is not a float, and each key's state. Its fold must be ``"sum"`` or
-            ``"mean"``.
-        table: an empty one; it is empty again after :meth:`finish`.
-        room: bytes that the table may have. When it is full, its keys go to the writer. If there were more than half
-            as many keys as pairs, the next pairs go directly to the writer.
+        writer: receives the pairs whose value is not a float, and each key's aggregate state. Its fold must be
+            ``"sum"`` or ``"mean"``.
+        table: an empty table, which is empty again after :meth:`finish`.
+        room: the table's memory limit in bytes. A full table is flushed to the writer. If it had more than half as many
+            keys as pairs, the next pairs bypass it.
     """
 
     def __init__(self, PairWriter writer not None, AccumulatorTable table not None, size_t room):
@@ -107,11 +108,12 @@ cdef class FloatAdder(Sink):
         self.table = table
         self.room = room
         self.bypass_next = BYPASS_PAIRS
-        self.pages = Pages(TEXT)
+        self.pages = Pages(KEY_BUFFER_BYTES)
         self.terms = Scratch()
         self.text = <uint8_t *>self.pages.address
 
     cdef int take(self, object element) except -1:
+        """Consumes one pair, trying the writer's inline fast path first."""
         return 0 if take_word(self.writer, <PyObject *>element) else self.take_other(element)
 
     cdef int take_all(self, object items) except -1:
@@ -124,6 +126,7 @@ cdef class FloatAdder(Sink):
                 self.take_other(element)
 
     cdef int take_other(self, object element) except -1:
+        """Encodes the key of a ``(key, float)`` pair and buffers the pair. Other elements go to the writer."""
         cdef PyObject *value
         cdef const uint8_t *text
         cdef uint8_t[8] number
@@ -138,7 +141,7 @@ cdef class FloatAdder(Sink):
         if self.bypass:
             self.bypass -= 1
             return self.writer.take_encoded(element)
-        self.make_room()  # done first, because it overwrites self.writer.key, which may soon hold the key's bytes
+        self.make_room()  # must come first: a flush overwrites self.writer.key, which may hold the key below
         key = <object>PyTuple_GET_ITEM(element, 0)
         if self.plain == u"i" and type(key) is int:
             word = <uint64_t>_c.PyLong_AsLongLongAndOverflow(key, &overflow) ^ <uint64_t>1 << 63
@@ -160,7 +163,7 @@ cdef class FloatAdder(Sink):
         return self.wait(text, size, PyFloat_AS_DOUBLE(<object>value))
 
     cdef int take_float(self, const uint8_t *key, size_t size, double value) except -1:
-        """Takes a pair whose key is encoded; see :meth:`PairWriter.take_int`."""
+        """Consumes a pair whose key is already encoded, like :meth:`PairWriter.take_int`."""
         if self.bypass:
             self.bypass -= 1
             self.writer.pairs += 1
@@ -169,10 +172,11 @@ cdef class FloatAdder(Sink):
         return self.wait(key, size, value)
 
     cdef inline int make_room(self) except -1:
-        return self.pass_on() if self.waiting == BATCH or TEXT - self.used < KEY_MAX else 0
+        """Empties the buffer into the table if another pair might not fit."""
+        return self.pass_on() if self.waiting == BATCH or KEY_BUFFER_BYTES - self.used < KEY_MAX else 0
 
     cdef inline int wait(self, const uint8_t *key, size_t size, double value) except -1:
-        """Adds a pair to those that wait, for which there must be room."""
+        """Buffers a pair, or passes it to the writer if its key is too long. The buffer must have free space."""
         self.writer.pairs += 1
         if size > KEY_MAX:
             return self.writer.add_value(key, size, value)
@@ -185,7 +189,7 @@ cdef class FloatAdder(Sink):
         return 0
 
     cdef int pass_on(self) except -1:
-        """Adds the waiting pairs to the table."""
+        """Adds the buffered pairs to the table, growing or flushing the table when it is full."""
         cdef size_t next = 0
         cdef size_t n = self.waiting
         self.waiting = 0
@@ -196,13 +200,14 @@ cdef class FloatAdder(Sink):
                 self.flush_table()
             else:
                 self.table.grow()
+        # At the end of the trial, flush early if most keys were distinct. This starts a bypass period.
         if self.added - <int64_t>n < TRIAL_PAIRS <= self.added and (
                 self.table.table.used > TRIAL_DISTINCT_MAX * self.added):
             self.flush_table()
         return 0
 
     cdef int flush_table(self) except -1:
-        """Gives the table's keys and states to the writer."""
+        """Moves the table's keys and states to the writer, and starts a bypass period if few keys repeated."""
         cdef size_t i
         cdef mr_accumulate_slot slot
         cdef bint is_mean = self.writer.fold == "mean"
@@ -232,6 +237,6 @@ cdef class FloatAdder(Sink):
         return 0
 
     def finish(self):
-        """Gives the writer everything that waits or is in the table, after the last pair was taken."""
+        """Flushes the buffered pairs and the table to the writer. Call it after the last pair."""
         self.pass_on()
         self.flush_table()

@@ -5,11 +5,11 @@ from mrcore.kernels.python.groups cimport Groups
 
 
 cdef struct entry:
-    size_t at        # of the value, in the text
+    size_t at        # the value's offset in `text`
     size_t size
-    size_t key       # of its sort key, in the text
+    size_t key       # the offset of its sort key in `text`
     size_t key_size
-    uint64_t turn    # number of the value in the group
+    uint64_t turn    # the value's position in its group, which breaks ties
 
 
 cdef class BestRows(Folder):
@@ -17,7 +17,7 @@ cdef class BestRows(Folder):
     cdef Scratch text, heap
     cdef bint is_before(self, const entry *a, const entry *b) noexcept
     cdef void sink(self, size_t place, size_t count) noexcept
-    cdef int add(self, size_t place, const uint8_t *at, const uint8_t *end, const uint8_t *key, size_t key_size,
-                 uint64_t turn) except -1
+    cdef int add(self, size_t index, const uint8_t *start, const uint8_t *end, const uint8_t *key, size_t key_size,
+                 uint64_t position) except -1
     cdef int clear_away(self) except -1
     cdef int gather(self, Groups groups) except -1

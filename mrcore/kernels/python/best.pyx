@@ -1,10 +1,10 @@
 # cython: language_level=3
-"""Folds groups of rows to the best of each: those that come first by their sort keys.
+"""Folds each group to its top rows by sort key.
 
-A value is a pair of bytes, the sort key, and anything else. A fold keeps the first ones in a heap whose root is the
-worst of them, so a group may be far larger than memory. The values that are kept are the states.
+Each value is a ``(sort key bytes, payload)`` pair. The fold keeps the best values in a heap with the worst of them at
+the root, so a group may be far larger than memory. The retained values also serve as the aggregate state.
 
-It serves rows that functions make. Those of native code go through :mod:`mrcore.kernels.groupby.top_rows`.
+This module handles rows from user functions. Native rows go through :mod:`mrcore.kernels.groupby.top_rows`.
 """
 from libc.string cimport memcmp
 
@@ -17,20 +17,16 @@ from mrcore.kernels.python.groups cimport Groups
 from mrcore.kernels.shuffle._c cimport mr_rows_order
 
 cdef enum:
-    SPARE = 64 << 10  # bytes of values that are out, which may wait until they are cleared away
+    GARBAGE_BYTES = 64 << 10  # compaction starts once evicted values exceed the live values by this size
 
 
-cdef int order(const uint8_t *a, size_t a_size, const uint8_t *b, size_t b_size) noexcept:
-    cdef int found = memcmp(a, b, min(a_size, b_size))
-    return found if found else (a_size > b_size) - (a_size < b_size)
+cdef int compare_bytes(const uint8_t *a, size_t a_size, const uint8_t *b, size_t b_size) noexcept:
+    cdef int comparison = memcmp(a, b, min(a_size, b_size))
+    return comparison if comparison else (a_size > b_size) - (a_size < b_size)
 
 
 cdef class BestRows(Folder):
-    """Keeps the first values of each group, by their sort keys; equal ones in input order.
-
-    Args:
-        limit: how many.
-    """
+    """Keeps the first ``limit`` values of each group by sort key. Ties stay in input order."""
 
     def __init__(self, size_t limit, ValueCodec codec not None):
         super().__init__("first", codec)
@@ -39,11 +35,12 @@ cdef class BestRows(Folder):
         self.heap = Scratch()
 
     cdef bint is_before(self, const entry *a, const entry *b) noexcept:
-        cdef int found = order(self.text.bytes + a.key, a.key_size, self.text.bytes + b.key, b.key_size)
-        return found < 0 or (found == 0 and a.turn < b.turn)
+        """Returns whether ``a`` sorts before ``b``: by sort key, then by input position."""
+        cdef int comparison = compare_bytes(self.text.bytes + a.key, a.key_size, self.text.bytes + b.key, b.key_size)
+        return comparison < 0 or (comparison == 0 and a.turn < b.turn)
 
     cdef void sink(self, size_t place, size_t count) noexcept:
-        """Moves an entry of the heap down to where it belongs."""
+        """Sifts the entry at index ``place`` down a max-heap of ``count`` entries."""
         cdef entry *heap = <entry *>self.heap.bytes
         cdef entry moved = heap[place]
         cdef size_t child
@@ -56,81 +53,83 @@ cdef class BestRows(Folder):
             place = child
         heap[place] = moved
 
-    cdef int add(self, size_t place, const uint8_t *at, const uint8_t *end, const uint8_t *key, size_t key_size,
-                 uint64_t turn) except -1:
-        """Sets an entry of the heap, and copies its value."""
-        cdef entry *made = <entry *>self.heap.bytes + place
-        made.at = self.text.used
-        made.size = end - at
-        made.turn = turn
-        made.key = self.text.used + (key - at)
-        made.key_size = key_size
-        return self.text.put(at, end - at)
+    cdef int add(self, size_t index, const uint8_t *start, const uint8_t *end, const uint8_t *key, size_t key_size,
+                 uint64_t position) except -1:
+        """Copies a value to ``text``, and points heap entry ``index`` at it, without restoring the heap order."""
+        cdef entry *slot = <entry *>self.heap.bytes + index
+        slot.at = self.text.used
+        slot.size = end - start
+        slot.turn = position
+        slot.key = self.text.used + (key - start)
+        slot.key_size = key_size
+        return self.text.put(start, end - start)
 
     cdef int clear_away(self) except -1:
-        """Moves the values that are kept to the front of a new text."""
+        """Copies the values still in the heap to a new buffer, to reclaim the space of evicted values."""
         cdef entry *heap = <entry *>self.heap.bytes
         cdef Scratch old = self.text
-        cdef size_t index, at
+        cdef size_t index, offset
         self.text = Scratch()
         for index in range(self.count):
-            at = self.text.used
+            offset = self.text.used
             self.text.put(old.bytes + heap[index].at, heap[index].size)
-            heap[index].key = at + heap[index].key - heap[index].at
-            heap[index].at = at
+            heap[index].key = offset + heap[index].key - heap[index].at
+            heap[index].at = offset
         return 0
 
     cdef int gather(self, Groups groups) except -1:
-        """Finds the first values of a group, and sorts them."""
-        cdef const uint8_t *at
+        """Reads the current group, and leaves its first ``limit`` values in ``heap``, in sorted order."""
+        cdef const uint8_t *start
         cdef const uint8_t *end
         cdef const uint8_t *key
         cdef entry *heap
         cdef entry last
-        cdef uint64_t turn = 0
-        cdef size_t live = 0
-        cdef size_t place
+        cdef uint64_t position = 0
+        cdef size_t live_bytes = 0
+        cdef size_t index
         cdef size_t key_size = 0
         self.text.used = 0
         self.heap.used = 0
         self.count = 0
         while True:
-            at = groups.next_value(&end)
-            if at == NULL:
+            start = groups.next_value(&end)
+            if start == NULL:
                 break
-            if mr_rows_order(at, end, &key, &key_size) == NULL:
-                raise CorruptionError("a value without a sort key")
-            turn += 1
+            if mr_rows_order(start, end, &key, &key_size) == NULL:
+                raise CorruptionError("a shuffle record is corrupt: it has a value without a sort key")
+            position += 1
             heap = <entry *>self.heap.bytes
             if self.count == self.limit:
-                if not self.limit or order(key, key_size, self.text.bytes + heap[0].key, heap[0].key_size) >= 0:
+                # The heap is full: replace its worst value if the new value is better.
+                if not self.limit or compare_bytes(key, key_size, self.text.bytes + heap[0].key, heap[0].key_size) >= 0:
                     continue
-                live -= heap[0].size
-                self.add(0, at, end, key, key_size, turn)
+                live_bytes -= heap[0].size
+                self.add(0, start, end, key, key_size, position)
                 self.sink(0, self.count)
             else:
                 self.heap.reserve(sizeof(entry))
                 self.heap.used += sizeof(entry)
-                self.add(self.count, at, end, key, key_size, turn)
+                self.add(self.count, start, end, key, key_size, position)
                 self.count += 1
-                if self.count == self.limit:  # only now their order matters
-                    for place in range(self.count // 2, 0, -1):
-                        self.sink(place - 1, self.count)
-            live += end - at
-            if self.text.used > 2 * live + SPARE:
+                if self.count == self.limit:  # build the heap only once it is full
+                    for index in range(self.count // 2, 0, -1):
+                        self.sink(index - 1, self.count)
+            live_bytes += end - start
+            if self.text.used > 2 * live_bytes + GARBAGE_BYTES:
                 self.clear_away()
         heap = <entry *>self.heap.bytes
         if self.count < self.limit:
-            for place in range(self.count // 2, 0, -1):
-                self.sink(place - 1, self.count)
-        for place in range(self.count, 1, -1):  # the worst one goes to the end
-            last = heap[place - 1]
-            heap[place - 1] = heap[0]
+            for index in range(self.count // 2, 0, -1):
+                self.sink(index - 1, self.count)
+        for index in range(self.count, 1, -1):  # heapsort: move the worst entry to the end
+            last = heap[index - 1]
+            heap[index - 1] = heap[0]
             heap[0] = last
-            self.sink(0, place - 1)
+            self.sink(0, index - 1)
         return 0
 
     cdef int put_states(self, Groups groups, Scratch out) except -1:
+        """Appends the encoded top values of the current group to ``out``."""
         cdef const entry *heap
         cdef size_t index
         self.gather(groups)
@@ -140,14 +139,14 @@ cdef class BestRows(Folder):
         return 0
 
     cdef object result(self, Groups groups):
-        """Returns the values that are kept, as a list."""
+        """Returns the top values of the current group as a list."""
         cdef const entry *heap
-        cdef const uint8_t *at
+        cdef const uint8_t *cursor
         cdef size_t index
         self.gather(groups)
         heap = <entry *>self.heap.bytes
-        found = []
+        values = []
         for index in range(self.count):
-            at = self.text.bytes + heap[index].at
-            found.append(self.codec.decode(&at, at + heap[index].size))
-        return found
+            cursor = self.text.bytes + heap[index].at
+            values.append(self.codec.decode(&cursor, cursor + heap[index].size))
+        return values
