@@ -60,7 +60,7 @@ cdef class Keys:
 
     def __init__(self, types, by):
         if not by or not 0 <= min(by) <= max(by) < len(types):
-            raise IndexError(f"a key of columns {by}, and {len(types)} columns")
+            raise IndexError(f"expected one or more key column indexes below {len(types)}, got {by}")
         self.types = tuple([types[index] for index in by])
         self.by = numbers_of(by)
         self.text = Scratch()
@@ -221,7 +221,12 @@ cdef class Builder:
         self.taken = tuple(taken)
         self.keys = Keys(types, by)
         text_columns = sum([is_text(types[index]) for index in taken])
-        self.texts = [Texts(bytes_max // TEXTS_SHARE // text_columns) if is_text(types[at]) else None for at in taken]
+        self.texts = []
+        for column in taken:
+            if is_text(types[column]):
+                self.texts.append(Texts(bytes_max // TEXTS_SHARE // text_columns))
+            else:
+                self.texts.append(None)
         self.table.shape.least = INT64_MAX
         self.table.shape.most = INT64_MIN
         self.table.shape.has_text_keys = has_text_keys(self.keys.types)
@@ -234,7 +239,7 @@ cdef class Builder:
         cdef size_t columns_min = len(self.types) if with_values else max(numbers_in(self.keys.by)) + 1
         for columns in self.read(with_values):
             if columns.count < columns_min or columns.types != self.types[:columns.count]:
-                raise ValueError(f"columns of {columns.types}, not of {self.types}")
+                raise ValueError(f"expected build-side columns of types {self.types}, got {columns.types}")
             yield columns
 
     cdef bint measure(self, size_t bytes_max) except -1:
@@ -508,8 +513,9 @@ cdef class Lookup:
             self.passed = 0
         if passed == columns.rows:
             return columns
-        return self.gather_output(columns, _c.mr_lookup_select(self.passes, columns.rows, self.probe_rows),
-                                  False) if passed else ()
+        if not passed:
+            return ()
+        return self.gather_output(columns, _c.mr_lookup_select(self.passes, columns.rows, self.probe_rows), False)
 
     def run(self, Columns columns not None):
         """Returns the joined rows of a batch: as one batch, or as an iterable of them, each valid until the next."""
@@ -517,7 +523,7 @@ cdef class Lookup:
         cdef _c.mr_lookup_cursor cursor
         cdef size_t rows
         if columns.types != self.types:
-            raise ValueError(f"columns of {columns.types}, not of {self.types}")
+            raise ValueError(f"expected probe-side columns of types {self.types}, got {columns.types}")
         if not columns.rows:
             return ()
         if self.is_filter:

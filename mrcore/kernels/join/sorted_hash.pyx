@@ -27,9 +27,9 @@ cdef extern from "values/mr_ordered.h":
 
 cdef enum:
     RIGHT = 0  # as in mrcore.engine.operators.row_shuffles
-    NULL_KEYS = 2
+    NULL_KEYS = 2  # key numbers below this are reserved for null keys
     ROWS_MAX = 1024  # MR_BATCH
-    RANGES_MAX = 256
+    RANGES_MAX = 256  # limit on the number of key ranges
     LONG = 254
     NULL_FIELD = 255
     FIELD_BYTES_MAX = 9  # excluding string data

@@ -19,7 +19,7 @@ cdef extern from "base/mr_bytes.h" nogil:
     bint mr_bytes_are_plain(const uint8_t *text, size_t size)
 
 cdef enum:
-    SHORT_CHARACTERS = 64
+    SHORT_CHARACTERS = 64  # the longest str that short_utf8_of() encodes itself
     SHORT_UTF8_BYTES = 3 * SHORT_CHARACTERS
 
 

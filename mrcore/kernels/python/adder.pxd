@@ -24,9 +24,10 @@ cdef class AccumulatorTable:
 cdef class FloatAdder(Sink):
     cdef PairWriter writer
     cdef AccumulatorTable table
-    cdef size_t room, waiting, used
+    cdef size_t room, waiting, used  # the table's memory limit, the buffered pairs, and the size of their keys
     cdef Py_UCS4 plain  # the keys' type code if they can be encoded without the writer; otherwise 0
-    cdef int64_t added, bypass, bypass_next
+    cdef int64_t added  # pairs added to the table since it was last flushed
+    cdef int64_t bypass, bypass_next  # pairs still to bypass the table, and the length of the next bypass
     cdef Pages pages
     cdef Scratch terms  # the encoded sum, while the state of a mean is being written
     cdef uint8_t *text

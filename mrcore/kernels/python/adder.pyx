@@ -23,8 +23,8 @@ from mrcore.kernels.python.pairs cimport PairWriter, take_word
 from mrcore.kernels.shuffle._c cimport MR_RADIX_ADD_SLACK
 
 cdef enum:
-    KEY_BUFFER_BYTES = 64 << 10  # most bytes of the keys that wait
-    KEY_MAX = 4096   # longer keys do not wait
+    KEY_BUFFER_BYTES = 64 << 10  # capacity for the keys of the buffered pairs
+    KEY_MAX = 4096  # pairs with longer keys go straight to the writer
 
 cdef enum:
     START_BITS = 12        # 64 KiB of slots
