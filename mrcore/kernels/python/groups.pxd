@@ -17,16 +17,16 @@ cdef class Groups:
     cdef size_t next_size
     cdef Scratch key
     cdef bint ahead, over
-    cdef bint busy  # a value is being read, so its bytes must stay
+    cdef bint busy  # a value is being decoded, so its bytes must stay valid
     cdef readonly int64_t records, count
-    cdef int64_t turn  # number of calls of next_group(); values of another turn can no longer be read
-    cdef int64_t taken  # values of this group that Values have taken
-    cdef const uint8_t *record  # the last one that was read
-    cdef const uint8_t *unheld  # in the block, the group's first record that is not in `held`; NULL: none are held
-    cdef list held  # copies of the group's records
+    cdef int64_t turn  # counts the calls of next_group(), to detect reads of an earlier group's values
+    cdef int64_t taken  # the number of this group's values that `Values` objects have read
+    cdef const uint8_t *record  # the start of the current record
+    cdef const uint8_t *unheld  # the group's first record in the block that is not yet in `held`; NULL if replay is off
+    cdef list held  # copies of the group's records, for replay
     cdef size_t held_bytes, held_bytes_max
     cdef bint has_counted_ones
-    cdef uint8_t[16] repeated  # an encoded int, which next_value() returns `repeats` times before it reads on
+    cdef uint8_t[16] repeated  # an encoded int, which next_value() returns `repeats` times before it continues
     cdef const uint8_t *repeated_end
     cdef int64_t repeats
     cdef int hold(self) except -1
@@ -43,18 +43,18 @@ cdef class Values:
     cdef Groups groups
     cdef ValueCodec codec
     cdef int64_t group
-    cdef object source  # without `groups`: a tuple or an iterator of the values
+    cdef object source  # a tuple or iterator of the values, used if `groups` is None
     cdef bint ended
-    cdef int64_t index  # of the next value
-    cdef Groups replay  # over the held records, once another function has read further
-    cdef bint has_loop  # an iterator has given a value
-    cdef object on_second_loop  # called when another iterator goes on from there; may be None
-    cdef bint was_advanced  # by next(values)
-    cdef int64_t later_loops  # number of iterators that were made after that first value
+    cdef int64_t index  # the index of the next value
+    cdef Groups replay  # reads the copied records, once another function has read further
+    cdef bint has_loop  # an iterator over these values has started
+    cdef object on_second_loop  # called when a second iterator continues from the same position; may be None
+    cdef bint was_advanced  # next(values) was called directly
+    cdef int64_t later_loops  # the number of iterators created after the first one started
     cdef Calls calls
-    cdef int64_t call  # number of the call whose position this is; 0: nothing has read it yet
-    cdef size_t level  # of that call
-    cdef dict copies  # by level, the positions of other calls
+    cdef int64_t call  # the sequence number of the call that owns this read position; 0 before the first read
+    cdef size_t level  # the level of that call
+    cdef dict copies  # the read positions of other calls, by level
     cdef inline Values of_caller(self)
     cdef Values find_position(self)
     cdef Values restarted(self)
@@ -66,10 +66,10 @@ cdef class Values:
 cdef class ValuesIterator:
     cdef Values values
     cdef bint has_begun
-    cdef int64_t later_loops  # of the values, when this loop began
+    cdef int64_t later_loops  # `values.later_loops` when this iterator started
 
 
-cdef object NO_VALUE  # what take() returns after the last value
+cdef object NO_VALUE  # the sentinel that take() returns after the last value
 
 cdef Values values_of(Groups groups, ValueCodec codec)
 cpdef Values values_from(object source)

@@ -1,12 +1,12 @@
 # cython: language_level=3
-"""Groups: reads sorted blocks of value records, and gives the values of one key after the other.
+"""Iterates over the groups in sorted blocks of records, and over the values of each group.
 
 A group may be larger than memory, so its values are decoded one at a time, and a function can read them only once.
 Values that the user does not read are skipped.
 
-Each function that is passed a group reads it from the first value on. For that, the records that have been read are
-copied before their block is given up, as far as the memory allows. A group within one block is copied only if a second
-function does read it.
+Each function that receives a group reads it from the first value. To allow this replay, the group's records are copied
+before their block is released, up to a memory limit. A group within one block is copied only if a second function
+actually reads it.
 """
 cimport cython
 
@@ -24,11 +24,11 @@ from mrcore.kernels.shuffle._c cimport (
 )
 
 
-BUSY = "the values of a group were asked for while one of them was being loaded, by that one or in another thread"
+BUSY = "the values of a group were read while one of them was being loaded, by its unpickling or another thread"
 NO_VALUE = object()
 
 cdef enum:
-    PIECE_BYTES = 64    # that a copy of records takes in addition to them
+    COPY_OVERHEAD = 64    # that a copy of records takes in addition to them
     MEMBERS_MAX = 1000  # of an element, among which the values of a group are looked for
 
 
@@ -38,15 +38,15 @@ class ValuesReadError(RuntimeError):
 
 @cython.final
 cdef class Groups:
-    """Walks over groups.
+    """A cursor over the groups of equal keys in sorted records.
 
     Args:
         blocks: an iterable of blocks of value records (``csrc/shuffle/mr_record.h``), ascending by key. A block need
-            only stay valid until the next one is taken.
-        counted_ones: whether a ``State`` of one int stands for so many values 1. This run-length encoding lets a map
-            task count the pairs of ``yield word, 1`` in its table, whatever function will read them.
+            only stay valid until the next is requested.
+        counted_ones: whether ``State((n,))`` stands for n values equal to 1. This run-length encoding lets a map task
+            count the pairs of ``yield word, 1`` in its hash table, regardless of the reduce function.
 
-    Every step may raise what ``blocks`` raises, and :class:`mrcore.errors.CorruptionError`.
+    Advancing may raise :class:`mrcore.errors.CorruptionError`, or any exception from ``blocks``.
     """
 
     def __init__(self, blocks, bint counted_ones=False):
@@ -55,10 +55,10 @@ cdef class Groups:
         self.key = Scratch()
 
     cdef int hold(self) except -1:
-        """Copies the group's records that have been read since the last call, or drops all if they are too many."""
+        """Copies the group's newly read records for replay, or discards all copies if they exceed the limit."""
         if self.unheld == NULL or self.unheld == self.at:
             return 0
-        self.held_bytes += self.at - self.unheld + PIECE_BYTES
+        self.held_bytes += self.at - self.unheld + COPY_OVERHEAD
         if self.held_bytes > self.held_bytes_max:
             self.held = None
             self.unheld = NULL
@@ -70,7 +70,7 @@ cdef class Groups:
         return 0
 
     def held_blocks(self):
-        """Yields the group's records from the first on, as far as they have been read when the next are asked for."""
+        """Yields the current group's records from the start, including any that are read in the meantime."""
         cdef Py_ssize_t index = 0
         while True:
             self.hold()
@@ -84,13 +84,13 @@ cdef class Groups:
             index += 1
 
     cdef bint step(self) except -1:
-        """Moves on to the next record, whose key is then ``next_key``. Returns False at the end."""
+        """Advances to the next record, and sets ``next_key`` to its key. Returns False at the end of the input."""
         cdef const uint8_t[::1] block
         cdef const uint8_t *after
         cdef size_t size = 0
         while self.at == self.end:
             self.hold()
-            self.view = None  # from now on the producer may use its memory again
+            self.view = None  # the producer may now reuse the block's memory
             item = next(self.blocks, None)
             if item is None:
                 self.over = True
@@ -112,7 +112,7 @@ cdef class Groups:
         return True
 
     cdef bint next_group(self) except -1:
-        """Moves on to the next group, whose key's bytes are then in ``key``. Returns False after the last."""
+        """Advances to the next group, and copies its encoded key to ``key``. Returns False after the last group."""
         if self.busy:  # another thread reads a value
             raise ValuesReadError(BUSY)
         self.unheld = NULL
@@ -120,6 +120,7 @@ cdef class Groups:
         self.held_bytes = 0
         self.taken = 0
         self.repeats = 0
+        # Skip the unread values of the current group.
         while self.count and not self.ahead and not self.over:
             self.value = self.last
             self.has_value()
@@ -135,7 +136,7 @@ cdef class Groups:
         return True
 
     cdef const uint8_t *next_value(self, const uint8_t **end) except? NULL:
-        """Returns the group's next value, which ends before ``end[0]``; NULL after the last."""
+        """Returns the start of the group's next encoded value and sets ``end``, or returns NULL after the last."""
         cdef const uint8_t *start
         if not self.repeats:
             if not self.has_value():
@@ -145,7 +146,7 @@ cdef class Groups:
                 self.value = value_end(start, self.last)
                 if self.value == NULL:
                     self.over = True
-                    raise CorruptionError("a value does not parse")
+                    raise CorruptionError("an encoded value does not parse")
                 end[0] = self.value
                 return start
             self.repeat(1, self.take_ones())
@@ -154,7 +155,7 @@ cdef class Groups:
         return self.repeated
 
     cdef inline bint has_value(self) except -1:
-        """Whether the group's records have another value, which then begins at ``value``."""
+        """Returns whether the group has another value, and advances ``value`` to it, across records if needed."""
         while not self.ahead and not self.over:
             if self.value < self.last:
                 return True
@@ -164,59 +165,61 @@ cdef class Groups:
         return False
 
     cdef int64_t take_ones(self) except -1:
-        """Moves past the State at ``value``, and returns for how many values 1 it stands."""
-        cdef uint64_t coded = 0
+        """Consumes the encoded run of 1s at ``value``, and returns its length."""
+        cdef uint64_t zigzag = 0
         cdef const uint8_t *after = NULL
         if self.last - self.value > 3 and self.value[1] == 1 and self.value[2] == INT_TAG:
-            after = mr_varint_get(self.value + 3, self.last, &coded)
-        if after == NULL or mr_unzigzag(coded) < 1:
+            after = mr_varint_get(self.value + 3, self.last, &zigzag)
+        if after == NULL or mr_unzigzag(zigzag) < 1:
             self.over = True
             raise CorruptionError("a count of values does not parse")
         self.value = after
-        return mr_unzigzag(coded)
+        return mr_unzigzag(zigzag)
 
     cdef void repeat(self, int64_t number, int64_t times) noexcept:
+        """Makes the next ``times`` calls of ``next_value()`` return the encoding of ``number``."""
         self.repeated[0] = INT_TAG
         self.repeated_end = mr_varint_put(&self.repeated[1], mr_zigzag(number))
         self.repeats = times
 
     cdef bint add_ints(self, int64_t *total) except -1:
-        """Adds up the ints at the start of an unread group, within int64. Returns whether that was the whole group.
+        """Sums the leading ints of an unread group into ``total``. Returns whether that consumed the whole group.
 
-        If not, their sum takes their place as the group's first value. A function that adds from left to right then
-        goes on exactly as if it had added them itself, so floats are rounded in the same way.
+        At another type or an int64 overflow, the partial sum replaces the consumed ints as the group's first value. A
+        function that adds from left to right then continues as if it had added them itself, so floats round the same
+        way.
         """
         cdef const uint8_t *start
-        cdef uint64_t coded = 0
+        cdef uint64_t zigzag = 0
         cdef int64_t number = 0
-        cdef int64_t larger = 0
+        cdef int64_t new_total = 0
         cdef bint has_ints = False
-        if self.repeats:  # an earlier call has left its sum
+        if self.repeats:  # an earlier call has already left a partial sum
             return False
         total[0] = 0
         while self.has_value():
             start = self.value
             if start[0] == INT_TAG:
-                self.value = mr_varint_get(start + 1, self.last, &coded)
-                number = mr_unzigzag(coded)
+                self.value = mr_varint_get(start + 1, self.last, &zigzag)
+                number = mr_unzigzag(zigzag)
             elif start[0] == STATE_TAG and self.has_counted_ones:
                 number = self.take_ones()
-            if self.value == start or self.value == NULL or not mr_int64_add(total[0], number, &larger):
+            if self.value == start or self.value == NULL or not mr_int64_add(total[0], number, &new_total):
                 self.value = start
                 if has_ints:
                     self.repeat(total[0], 1)
                 return False
-            total[0] = larger
+            total[0] = new_total
             has_ints = True
         return has_ints
 
 
 @cython.freelist(4)
 cdef class Values:
-    """The values of one group, in their order: an iterator that has its own position for each function that gets it.
+    """An iterator over the values of one group, with a separate read position for each function that receives it.
 
-    The object itself is the position of the first function that reads it, and the others get copies. An iterator that
-    a function wraps around it, such as ``chain([first], values)``, goes on from that function's position.
+    This object holds the position of the first function that reads it; other functions get copies. An iterator that a
+    function wraps around it, such as ``chain([first], values)``, continues from that function's position.
     """
 
     def __iter__(self):
@@ -224,8 +227,8 @@ cdef class Values:
         if values.ended:
             raise ValuesReadError("the values of a group were read twice: they are a one-pass iterator: "
                                   "to read them again, keep list(values)")
-        # `for first in values: chunk = [first, *islice(values, 9)]` reads chunks, and nothing but the name tells it
-        # from nested loops.
+        # Count iterators to detect nested loops. `for first in values: chunk = [first, *islice(values, 9)]` is a valid
+        # way to read chunks, and only the name `islice` distinguishes it from a nested loop.
         if values.has_loop and "islice" not in sys._getframe().f_code.co_names:
             values.later_loops += 1
         cdef ValuesIterator iterator = ValuesIterator.__new__(ValuesIterator)
@@ -241,22 +244,27 @@ cdef class Values:
         return value
 
     def passed_on(self):
-        """Returns what to iterate if a function has returned the group to be flattened: all that next() has left."""
+        """Returns the iterable to flatten when a function returns the group itself.
+
+        Values consumed by ``next(values)`` stay consumed. If the function only looped over them, they are replayed.
+        """
         cdef Values values = self.of_caller()
         if not values.has_loop or values.was_advanced:
             return self
         return iter(self.restarted())
 
     cdef inline Values of_caller(self):
-        """Returns the position of the last call that was passed the group."""
+        """Returns the read position of the latest user function call that received this group."""
         if self.calls is None or self.call == self.calls.numbers[self.calls.level]:
             return self
         return self.find_position()
 
     cdef Values find_position(self):
+        """Returns the read position of the latest call that received this group, creating it on the first read."""
         cdef Calls calls = self.calls
         cdef Values values
         cdef size_t level = calls.level
+        # Walk back from the running function to a call that already has a position, or has the group in its argument.
         while True:
             if self.call == calls.numbers[level]:
                 return self
@@ -267,6 +275,7 @@ cdef class Values:
             if level == 0 or contains(calls.arguments[level], self):
                 break
             level -= 1
+        # The first reader uses this object. Later readers start again from the first value.
         values = self
         if self.call:
             if self.copies is None:
@@ -284,7 +293,7 @@ cdef class Values:
         return values
 
     cdef Values restarted(self):
-        """Returns a new position before the first value."""
+        """Returns a new iterator over the same group, positioned before its first value."""
         if self.groups is None and type(self.source) is not tuple:
             raise ValuesReadError("the values of a group were read by two functions: with grouping_fields or verify, "
                                   "they are a one-pass iterator: pass on list(values)")
@@ -296,9 +305,9 @@ cdef class Values:
         return values
 
     cdef inline object take(self):
-        """Returns the next value; NO_VALUE after the last."""
+        """Decodes and returns the next value, or NO_VALUE after the last."""
         cdef const uint8_t *end
-        cdef const uint8_t *at
+        cdef const uint8_t *start
         if self.ended:
             return NO_VALUE
         if self.groups is None:
@@ -312,37 +321,38 @@ cdef class Values:
         self.groups.busy = True
         try:
             if self.index < self.groups.taken:
-                at = self.replayed(&end)
+                start = self.replayed(&end)
             else:
-                at = self.groups.next_value(&end)
-                if at == NULL:
+                start = self.groups.next_value(&end)
+                if start == NULL:
                     self.ended = True
                     return NO_VALUE
                 self.groups.taken += 1
             self.index += 1
-            return self.codec.decode(&at, end)
+            return self.codec.decode(&start, end)
         finally:
             self.groups.busy = False
 
     cdef object take_from_source(self):
+        """Returns the next value of the ``source`` tuple or iterator, or NO_VALUE after the last."""
         if type(self.source) is not tuple:
             return next(self.source, NO_VALUE)
         self.index += 1
         return (<tuple>self.source)[self.index - 1] if self.index <= len(<tuple>self.source) else NO_VALUE
 
     cdef const uint8_t *replayed(self, const uint8_t **end) except NULL:
-        """Returns the value at ``index``, which another function has already taken, from the held records."""
-        cdef const uint8_t *at = NULL
+        """Returns the encoded value at ``index`` from the copied records, after another function has consumed it."""
+        cdef const uint8_t *start = NULL
         cdef Groups replay = self.replay
-        self.replay = None  # one that has failed must fail again
+        self.replay = None  # stays None on an error, so that the next read fails the same way
         if replay is None:
             replay = Groups(self.groups.held_blocks(), self.groups.has_counted_ones)
             replay.next_group()
         while replay.taken <= self.index:
-            at = replay.next_value(end)
+            start = replay.next_value(end)
             replay.taken += 1
         self.replay = replay
-        return at
+        return start
 
     def __reduce__(self):
         raise ValuesReadError("the values of a group cannot be kept as they are: keep list(values)")
@@ -350,16 +360,16 @@ cdef class Values:
 
 @cython.freelist(4)
 cdef class ValuesIterator:
-    """A loop over the values.
+    """The iterator of one loop over a group's values.
 
-    After its end, ``iter()`` of it still works, as ``heapq.nlargest()`` and ``chain()`` need.
+    Calling ``iter()`` on it still works after it is exhausted, which ``heapq.nlargest()`` and ``chain()`` require.
     """
 
     def __iter__(self):
         return self
 
     def __next__(self):
-        if self.values is None:  # it was not made by Values.__iter__
+        if self.values is None:  # not created by Values.__iter__
             raise StopIteration
         if not self.has_begun:
             if self.values.has_loop and self.values.on_second_loop is not None:
@@ -381,25 +391,27 @@ cdef class ValuesIterator:
 
 
 cdef bint contains(object element, Values values) except -1:
-    """Whether an element has the values in its tuples, lists, dicts or records, as opposed to an iterable of its own.
+    """Returns whether ``values`` is reachable from ``element`` through tuples, lists, dicts or plain objects.
+
+    Other iterables are not searched, because an iterator wrapped around the values shares its creator's position.
     """
     if element is values or (type(element) is tuple and len(<tuple>element) == 2 and (<tuple>element)[1] is values):
         return True
     cdef list members = [element]
-    for member in members:  # which grows
+    for member in members:  # breadth-first: the list grows during the loop
         if member is values:
             return True
         if isinstance(member, (tuple, list, dict)):
-            is_entered = len(members) + len(member) <= MEMBERS_MAX
+            should_expand = len(members) + len(member) <= MEMBERS_MAX
         else:
-            is_entered = len(members) < MEMBERS_MAX and not (callable(member) or hasattr(type(member), "__iter__"))
-        if is_entered:
+            should_expand = len(members) < MEMBERS_MAX and not (callable(member) or hasattr(type(member), "__iter__"))
+        if should_expand:
             members.extend(gc.get_referents(member))
     return False
 
 
 cdef Values values_of(Groups groups, ValueCodec codec):
-    """Returns the values of the group at which ``groups`` is now."""
+    """Returns an iterator over the values of the current group."""
     cdef Values values = Values.__new__(Values)
     values.groups = groups
     values.codec = codec
@@ -408,7 +420,7 @@ cdef Values values_of(Groups groups, ValueCodec codec):
 
 
 cpdef Values values_from(object source):
-    """Returns a group with the values of a tuple or an iterator."""
+    """Returns a ``Values`` object that reads from a tuple or an iterator."""
     cdef Values values = Values.__new__(Values)
     values.source = source
     return values
@@ -423,15 +435,15 @@ def read_groups(blocks, loads=None, bint counted_ones=False):
 
 
 def read_stored(blocks):
-    """Yields ``(key bytes, values)`` for every group, whose values are encoded and stand one after the other."""
+    """Yields ``(key bytes, concatenated encoded values)`` for every group."""
     cdef Groups groups = Groups(blocks)
     cdef Scratch values = Scratch()
-    cdef const uint8_t *at
+    cdef const uint8_t *start
     cdef const uint8_t *end
     while groups.next_group():
         values.used = 0
-        at = groups.next_value(&end)
-        while at != NULL:
-            values.put(at, end - at)
-            at = groups.next_value(&end)
+        start = groups.next_value(&end)
+        while start != NULL:
+            values.put(start, end - start)
+            start = groups.next_value(&end)
         yield (<const char *>groups.key.bytes)[:groups.key.used], (<const char *>values.bytes)[:values.used]

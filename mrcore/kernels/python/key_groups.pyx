@@ -1,5 +1,5 @@
 # cython: language_level=3
-"""Finds the group of a key in a secondary sort: its first fields, which decide its partition."""
+"""Extracts the grouping key of a secondary sort: the leading key fields, which determine the partition."""
 cimport cython
 
 from mrcore.kernels.base cimport _c
@@ -12,25 +12,25 @@ from mrcore.kernels.python.key_types import KeyTypeError
 
 
 cpdef group_of(object key, Py_ssize_t fields):
-    """Returns the first field of a key, or a tuple of several first ones.
+    """Returns the first ``fields`` fields of a key as a tuple, or the field itself if ``fields`` is 1.
 
     Raises:
-        YieldError: the key has too few.
+        YieldError: the key is not a tuple, or has too few fields.
     """
     if type(key) is not tuple or len(<tuple>key) < fields:
-        found = f"a tuple of {len(key)}" if type(key) is tuple else type(key).__name__
-        raise YieldError(f"grouping_fields = {fields} needs tuples of {fields} or more fields as keys, got {found}: "
+        actual = f"a tuple of {len(key)}" if type(key) is tuple else type(key).__name__
+        raise YieldError(f"grouping_fields = {fields} needs tuples of {fields} or more fields as keys, got {actual}: "
                          "yield (group, order), value")
     return (<tuple>key)[0] if fields == 1 else (<tuple>key)[:fields]
 
 
 @cython.final
 cdef class GroupPartitioner:
-    """Returns the partition of a key, which is the one that its group would have as a key.
+    """Partitions keys by their leading fields only, as if these were the whole key.
 
     Args:
-        fields: of a group.
-        partitioner: ``partitioner(group, partitions)``; None: groups are hashed.
+        fields: the number of leading fields.
+        partitioner: a function ``(group, partitions)``, or None for hash partitioning.
     """
 
     cdef Py_ssize_t fields
@@ -57,5 +57,5 @@ cdef class GroupPartitioner:
         try:
             self.codec.encode(group, self.encoded)
         except (KeyTypeError, ValueError):
-            return 0  # the whole key is encoded next, and gets the better message
+            return 0  # encoding the whole key fails next, with a better message
         return _c.mr_hash_xxh3(self.encoded.bytes, self.encoded.used, 0) % partitions

@@ -1,10 +1,10 @@
 # cython: language_level=3
-"""The bytes of the single values in keys, which sort as the values do, and are equal if these are.
+"""Normalized encodings of the scalars in keys: the bytes sort as the values do, and are equal for equal values.
 
-Keys of shuffles (:mod:`mrcore.kernels.python.codec`) and sort keys (:mod:`mrcore.kernels.python.sort_keys`) consist of
+Shuffle keys (:mod:`mrcore.kernels.python.codec`) and sort keys (:mod:`mrcore.kernels.python.sort_keys`) are built from
 them. Numbers are big-endian, and days count from 0001-01-01::
 
-    text       its bytes, in which 00 becomes 00 FF, and 00 00
+    text       its bytes, in which 00 becomes 00 FF, followed by 00 00
     float      the bits, all inverted if negative, else only the sign bit
     date       days:u32
     datetime   microseconds:u64; in UTC if it has a zone
@@ -35,46 +35,47 @@ import_datetime()
 cdef enum:
     DATE_BYTES = 4
     TIME_BYTES = 5
-    DELTA_DAYS = 1000000000  # more than a timedelta has
+    DELTA_DAYS = 1000000000  # a bias that makes the days of every timedelta positive
     SECOND_US = 1000000
-    ZEROS_MAX = 40  # a decoded Decimal has up to so many zeros before its point, and else an exponent
+    ZEROS_MAX = 40  # a decoded Decimal with more trailing zeros than this uses an exponent
 
 cdef enum:
     MINUS_INFINITY = 1, NEGATIVE, ZERO, POSITIVE, INFINITY
 
 
-cdef uint64_t get_number(const uint8_t **at, const uint8_t *end, size_t size) except? 0:
-    """Reads what ``put_number`` wrote, and moves ``at`` behind it, as all functions here that read."""
+cdef uint64_t get_number(const uint8_t **cursor, const uint8_t *end, size_t size) except? 0:
+    """Reads a big-endian unsigned number of ``size`` bytes, and advances ``cursor`` past it."""
     cdef uint64_t number = 0
     cdef size_t index
-    if <size_t>(end - at[0]) < size:
+    if <size_t>(end - cursor[0]) < size:
         raise CorruptionError("a key ends inside a number")
     for index in range(size):
-        number = number << 8 | at[0][index]
-    at[0] += size
+        number = number << 8 | cursor[0][index]
+    cursor[0] += size
     return number
 
 
 cdef int put_ended_text(const uint8_t *text, size_t size, Scratch out) except -1:
-    """Appends text that something may follow."""
+    """Appends text with each 00 escaped as 00 FF, and the terminator 00 00, so that other values can follow."""
     cdef size_t index
-    cdef uint8_t *at = room_for(out, size + 2)
-    for index in range(size):  # most texts are shorter than what memchr and memcpy pay for
-        at[0] = text[index]
-        at += 1
+    cdef uint8_t *cursor = room_for(out, size + 2)
+    for index in range(size):  # most texts are too short for memchr and memcpy to pay off
+        cursor[0] = text[index]
+        cursor += 1
         if not text[index]:
-            out.used = at - out.bytes
-            at = room_for(out, size - index + 2)
-            at[0] = 0xFF
-            at += 1
-    at[0] = 0
-    at[1] = 0
-    out.used = at + 2 - out.bytes
+            out.used = cursor - out.bytes
+            cursor = room_for(out, size - index + 2)
+            cursor[0] = 0xFF
+            cursor += 1
+    cursor[0] = 0
+    cursor[1] = 0
+    out.used = cursor + 2 - out.bytes
     return 0
 
 
-cdef bytes get_ended_text(const uint8_t **at, const uint8_t *end):
-    cdef const uint8_t *first = at[0]
+cdef bytes get_ended_text(const uint8_t **cursor, const uint8_t *end):
+    """Reads text up to the terminator 00 00, advances ``cursor`` past it, and returns the unescaped bytes."""
+    cdef const uint8_t *first = cursor[0]
     cdef const uint8_t *nul = first
     cdef bint has_zeros = False
     while True:
@@ -85,16 +86,18 @@ cdef bytes get_ended_text(const uint8_t **at, const uint8_t *end):
             break
         has_zeros = True
         nul += 2
-    at[0] = nul + 2
+    cursor[0] = nul + 2
     text = (<const char *>first)[:nul - first]
     return text.replace(b"\0\xff", b"\0") if has_zeros else text
 
 
 cdef char put_temporal(object key, Scratch out) except -1:
-    """Appends a date, datetime, time or timedelta, and returns the letter of its type; 0: it is none, or a subclass.
+    """Appends a date, datetime, time or timedelta, and returns its type letter.
+
+    Returns 0 for any other value, including subclasses and times with a zone.
 
     Raises:
-        ValueError: in UTC, the datetime is outside of the years that Python has.
+        ValueError: in UTC, the datetime is outside the years 1 to 9999.
     """
     cdef int64_t seconds
     if PyDate_CheckExact(key):
@@ -115,10 +118,12 @@ cdef char put_temporal(object key, Scratch out) except -1:
 
 
 cdef int64_t days_of(object day) noexcept:
+    """Returns the number of days from 0001-01-01 to a date."""
     return mr_date_days(mr_date(date_year(day), date_month(day), date_day(day))) - MR_DATE_MIN
 
 
 cdef char put_datetime(object key, Scratch out) except -1:
+    """Appends a datetime as microseconds, in UTC if it has a zone. Returns ``z`` if it has, and ``t`` if not."""
     cdef int64_t seconds = datetime_hour(key) * 3600 + datetime_minute(key) * 60 + datetime_second(key)
     cdef int64_t microseconds = days_of(key) * MR_DAY_US + seconds * SECOND_US + datetime_microsecond(key)
     offset = None if key.tzinfo is None else key.utcoffset()
@@ -126,23 +131,24 @@ cdef char put_datetime(object key, Scratch out) except -1:
         seconds = timedelta_days(offset) * 86400 + timedelta_seconds(offset)
         microseconds -= seconds * SECOND_US + timedelta_microseconds(offset)
         if not 0 <= microseconds < (MR_DATE_MAX - MR_DATE_MIN + 1) * MR_DAY_US:
-            raise ValueError(f"a key outside of the years 1 to 9999 in UTC: {key}; "
+            raise ValueError(f"a key is outside of the years 1 to 9999 in UTC: {key}; "
                              "write key.replace(tzinfo=datetime.UTC)")
     put_number(microseconds, 8, out)
     return c"t" if offset is None else c"z"
 
 
-cdef object get_temporal(char kind, const uint8_t **at, const uint8_t *end):
-    """Raises OverflowError or ValueError for bytes that are no such value."""
+cdef object get_temporal(char kind, const uint8_t **cursor, const uint8_t *end):
+    """Reads the date or time with type letter ``kind``. Raises OverflowError or ValueError for invalid bytes."""
     cdef int64_t days, microseconds
     cdef int seconds
     if kind == c"d":
-        return object_of(MR_TYPE_DATE, <int64_t>get_number(at, end, DATE_BYTES) + MR_DATE_MIN)
+        return object_of(MR_TYPE_DATE, <int64_t>get_number(cursor, end, DATE_BYTES) + MR_DATE_MIN)
     if kind in (c"t", c"z"):
-        moment = object_of(MR_TYPE_TIMESTAMP, <int64_t>(get_number(at, end, 8) + <uint64_t>(MR_DATE_MIN * MR_DAY_US)))
+        moment = object_of(MR_TYPE_TIMESTAMP,
+                           <int64_t>(get_number(cursor, end, 8) + <uint64_t>(MR_DATE_MIN * MR_DAY_US)))
         return moment if kind == c"t" else moment.replace(tzinfo=UTC)
-    days = <int64_t>get_number(at, end, DATE_BYTES) - DELTA_DAYS if kind == c"l" else 0
-    microseconds = get_number(at, end, TIME_BYTES)
+    days = <int64_t>get_number(cursor, end, DATE_BYTES) - DELTA_DAYS if kind == c"l" else 0
+    microseconds = get_number(cursor, end, TIME_BYTES)
     seconds = microseconds // SECOND_US
     if kind == c"l":
         return timedelta_new(<int>min(days, <int64_t>DELTA_DAYS), seconds, microseconds % SECOND_US)
@@ -150,7 +156,7 @@ cdef object get_temporal(char kind, const uint8_t **at, const uint8_t *end):
 
 
 cdef int put_decimal(object key, Scratch out) except -1:
-    """Appends a Decimal, whatever its precision and that of the context. Raises ValueError for NaN."""
+    """Appends a Decimal exactly, regardless of the context's precision. Raises ValueError for NaN."""
     cdef size_t start = out.used + 1
     cdef bytes significant
     if key.is_nan():
@@ -163,22 +169,22 @@ cdef int put_decimal(object key, Scratch out) except -1:
     significant = bytes([c"0" + <int>digit for digit in digits]).rstrip(b"0")
     put_number(NEGATIVE if is_negative else POSITIVE, 1, out)
     put_number(<uint64_t><int64_t>key.adjusted() ^ <uint64_t>1 << 63, 8, out)
-    out.put(significant, len(significant) + 1)  # with the zero that ends every bytes object
+    out.put(significant, len(significant) + 1)  # the bytes object's trailing NUL is the terminator
     if is_negative:
         invert(out, start)
     return 0
 
 
-cdef object get_decimal(const uint8_t **at, const uint8_t *end):
-    """Returns the Decimal without zeros at the end of its fraction. Raises ArithmeticError or ValueError."""
-    cdef uint64_t sign = get_number(at, end, 1), power
+cdef object get_decimal(const uint8_t **cursor, const uint8_t *end):
+    """Reads a Decimal, without trailing fractional zeros. Raises ArithmeticError or ValueError for invalid bytes."""
+    cdef uint64_t sign = get_number(cursor, end, 1), power
     cdef uint8_t mask = 0xFF if sign == NEGATIVE else 0, digit
     if sign not in (NEGATIVE, POSITIVE):
         return Decimal("0" if sign == ZERO else "inf" if sign == INFINITY else "-inf")
-    power = get_number(at, end, 8) ^ (~<uint64_t>0 if mask else 0)
+    power = get_number(cursor, end, 8) ^ (~<uint64_t>0 if mask else 0)
     digits = []
     while True:
-        digit = <uint8_t>get_number(at, end, 1) ^ mask
+        digit = <uint8_t>get_number(cursor, end, 1) ^ mask
         if not digit:
             break
         digits.append(digit - c"0")
@@ -190,7 +196,7 @@ cdef object get_decimal(const uint8_t **at, const uint8_t *end):
 
 
 cdef void invert(Scratch out, size_t start) noexcept:
-    """Inverts the bytes from ``start`` on, which reverses their order."""
+    """Inverts the bits of all bytes from ``start`` onward, which reverses their sort order."""
     cdef uint8_t *text = out.bytes
     cdef size_t index
     for index in range(start, out.used):

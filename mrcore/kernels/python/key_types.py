@@ -1,19 +1,18 @@
-"""The types that keys of Python jobs may have, as letters; which of them mix; and the error message for any other.
+"""Type codes for the keys of Python jobs, the rules for combining them, and the errors for unsupported keys.
 
-::
+A type code (``kinds``) is a string of letters::
 
     type := a letter of NAMES
           | "(" type* ")"               a tuple
-          | "(" type* "|" type+ ")"     a tuple that may end before any element behind the bar
+          | "(" type* "|" type+ ")"     a tuple that may end before any element after the bar
 
-None is a key of every type, so ``n`` stands where nothing else was seen yet. Each task finds the type of its own keys,
-and :func:`common_kinds` gives that of all tasks, or the same verdict of failure, however the keys are divided among
-them.
+None is a valid key of every type, so ``n`` marks a position where only None was seen so far. Each task infers the type
+of its own keys, and :func:`common_kinds` combines the types of all tasks. Neither the result nor a failure depends on
+how the keys are divided among tasks.
 
-The codec (``mrcore/kernels/python/codec.pyx``) uses this module when a key widens the type, and when something is
-wrong.
+The codec (``mrcore/kernels/python/codec.pyx``) uses this module only to widen the type and to report errors.
 
-A bool does not mix with an int, although ``True == 1``: a result could show only one of the two keys.
+Bools cannot be mixed with ints, although ``True == 1``, because a result could show only one of the two keys.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-DEPTH_MAX = 100  # levels of tuples inside tuples
+DEPTH_MAX = 100  # maximum nesting of tuples
 UNKNOWN = "n"
 NAMES = {
     "b": "bytes",
@@ -64,26 +63,27 @@ _REMEDIES = {
     "dt": "write x.date() for the datetime", "dz": "write x.date() for the datetime",
     "tz": "give each datetime a zone, as x.replace(tzinfo=datetime.UTC) does",
 }  # fmt: skip
-"""By the two letters, in ascending order."""
+"""Advice for incompatible types, keyed by their two letters in ascending order."""
 
 
 class KeyTypeError(TypeError):
-    """A key has a type that has no order here, or one that does not mix with that of other keys."""
+    """A key has an unsupported type, or a type that cannot be mixed with that of the other keys."""
 
 
 def kinds_of(key: object) -> str:
-    """Returns the letters of a key's type.
+    """Returns the type code of a key, such as ``"(si)"`` for a tuple of a str and an int.
 
     Raises:
-        KeyTypeError: the key is of a type that keys cannot have.
+        KeyTypeError: the key has an unsupported type.
     """
     return _kinds(key, 0)
 
 
 def _kinds(key: Any, depth: int) -> str:
+    """Returns the type code of a key or element that is nested in ``depth`` tuples."""
     if type(key) is tuple:
         if depth >= DEPTH_MAX:
-            raise KeyTypeError(f"a key with tuples nested more than {DEPTH_MAX} deep")
+            raise KeyTypeError(f"a key has tuples nested more than {DEPTH_MAX} deep")
         return "(" + "".join(_kinds(element, depth + 1) for element in key) + ")"
     letter = _letter(key)
     if letter is None:
@@ -92,16 +92,17 @@ def _kinds(key: Any, depth: int) -> str:
 
 
 def _letter(key: Any) -> str | None:
+    """Returns the type letter of a scalar key, or None if its type is not supported."""
     letter = _LETTERS.get(type(key))
     if letter is None and hasattr(type(key), "_is_plain_timedelta"):  # the result of mr.duration()
         return _LETTERS[datetime.timedelta]
     if letter in ("t", "h") and key.utcoffset() is not None:
-        return "z" if letter == "t" else None  # without a date, a time with a zone is no instant
+        return "z" if letter == "t" else None  # without a date, a time with a zone is not an instant
     return letter
 
 
 def show_kinds(kinds: str) -> str:
-    """Returns the letters of a type as Python writes the type: ``"(si)"`` becomes ``tuple[str, int]``."""
+    """Returns a type code in Python's notation: ``"(si)"`` becomes ``tuple[str, int]``."""
     return _shown(_parsed(iter(kinds)).elements[0])
 
 
@@ -109,17 +110,18 @@ def show_kinds(kinds: str) -> str:
 
 
 class _Tuple(NamedTuple):
-    """The type of tuples with ``length_min`` or more of these elements."""
+    """A tuple type whose elements after the first ``length_min`` are optional."""
 
     elements: tuple[_Tuple | str, ...]
     length_min: int
 
 
 def common_kinds(first: str, second: str) -> str:
-    """Returns the narrowest type that has all keys of two types. An empty type has no keys.
+    """Returns the narrowest type code that covers two others. An empty code means that there were no keys.
 
     Raises:
-        KeyTypeError: there is none. The message is only the remedy, because the caller knows where the keys were.
+        KeyTypeError: the types are incompatible. The message is only the remedy; the caller adds where the keys came
+            from.
     """
     if not first or not second or first == second:
         return first or second
@@ -129,7 +131,7 @@ def common_kinds(first: str, second: str) -> str:
 
 
 def _parsed(letters: Iterator[str]) -> _Tuple:
-    """Returns the types up to the end of a tuple, or of the letters, as the type of that tuple."""
+    """Parses a type code up to the closing parenthesis or its end, and returns the types as a tuple type."""
     elements: list[_Tuple | str] = []
     length_min = None
     for letter in letters:
@@ -143,6 +145,7 @@ def _parsed(letters: Iterator[str]) -> _Tuple:
 
 
 def _common(first: _Tuple | str, second: _Tuple | str) -> _Tuple | str:
+    """Returns the narrowest type that covers two parsed types, or raises KeyTypeError with a remedy."""
     if first == UNKNOWN:
         return second
     if second in (UNKNOWN, first):
@@ -156,7 +159,7 @@ def _common(first: _Tuple | str, second: _Tuple | str) -> _Tuple | str:
 
 
 def _check_lengths(kind: _Tuple | str, *, is_last: bool) -> None:
-    """Refuses tuples of different lengths unless the end of the key's bytes shows where they end."""
+    """Rejects variable-length tuples, unless the end of the encoded key unambiguously marks their end."""
     if isinstance(kind, str):
         return
     optional = kind.elements[kind.length_min :]
@@ -167,10 +170,12 @@ def _check_lengths(kind: _Tuple | str, *, is_last: bool) -> None:
 
 
 def _may_be_empty(kind: _Tuple | str) -> bool:
+    """Returns whether a value of this type can be encoded as zero bytes, as an empty tuple is."""
     return not isinstance(kind, str) and all(map(_may_be_empty, kind.elements[: kind.length_min]))
 
 
 def _letters(kind: _Tuple | str) -> str:
+    """Returns the type code of a parsed type."""
     if isinstance(kind, str):
         return kind
     parts = [_letters(element) for element in kind.elements]
@@ -180,6 +185,7 @@ def _letters(kind: _Tuple | str) -> str:
 
 
 def _shown(kind: _Tuple | str) -> str:
+    """Returns a parsed type in Python's notation, for error messages."""
     if isinstance(kind, str):
         return NAMES[kind]
     names = [_shown(element) for element in kind.elements]
@@ -191,7 +197,7 @@ def _shown(kind: _Tuple | str) -> str:
 
 
 def no_key_error(key: object) -> KeyTypeError:
-    """Returns the error for an object of a class that keys cannot have."""
+    """Returns the exception for a key of an unsupported type, with advice on how to convert it."""
     kind = type(key)
     name = kind.__qualname__ if kind.__module__ == "builtins" else f"{kind.__module__}.{kind.__qualname__}"
     zone = " with a zone" if kind is datetime.time else ""
@@ -202,16 +208,17 @@ def no_key_error(key: object) -> KeyTypeError:
 
 
 def _advice(key: Any) -> str:
-    """Returns advice on what to write instead. Each way is tried first, so that only a valid key is advised."""
+    """Returns a message suffix with the first conversion that turns ``key`` into a valid key, or an empty string."""
     if is_missing(key):
         return "; write None"
-    for text, make in _WAYS:
+    for expression, convert in _WAYS:
         try:
-            made = make(key)
-            is_comparable = isinstance(key, str | bytes | int | float) or isinstance(made, _TIMES)
-            if made is not None and _is_key(made) and (not is_comparable or made == key):  # else keys would merge
-                return f"; write {text}"
-        except Exception:  # this way does not fit; a user's class may raise anything
+            converted = convert(key)
+            is_comparable = isinstance(key, str | bytes | int | float) or isinstance(converted, _TIMES)
+            # A conversion that changes the value could merge distinct keys.
+            if converted is not None and _is_key(converted) and (not is_comparable or converted == key):
+                return f"; write {expression}"
+        except Exception:  # this conversion does not apply; a user's class may raise anything
             continue
     return ""
 
@@ -221,26 +228,27 @@ def _is_key(key: object) -> bool:
 
 
 def is_missing(key: Any) -> bool:
-    """Whether it is ``NaT`` or ``NA`` of pandas or NumPy."""
+    """Returns whether ``key`` is the ``NaT`` or ``NA`` of pandas or NumPy."""
     if numpy_kind(key) in ("M", "m"):
         return bool(key != key)
     return is_of_pandas(key) and type(key).__name__ in ("NaTType", "NAType")
 
 
 def is_of_pandas(key: object) -> bool:
-    """Whether pandas defines its class."""
+    """Returns whether the class of ``key`` is defined by pandas."""
     return type(key).__module__.partition(".")[0] == "pandas"
 
 
 def numpy_kind(key: Any) -> str:
-    """Returns the letter of a NumPy scalar's type; for anything else an empty string."""
+    """Returns the ``dtype.kind`` of a NumPy scalar, or an empty string for any other object."""
     return str(key.dtype.kind) if type(key).__module__ == "numpy" and getattr(key, "ndim", None) == 0 else ""
 
 
 _TIMES = (datetime.date, datetime.timedelta)
 _HAVE_TEXTS = {"datetime", "decimal", "fractions", "ipaddress", "numpy", "pathlib", "uuid"}
-"""Modules whose objects have the same text in every process."""
+"""Modules whose objects have the same ``str()`` in every process."""
 
+# The code to suggest, and a function that tries it. The function returns None or raises if it does not apply.
 _WAYS: tuple[tuple[str, Callable[[Any], Any]], ...] = (
     ("key.value", lambda key: key.value if hasattr(type(key), "__members__") else None),
     ("int(key)", lambda key: int(key) if isinstance(key, int) else None),

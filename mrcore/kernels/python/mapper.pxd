@@ -51,10 +51,10 @@ cdef extern from "mapper/mr_mapper.h":
 @cython.final
 cdef class Machine:
     cdef mr_mapper state
-    cdef uint8_t *input  # has room for the longest record
+    cdef uint8_t *input  # a buffer of `record_bytes_max` bytes
     cdef readonly size_t record_bytes_max
-    cdef list blocks     # own all memory
-    cdef uint8_t *pool   # free room for the text of constants
+    cdef list blocks     # the bytes objects that own all allocations
+    cdef uint8_t *pool   # free space for the text of constants
     cdef size_t pool_bytes
     cdef void *allocate(self, size_t size) except NULL
     cdef uint8_t *allocate_text(self, size_t size) except NULL

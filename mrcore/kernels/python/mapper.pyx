@@ -1,4 +1,4 @@
-"""Validates a program for the register machine of ``csrc/mapper/mr_mapper.h``, and gives it its memory."""
+"""Validates a program for the register machine of ``csrc/mapper/mr_mapper.h``, and allocates its memory."""
 cimport cython
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.string cimport memcpy, memset
@@ -8,18 +8,19 @@ from mrcore.kernels.base.memory cimport Pages
 OPERATIONS = tuple([mr_mapper_operation_names[number].decode() for number in range(MR_MAPPER_OPERATION_COUNT)])
 
 cdef enum:
-    # The buffers take 19 times the longest record. With this share of a task's memory, that is less than a third of the
-    # sixteenth which a PairStore leaves free, so spills are the same with and without translation.
+    # The longest record is a task's memory divided by this. The buffers take 19 times that size, which is less than a
+    # third of the 1/16 of memory that a PairStore leaves free. Spills are therefore the same with and without
+    # translation.
     RECORD_SHARE = 1024
     RECORD_BYTES_MIN = 4 << 10
     RECORD_BYTES_MAX = 256 << 10
     POOL_BYTES = 4 << 10
-    SPARSE_SLOTS = 4096  # a small set gets up to so many slots, so that a search mostly ends at the first
+    SPARSE_SLOTS = 4096  # small sets are oversized up to this, so most lookups need one probe
     DEPTH_MAX = 16
     PLANE = 0x10000
     CAPITAL_SIGMA = 0x3A3
 
-# What the running Python says about characters. It is the same for all machines, and is found out on demand.
+# Character properties according to the running Python, computed on demand and shared by all machines.
 cdef Pages lower_cache = None
 cdef bytes space_bitmap = None
 
@@ -29,9 +30,10 @@ cdef class Machine:
     """A program that is ready to run; :class:`mrcore.kernels.python.mapper_feed.MapperFeed` runs it.
 
     Args:
-        instructions: each is one of :data:`OPERATIONS` and four operands.
-        initial_values: of the registers: None, numbers, text, tuples of these, and frozensets without tuples.
-        memory: the budget of the task in bytes, from which ``record_bytes_max`` follows.
+        instructions: tuples of a name from :data:`OPERATIONS` and four operands.
+        initial_values: the initial register values: None, numbers, text, tuples of these, and frozensets without
+            tuples.
+        memory: the task's memory budget in bytes, which determines ``record_bytes_max``.
 
     Raises:
         ValueError, OverflowError: the program is not valid.
@@ -50,7 +52,7 @@ cdef class Machine:
         self.state.lower = lower_case_of
         self.state.lower_cache = <uint32_t *>lower_cache.address
 
-        # The longest record may be copied a few times, and have a field in 2 bytes and a pair in 4.
+        # Allow for a few copies of the longest record, one field per 2 of its bytes, and one pair per 4.
         self.record_bytes_max = min(max(memory // RECORD_SHARE, <size_t>RECORD_BYTES_MIN), <size_t>RECORD_BYTES_MAX)
         cdef size_t text_bytes = 4 * self.record_bytes_max
         cdef size_t item_count = self.record_bytes_max // 2
@@ -64,19 +66,21 @@ cdef class Machine:
         self.state.pairs_end = self.state.pairs + pair_count
 
     cdef void *allocate(self, size_t size) except NULL:
-        """Returns memory that is not initialized. Each block is an allocation, so that sanitizers see its bounds."""
+        """Returns uninitialized memory. Each call is a separate allocation, so that sanitizers can check its bounds."""
         cdef bytes block = PyBytes_FromStringAndSize(NULL, size)
         self.blocks.append(block)
         return <char *>block
 
     cdef uint8_t *allocate_text(self, size_t size) except NULL:
+        """Returns an uninitialized buffer with ``MR_MAPPER_PADDING`` readable bytes on both sides."""
         return <uint8_t *>self.allocate(size + 2 * MR_MAPPER_PADDING) + MR_MAPPER_PADDING
 
     cdef int load_code(self, list instructions, size_t register_count) except -1:
+        """Converts the instructions to C structs and validates them. Raises ValueError for an invalid program."""
         cdef size_t count = len(instructions)
         cdef size_t index
         if not count:
-            raise ValueError("a program without instructions")
+            raise ValueError("cannot load a program without instructions")
         code = <mr_mapper_instruction *>self.allocate(count * sizeof(mr_mapper_instruction))
         for index in range(count):
             operation, target, a, b, c = instructions[index]
@@ -89,6 +93,7 @@ cdef class Machine:
         return 0
 
     cdef mr_mapper_value *load_all(self, tuple constants, int depth) except NULL:
+        """Returns a new array with the constants converted to machine values."""
         cdef Py_ssize_t index
         values = <mr_mapper_value *>self.allocate(len(constants) * sizeof(mr_mapper_value))
         for index in range(len(constants)):
@@ -96,6 +101,7 @@ cdef class Machine:
         return values
 
     cdef int load(self, object constant, mr_mapper_value *value, int depth) except -1:
+        """Converts a Python constant, nested ``depth`` levels deep, to the machine value ``value``."""
         memset(value, 0, sizeof(mr_mapper_value))
         if constant is None:
             value.type = MR_MAPPER_NONE
@@ -122,8 +128,8 @@ cdef class Machine:
         return 0
 
     cdef int load_text(self, bytes text, mr_mapper_value *value) except -1:
-        """Copies text into the pool, where neighbours serve as its padding."""
-        value.size = <object>len(text)  # which checks its range
+        """Copies text into the constant pool, and points ``value`` at it. Adjacent strings serve as its padding."""
+        value.size = <object>len(text)  # converting from an object checks for overflow
         if value.size >= self.pool_bytes:
             self.pool_bytes = max(<size_t>value.size, <size_t>POOL_BYTES)
             self.pool = self.allocate_text(self.pool_bytes)
@@ -133,6 +139,7 @@ cdef class Machine:
         return 0
 
     cdef int load_set(self, frozenset members, mr_mapper_value *value) except -1:
+        """Builds a hash table of the members, and stores it in ``value`` as a set constant."""
         cdef mr_mapper_value loaded
         cdef object slots_min = max(2 * len(members), min(16 * len(members), SPARSE_SLOTS - 1))
         value.type = MR_MAPPER_SET
@@ -157,7 +164,11 @@ cdef bytes find_spaces():
 
 
 cdef uint32_t lower_case_of(uint32_t point) noexcept:
-    """See ``mr_mapper_lower_fn``."""
+    """Returns the lower case of a code point, as the machine's ``mr_mapper_lower_fn`` callback.
+
+    Returns ``MR_MAPPER_UNUSUAL_CASE`` if the lower case depends on context, or is not one character of the same UTF-8
+    size.
+    """
     try:
         letter = chr(point)
         lowered = letter.lower()
@@ -165,5 +176,5 @@ cdef uint32_t lower_case_of(uint32_t point) noexcept:
         if point != CAPITAL_SIGMA and len(lowered) == 1 and len(lowered.encode()) == len(letter.encode()):
             return ord(lowered)
     except (ValueError, MemoryError):
-        pass  # the record falls back
+        pass  # the record falls back to Python
     return MR_MAPPER_UNUSUAL_CASE

@@ -1,8 +1,8 @@
-"""Runs the records of text on the mapper machine, and those that it leaves through the chain of Python functions.
+"""Runs text records on the native mapper machine, falling back to the Python functions for those it declines.
 
-Records wait in a queue, and are then copied to the machine and checked for UTF-8 together. The writer gets the same
-pairs in the same order as it would from the chain alone. So it samples, spills and calls combiners at the same pairs,
-which decides counters and the rounding of floats.
+Records are queued, then copied to the machine and validated as UTF-8 together. The writer receives the same pairs in
+the same order as it would from the Python chain alone. It therefore samples, spills and calls combiners at the same
+points, which keeps counters and float rounding unchanged.
 """
 cimport cython
 from cpython.exc cimport PyErr_CheckSignals
@@ -32,10 +32,10 @@ cdef extern from "base/mr_lower.h":
 cdef enum:
     QUEUE_RECORDS = 256
     QUEUE_BYTES = 4 << 10  # stays in the L1 cache; a longer record is queued alone
-    # If more than half of the records of a trial fall back, the machine pauses. It is tried again, because a task may
-    # come to a file in another language. The pause doubles while the trials fail.
+    # If more than half the records of a trial fall back, the machine is paused. It is tried again later, because the
+    # task may reach a file in another language. The pause doubles with each consecutive failed trial.
     TRIAL_RECORDS = 1024
-    TRIAL_BYTES = 256 << 10  # which end a trial of long records earlier
+    TRIAL_BYTES = 256 << 10  # a trial also ends after this many bytes
     PAUSE_TRIALS_MIN = 8
     PAUSE_TRIALS_MAX = 256
 
@@ -44,29 +44,30 @@ cdef uint8_t FLOAT = TAG_FLOAT
 
 @cython.final
 cdef class MapperFeed(RecordFeed):
-    """A :class:`RecordFeed` with a machine whose program does what the chain does.
+    """A :class:`RecordFeed` that runs a native translation of the chain's functions where it can.
 
     Args:
         chain: must end in a :class:`PairWriter` or a :class:`FloatAdder`.
         encoding: None or UTF-8.
-        is_current: says before each feed whether the program's constants are still those of the functions.
+        is_current: called before each feed; returns whether the program's constants still match the functions.
 
-    ``translated`` counts the ``records`` that did not fall back.
+    Attributes:
+        translated: the number of records that did not fall back to Python.
     """
 
     cdef Machine machine
     cdef object is_current
     cdef PairWriter writer
     cdef FloatAdder adder
-    cdef KeyCodec decoder  # if the writer needs keys as objects, for a partitioner or a descending order
+    cdef KeyCodec decoder  # set if the writer needs keys as objects, for a partitioner or a descending order
     cdef mr_mapper_record[QUEUE_RECORDS] queue
     cdef size_t queued
     cdef const uint8_t *queue_text  # the first queued record, and
-    cdef size_t queue_at            # its offset in the data that is being fed
+    cdef size_t queue_offset            # its offset in the data that is being fed
     cdef bint is_outdated
     cdef int64_t paused_until, trial_start, trial_fallbacks  # in records
     cdef size_t trial_bytes
-    cdef int64_t next_pause  # as a multiple of the trial
+    cdef int64_t next_pause  # in multiples of the trial's length
     cdef readonly int64_t translated
 
     def __init__(self, Chain chain not None, str tokenizer="lines", bint lower=False, str encoding=None, *,
@@ -82,6 +83,7 @@ cdef class MapperFeed(RecordFeed):
         self.writer = chain.sink if self.adder is None else self.adder.writer
         if self.writer.place is not None or self.writer.keys.descending is not None:
             self.decoder = KeyCodec()
+        # Restrict the machine to the value types that the writer accepts.
         machine.state.record_type = MR_MAPPER_STR if self.is_utf8 else MR_MAPPER_BYTES
         machine.state.value_types = MR_MAPPER_SCALAR | MR_MAPPER_TUPLE
         if self.writer.ones:
@@ -92,30 +94,32 @@ cdef class MapperFeed(RecordFeed):
             machine.state.value_types &= ~MR_MAPPER_NONE
 
     def feed(self, const uint8_t[::1] data, size_t start, size_t stop, bint final):
-        """See :meth:`RecordFeed.feed`."""
+        """Processes the records in ``data`` like :meth:`RecordFeed.feed`, and empties the queue before returning."""
         self.is_outdated = not self.is_current()
         self.queued = 0
-        fed = RecordFeed.feed(self, data, start, stop, final)
+        result = RecordFeed.feed(self, data, start, stop, final)
         self.run_queue()
         self.cell[0] = NO_RECORD
-        return fed
+        return result
 
     cdef int run(self, const uint8_t *text, size_t size, size_t at) except -1:
-        if self.queued and (self.queued == QUEUE_RECORDS or at + size - self.queue_at > QUEUE_BYTES):
+        """Queues the record at offset ``at``, or runs it in Python if it is too long or the machine is disabled."""
+        if self.queued and (self.queued == QUEUE_RECORDS or at + size - self.queue_offset > QUEUE_BYTES):
             self.run_queue()
         if not self.queued:
             if size > self.machine.record_bytes_max or self.records < self.paused_until or self.is_outdated:
                 return RecordFeed.run(self, text, size, at)
             self.queue_text = text
-            self.queue_at = at
+            self.queue_offset = at
         cdef mr_mapper_record *record = &self.queue[self.queued]
-        record.start = at - self.queue_at
+        record.start = at - self.queue_offset
         record.size = size
         record.is_declined = self.skip is not None and self.base + at in self.skip
         self.queued += 1
         return 0
 
     cdef int run_queue(self) except -1:
+        """Runs the queued records on the machine in order, falling back to Python for each that it declines."""
         cdef size_t next = 0
         cdef size_t first
         cdef mr_mapper_stop stop
@@ -133,19 +137,20 @@ cdef class MapperFeed(RecordFeed):
             if stop != MR_MAPPER_PAUSED:
                 record = &self.queue[next]
                 next += 1
-                RecordFeed.run(self, self.queue_text + record.start, record.size, self.queue_at + record.start)
+                RecordFeed.run(self, self.queue_text + record.start, record.size, self.queue_offset + record.start)
+                # A first key goes through Python only to set the key type, so it does not count as a fallback.
                 if stop == MR_MAPPER_FIRST_KEY:
                     self.translated += 1
                 else:
                     self.trial_fallbacks += 1
-        self.locate(&self.queue[self.queued - 1])
+        self.set_current_record(&self.queue[self.queued - 1])
         self.queued = 0
         if self.records - self.trial_start >= TRIAL_RECORDS or self.trial_bytes >= TRIAL_BYTES:
             self.end_trial()
         return PyErr_CheckSignals()
 
     cdef int copy_queue(self) except -1:
-        """Copies the queued records to the machine, and declines those that CPython could not decode."""
+        """Copies the queued records to the machine, and marks those with invalid UTF-8 for the Python fallback."""
         cdef uint8_t *text = self.machine.input
         cdef size_t size = self.queue[self.queued - 1].start + self.queue[self.queued - 1].size
         cdef const void *vector = dispatch().vector
@@ -159,6 +164,7 @@ cdef class MapperFeed(RecordFeed):
         return 0
 
     cdef void end_trial(self) noexcept:
+        """Pauses the machine if most records of the trial fell back to Python, and starts a new trial."""
         cdef int64_t trial_records = self.records - self.trial_start
         if 2 * self.trial_fallbacks > trial_records:
             self.paused_until = self.records + self.next_pause * trial_records
@@ -169,14 +175,14 @@ cdef class MapperFeed(RecordFeed):
         self.trial_fallbacks = 0
         self.trial_bytes = 0
 
-    cdef inline int locate(self, const mr_mapper_record *record) except -1:
-        """Makes a record the current one, which an error would name."""
-        self.offset = self.base + self.queue_at + record.start
+    cdef inline int set_current_record(self, const mr_mapper_record *record) except -1:
+        """Stores the record's input offset, so that an error can name the record."""
+        self.offset = self.base + self.queue_offset + record.start
         self.cell[0] = self.offset
         return 0
 
     cdef int write_pairs(self, const mr_mapper_record *record) except -1:
-        """Gives the writer the pairs of the machine's last run, which began at this record."""
+        """Passes the pairs of the machine's last run, which started at ``record``, to the writer."""
         cdef const mr_mapper_pair *pairs = self.machine.state.pairs
         cdef const mr_mapper_pair *end = self.machine.state.next_pair
         cdef const mr_mapper_pair *pair = pairs
@@ -187,9 +193,10 @@ cdef class MapperFeed(RecordFeed):
                 pair = fill_batch(writer, pair, end)
             if pair == end:
                 return 0
+            # This pair takes the slow path, which may fail, so find the record that produced it.
             while pairs + record.pairs_end <= pair:
                 record += 1
-            self.locate(record)
+            self.set_current_record(record)
             if self.decoder is not None:
                 self.write_objects(pair)
             elif not pair.value_size:
@@ -202,17 +209,21 @@ cdef class MapperFeed(RecordFeed):
             pair += 1
 
     cdef int write_objects(self, const mr_mapper_pair *pair) except -1:
-        cdef const uint8_t *at = pair.value
+        """Decodes a pair to Python objects, and passes it to the chain's sink."""
+        cdef const uint8_t *cursor = pair.value
         self.decoder.set_kinds(self.writer.keys.kinds)
         key = self.decoder.decode(pair.key, pair.key_size)
-        value = self.writer.values.decode(&at, at + pair.value_size) if pair.value_size else pair.integer
+        value = self.writer.values.decode(&cursor, cursor + pair.value_size) if pair.value_size else pair.integer
         return self.chain.sink.take((key, value))
 
 
 cdef inline const mr_mapper_pair *fill_batch(
     PairWriter writer, const mr_mapper_pair *first, const mr_mapper_pair *end
 ) noexcept:
-    """Does :meth:`PairWriter.take_int` as long as that only adds to its batch. Returns the first pair that is left."""
+    """Adds int pairs directly to the writer's batch, as a fast path of :meth:`PairWriter.take_int`.
+
+    Returns the first pair that needs the slow path, or ``end``.
+    """
     cdef const mr_mapper_pair *pair = first
     cdef bint is_full = writer.is_full
     cdef bint takes_any = not writer.counts_ones
