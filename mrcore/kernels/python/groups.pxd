@@ -9,14 +9,14 @@ from mrcore.kernels.python.codec cimport ValueCodec
 @cython.final
 cdef class Groups:
     cdef object blocks, view
-    cdef const uint8_t *at
-    cdef const uint8_t *end
-    cdef const uint8_t *value
-    cdef const uint8_t *last
+    cdef const uint8_t *at  # the next record in the current block
+    cdef const uint8_t *end  # the end of that block
+    cdef const uint8_t *value  # the next value in the current record
+    cdef const uint8_t *last  # the end of that record's values
     cdef const uint8_t *next_key
     cdef size_t next_size
     cdef Scratch key
-    cdef bint ahead, over
+    cdef bint ahead, over  # the current record belongs to the next group; the input has ended
     cdef bint busy  # a value is being decoded, so its bytes must stay valid
     cdef readonly int64_t records, count
     cdef int64_t turn  # counts the calls of next_group(), to detect reads of an earlier group's values

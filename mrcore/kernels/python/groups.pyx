@@ -28,8 +28,8 @@ BUSY = "the values of a group were read while one of them was being loaded, by i
 NO_VALUE = object()
 
 cdef enum:
-    COPY_OVERHEAD = 64    # that a copy of records takes in addition to them
-    MEMBERS_MAX = 1000  # of an element, among which the values of a group are looked for
+    COPY_OVERHEAD = 64  # bytes charged per copy of records, in addition to its data
+    MEMBERS_MAX = 1000  # limit on the objects that contains() searches in one element
 
 
 class ValuesReadError(RuntimeError):

@@ -179,8 +179,10 @@ cdef object get_decimal(const uint8_t **cursor, const uint8_t *end):
     """Reads a Decimal, without trailing fractional zeros. Raises ArithmeticError or ValueError for invalid bytes."""
     cdef uint64_t sign = get_number(cursor, end, 1), power
     cdef uint8_t mask = 0xFF if sign == NEGATIVE else 0, digit
+    if sign == ZERO:
+        return Decimal("0")
     if sign not in (NEGATIVE, POSITIVE):
-        return Decimal("0" if sign == ZERO else "inf" if sign == INFINITY else "-inf")
+        return Decimal("inf" if sign == INFINITY else "-inf")
     power = get_number(cursor, end, 8) ^ (~<uint64_t>0 if mask else 0)
     digits = []
     while True:

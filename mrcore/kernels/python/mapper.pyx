@@ -14,9 +14,9 @@ cdef enum:
     RECORD_SHARE = 1024
     RECORD_BYTES_MIN = 4 << 10
     RECORD_BYTES_MAX = 256 << 10
-    POOL_BYTES = 4 << 10
+    POOL_BYTES = 4 << 10  # minimum size of an allocation for string constants
     SPARSE_SLOTS = 4096  # small sets are oversized up to this, so most lookups need one probe
-    DEPTH_MAX = 16
+    DEPTH_MAX = 16  # maximum nesting of tuple constants
     PLANE = 0x10000
     CAPITAL_SIGMA = 0x3A3
 

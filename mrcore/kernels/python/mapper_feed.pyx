@@ -62,8 +62,8 @@ cdef class MapperFeed(RecordFeed):
     cdef KeyCodec decoder  # set if the writer needs keys as objects, for a partitioner or a descending order
     cdef mr_mapper_record[QUEUE_RECORDS] queue
     cdef size_t queued
-    cdef const uint8_t *queue_text  # the first queued record, and
-    cdef size_t queue_offset            # its offset in the data that is being fed
+    cdef const uint8_t *queue_text  # the first queued record
+    cdef size_t queue_offset  # its offset in the data being fed
     cdef bint is_outdated
     cdef int64_t paused_until, trial_start, trial_fallbacks  # in records
     cdef size_t trial_bytes
