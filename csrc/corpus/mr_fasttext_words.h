@@ -1,4 +1,4 @@
-/* What the loader of fastText models and their predictor share: how words, buckets and rows are found. */
+/* Lookups of words, buckets and matrix rows, shared by the fastText loader and predictor. */
 #ifndef MR_FASTTEXT_WORDS_H
 #define MR_FASTTEXT_WORDS_H
 
@@ -13,19 +13,19 @@
 enum { LOSS_HIERARCHICAL = 1, LOSS_NEGATIVE_SAMPLING = 2, LOSS_SOFTMAX = 3, LOSS_ONE_VS_ALL = 4 };
 enum { WORD_NGRAM_MAX = 16, KEY_WORDS = MR_FASTTEXT_SLACK / 8 };
 
-/* An entry of the cache: what one word adds to a text. */
+/* A cache entry: one word's contribution to an embedding, which is the sum of `rows` matrix rows. */
 typedef struct {
-    uint64_t key[KEY_WORDS]; /* the word, and NULs behind it */
+    uint64_t key[KEY_WORDS]; /* the word, padded with NULs */
     uint64_t rows;
     uint32_t hash;
-    uint32_t is_label; /* so it is no word of the text */
+    uint32_t is_label; /* labels in the text are ignored */
     float sum[];
 } word_sum;
 
-static inline int32_t int32_at(const uint8_t *at)
+static inline int32_t int32_at(const uint8_t *bytes)
 {
     int32_t number;
-    memcpy(&number, at, 4);
+    memcpy(&number, bytes, 4);
     return number;
 }
 
@@ -36,7 +36,7 @@ static inline float float_at(const uint8_t *values, size_t index)
     return value;
 }
 
-/* fastText's hash is FNV-1a, except that it extends the sign of each byte. */
+/* fastText's hash is FNV-1a, except that it sign-extends each byte. */
 #define HASH_START 2166136261u
 
 static inline uint32_t hash_step(uint32_t hash, uint8_t byte)
@@ -52,25 +52,26 @@ static inline uint32_t hash_of(const uint8_t *text, size_t size)
     return hash;
 }
 
-/* Returns the slot of a word without NUL, or the empty one where it belongs. */
+/* Returns the dictionary slot that holds a word, or the empty slot where it would be inserted. The word must not
+ * contain NUL. */
 static inline mr_fasttext_slot *find_slot(const mr_fasttext *model, const uint8_t *word, size_t size, uint32_t hash)
 {
-    for (uint32_t at = hash ^ hash >> 15;; at++) {
-        mr_fasttext_slot *slot = &model->slots[at & model->slot_mask];
+    for (uint32_t index = hash ^ hash >> 15;; index++) {
+        mr_fasttext_slot *slot = &model->slots[index & model->slot_mask];
         if (!slot->entry)
             return slot;
         if (slot->hash == hash) {
-            const char *known = (const char *)model->dictionary + model->entry_offsets[slot->entry - 1];
-            if (!strncmp(known, (const char *)word, size) && !known[size])
+            const char *stored_word = (const char *)model->dictionary + model->entry_offsets[slot->entry - 1];
+            if (!strncmp(stored_word, (const char *)word, size) && !stored_word[size])
                 return slot;
         }
     }
 }
 
-/* Returns how many buckets before this one have a row. */
+/* Returns how many buckets before `bucket` survived pruning. */
 static inline uint32_t rank_of(const mr_fasttext *model, uint32_t bucket)
 {
-    /* The baseline instruction set has no population count, and a call to the library's costs more than this. */
+    /* An inline popcount: the baseline instruction set has none, and the library call is slower. */
     uint64_t bits = model->kept_bits[bucket / 64] & (((uint64_t)1 << bucket % 64) - 1);
     bits -= bits >> 1 & 0x5555555555555555u;
     bits = (bits & 0x3333333333333333u) + (bits >> 2 & 0x3333333333333333u);
@@ -78,6 +79,8 @@ static inline uint32_t rank_of(const mr_fasttext *model, uint32_t bucket)
     return model->kept_before[bucket / 64] + (uint32_t)(bits * 0x0101010101010101u >> 56);
 }
 
+/* Decodes one row of a product-quantized matrix and adds it to `sum`. Each part of the row is one of 256 centroids,
+ * scaled by the row's norm. */
 static inline void add_quantized_row(const mr_fasttext_matrix *matrix, int32_t dim, int64_t row, float *sum)
 {
     const float norm = matrix->norms ? float_at(matrix->norms, matrix->norm_codes[row]) : 1;

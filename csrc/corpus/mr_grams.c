@@ -12,12 +12,12 @@ void mr_grams_init(mr_grams *grams, unsigned n)
 
 int mr_grams_needs_weights(const uint8_t *text, size_t size)
 {
-    /* Characters of one or two bytes are in scripts with spaces. So are those that begin with 0xE2, among which are the
-     * quotes and dashes of English. There is no early exit, so that the loop is vectorized. */
-    uint8_t has_other = 0;
+    /* One- and two-byte characters belong to scripts with spaces, as do characters with the lead byte 0xE2, which
+     * include English quotes and dashes. The loop has no early exit, so that it vectorizes. */
+    uint8_t may_be_unspaced = 0;
     for (size_t i = 0; i < size; i++)
-        has_other |= (text[i] >= 0xE0) & (text[i] != 0xE2);
-    return has_other;
+        may_be_unspaced |= (text[i] >= 0xE0) & (text[i] != 0xE2);
+    return may_be_unspaced;
 }
 
 void mr_grams_append(mr_gram_total *last, const mr_words *words)
@@ -28,7 +28,8 @@ void mr_grams_append(mr_gram_total *last, const mr_words *words)
     for (size_t i = 0; i < words->count; i++, prefix++) {
         const uint8_t *word = words->folded + words->edges[2 * i];
         size_t size = (size_t)(words->edges[2 * i + 1] - words->edges[2 * i]);
-        /* A very long word may have lost its beginning to the piece before. Its size shows that it is no syllable. */
+        /* The start of a very long word may have been dropped with the previous piece, so do not decode it. Such a word
+         * is too long to be a syllable anyway. */
         int is_spaced = *word < 0xE0 || size > 64;
         weight += is_spaced ? MR_WEIGHT_WORD : mr_scripts_weight(mr_utf8_next(&word));
         hash = (hash - prefix[-1]) * MR_SHINGLES_BASE + *prefix;
@@ -36,22 +37,26 @@ void mr_grams_append(mr_gram_total *last, const mr_words *words)
     }
 }
 
-/* Moves `start` back until the run up to `end` weighs as much as so many English words. */
-static inline size_t extend_back(const mr_gram_total *totals, size_t start, size_t end, unsigned words)
+/* Moves `start` back until the words [start, end) weigh at least `english_words` English words. Returns the new start,
+ * or MR_GRAM_NONE if the text is too short. */
+static inline size_t extend_back(const mr_gram_total *totals, size_t start, size_t end, unsigned english_words)
 {
-    while (totals[end].weight - totals[start].weight < words * MR_WEIGHT_WORD)
+    while (totals[end].weight - totals[start].weight < english_words * MR_WEIGHT_WORD)
         if (!start--)
             return MR_GRAM_NONE;
     return start;
 }
 
-static inline unsigned tail_words(const mr_grams *grams, unsigned most)
+/* Returns the weight, in English words, of the n-gram suffix in the Bloom filter: `limit`, but at most n. */
+static inline unsigned tail_words(const mr_grams *grams, unsigned limit)
 {
-    return grams->n < most ? grams->n : most;
+    return grams->n < limit ? grams->n : limit;
 }
 
-/* Returns the start of a tail, given the start that it has if one of its words is of a script without spaces. */
-static inline size_t settle_tail(const mr_grams *grams, const mr_gram_total *totals, size_t start, size_t end)
+/* Returns the start of the n-gram suffix (tail) that the Bloom filter holds. [start, end) is the shorter tail used for
+ * scripts without spaces; it is extended if it has no word of such a script. Returns MR_GRAM_NONE if the text is too
+ * short for that. */
+static inline size_t extend_spaced_tail(const mr_grams *grams, const mr_gram_total *totals, size_t start, size_t end)
 {
     int is_spaced = totals[end].weight - totals[start].weight == (end - start) * MR_WEIGHT_WORD;
     return is_spaced ? extend_back(totals, start, end, tail_words(grams, MR_TAIL_SPACED)) : start;
@@ -65,9 +70,10 @@ size_t mr_grams_start(const mr_grams *grams, const mr_gram_total *totals, size_t
 size_t mr_grams_tail_start(const mr_grams *grams, const mr_gram_total *totals, size_t end)
 {
     size_t start = extend_back(totals, end, end, tail_words(grams, MR_TAIL_UNSPACED));
-    return start == MR_GRAM_NONE ? start : settle_tail(grams, totals, start, end);
+    return start == MR_GRAM_NONE ? start : extend_spaced_tail(grams, totals, start, end);
 }
 
+/* Slides the window of running totals: keeps the last MR_GRAM_MAX words, and appends the words of the current piece. */
 static void move_window(mr_gram_window *window, const mr_words *words)
 {
     if (!words->before) {
@@ -88,15 +94,16 @@ size_t mr_grams_probe(const mr_grams *grams, mr_gram_window *window, const mr_wo
 {
     move_window(window, words);
     const mr_gram_total *totals = window->totals;
-    const uint64_t least = tail_words(grams, MR_TAIL_UNSPACED) * MR_WEIGHT_WORD;
+    const uint64_t min_weight = tail_words(grams, MR_TAIL_UNSPACED) * MR_WEIGHT_WORD;
     size_t start = 0;
     size_t hits = 0;
+    /* Two pointers: for each `end`, advance `start` to the shortest range that weighs at least min_weight. */
     for (size_t end = window->count - words->count + 1; end <= window->count; end++) {
-        if (totals[end].weight - totals[start].weight < least)
+        if (totals[end].weight - totals[start].weight < min_weight)
             continue;
-        while (totals[end].weight - totals[start + 1].weight >= least)
+        while (totals[end].weight - totals[start + 1].weight >= min_weight)
             start++;
-        size_t tail_start = settle_tail(grams, totals, start, end);
+        size_t tail_start = extend_spaced_tail(grams, totals, start, end);
         if (tail_start == MR_GRAM_NONE)
             continue;
         uint64_t hash = mr_grams_hash(grams, totals, tail_start, end);

@@ -3,7 +3,7 @@
 #include "corpus/mr_quality_characters.h"
 #include "corpus/mr_quality_repeats.h"
 
-#define SHORT_LINE 30 /* characters */
+#define SHORT_LINE 30 /* a line of up to this many characters counts as short */
 #define LITERAL(string) string, sizeof string - 1
 
 enum { LOREM_IPSUM = 1, JAVASCRIPT = 2, POLICY = 4 };
@@ -18,7 +18,7 @@ static const struct {
 
 #define PHRASES (sizeof phrases / sizeof *phrases)
 
-/* Returns the kind of the phrase that the text begins with, or 0. */
+/* Returns the kind of the listed phrase that starts the text, ignoring ASCII case, or 0 if there is none. */
 static unsigned phrase_at(const uint8_t *text, size_t size)
 {
     for (size_t p = 0; p < PHRASES; p++)
@@ -28,40 +28,42 @@ static unsigned phrase_at(const uint8_t *text, size_t size)
     return 0;
 }
 
-/* Returns the kinds of the phrases in a line. Three bytes of each phrase select the places to compare. */
+/* Returns the OR of the kinds of all listed phrases in a line. Candidates are found 16 positions at a time by comparing
+ * bytes 0, 4 and 9 of each phrase. */
 static unsigned phrases_in(const uint8_t *line, size_t size)
 {
     unsigned kinds = 0;
-    for (size_t at = 0; at + 9 < size; at += 16) {
-        mr_quality_bytes a = mr_quality_load(line + at) | 0x20, b = mr_quality_load(line + at + 4) | 0x20;
-        mr_quality_bytes c = mr_quality_load(line + at + 9) | 0x20, found = {0};
+    for (size_t offset = 0; offset + 9 < size; offset += 16) {
+        mr_quality_bytes a = mr_quality_load(line + offset) | 0x20, b = mr_quality_load(line + offset + 4) | 0x20;
+        mr_quality_bytes c = mr_quality_load(line + offset + 9) | 0x20, candidates = {0};
         uint64_t halves[2];
         for (size_t p = 0; p < PHRASES; p++)
-            found |= (a == phrases[p].text[0]) & (b == phrases[p].text[4]) & (c == phrases[p].text[9]);
-        memcpy(halves, &found, sizeof halves);
-        for (size_t i = 0; (halves[0] | halves[1]) && i < 16 && at + i < size; i++)
-            kinds |= found[i] ? phrase_at(line + at + i, size - at - i) : 0;
+            candidates |= (a == phrases[p].text[0]) & (b == phrases[p].text[4]) & (c == phrases[p].text[9]);
+        memcpy(halves, &candidates, sizeof halves);
+        for (size_t i = 0; (halves[0] | halves[1]) && i < 16 && offset + i < size; i++)
+            kinds |= candidates[i] ? phrase_at(line + offset + i, size - offset - i) : 0;
     }
     return kinds;
 }
 
-/* Returns the size of the suffix if the line ends with it, or 0. */
-static inline uint32_t suffix(const uint8_t *line, uint32_t size, const char *end, uint32_t end_size)
+/* Returns `end_size` if the line ends with the string `end`, and otherwise 0. */
+static inline uint32_t match_suffix(const uint8_t *line, uint32_t size, const char *end, uint32_t end_size)
 {
     return size >= end_size && !memcmp(line + size - end_size, end, end_size) ? end_size : 0;
 }
 
 /* Returns the size of a line without the citation marks at its end, such as [12]. */
-static uint32_t without_citations(const uint8_t *line, uint32_t size)
+static uint32_t size_without_citations(const uint8_t *line, uint32_t size)
 {
     while (size && line[size - 1] == ']') {
-        uint32_t at = size - 1;
-        while (at && line[at - 1] >= '0' && line[at - 1] <= '9')
-            at--;
-        at -= suffix(line, size - 1, LITERAL("edit")) + suffix(line, size - 1, LITERAL("citation needed"));
-        if (!at || line[at - 1] != '[')
+        uint32_t mark_start = size - 1;
+        while (mark_start && line[mark_start - 1] >= '0' && line[mark_start - 1] <= '9')
+            mark_start--;
+        mark_start -=
+            match_suffix(line, size - 1, LITERAL("edit")) + match_suffix(line, size - 1, LITERAL("citation needed"));
+        if (!mark_start || line[mark_start - 1] != '[')
             break;
-        size = at - 1;
+        size = mark_start - 1;
     }
     return size;
 }
@@ -71,56 +73,62 @@ static inline int is_quote(uint32_t point)
     return point == '"' || point == '\'';
 }
 
-/* Returns the last character of [from, *to), or 0, and takes it off. */
-static inline uint32_t pop(const mr_quality_text *text, uint32_t from, uint32_t *to)
+/* Returns the last character of the range [from, *to) and moves *to before it. Returns 0 if the range is empty. */
+static inline uint32_t pop_character(const mr_quality_text *text, uint32_t from, uint32_t *to)
 {
     *to = mr_quality_last(text, MR_BYTE_CHARACTER, from, *to);
     return *to > from ? mr_quality_decode(text->bytes + --*to) : 0;
 }
 
+/* Returns whether the word [from, to) ends a sentence. Trailing citations, quotes and parentheses are ignored. An
+ * initial or an ellipsis does not end a sentence. */
 static int ends_sentence(const mr_quality_text *text, uint32_t from, uint32_t to)
 {
     uint32_t point;
-    to = from + without_citations(text->bytes + from, to - from);
+    to = from + size_without_citations(text->bytes + from, to - from);
     do
-        point = pop(text, from, &to);
+        point = pop_character(text, from, &to);
     while (is_quote(point) || point == ')' || point == 0x2019 || point == 0x201D);
     if (point != '.')
         return mr_quality_is_terminal(point);
-    point = pop(text, from, &to);
-    if (mr_quality_is_letter(point)) /* not after an initial, as in "J." and "e.g." */
+    point = pop_character(text, from, &to);
+    if (mr_quality_is_letter(point)) /* a dot after a single letter, as in "J." and "e.g.", does not count */
         return to > from && text->bytes[to - 1] != '.';
     return point != '.';
 }
 
-static uint32_t count_sentences(const mr_quality_text *text, uint32_t from, uint32_t to, double enough)
+/* Returns the number of sentences in the line [from, to), which is at least 1. Stops counting at `limit`. */
+static uint32_t count_sentences(const mr_quality_text *text, uint32_t from, uint32_t to, double limit)
 {
     uint32_t count = 1, next;
-    for (; count < enough && (next = mr_quality_first(text, MR_BYTE_CHUNK, from + 1, to)) < to; from = next)
+    for (; count < limit && (next = mr_quality_first(text, MR_BYTE_CHUNK, from + 1, to)) < to; from = next)
         count += (uint32_t)ends_sentence(text, from, mr_quality_last(text, MR_BYTE_IN_WORD, from, next));
     return count;
 }
 
-static int has_long_word(const mr_quality_text *text, uint32_t from, uint32_t to, uint32_t most)
+/* Returns whether [from, to) contains a whitespace-delimited word of more than `max_characters` characters. */
+static int has_long_word(const mr_quality_text *text, uint32_t from, uint32_t to, uint32_t max_characters)
 {
-    for (uint32_t next; to - from > most; from = next) {
+    for (uint32_t next; to - from > max_characters; from = next) {
         next = mr_quality_first(text, MR_BYTE_CHUNK, from + 1, to);
-        if (next - from > most && mr_quality_count(text, MR_BYTE_VISIBLE, from, next) > most)
+        if (next - from > max_characters && mr_quality_count(text, MR_BYTE_VISIBLE, from, next) > max_characters)
             return 1;
     }
     return 0;
 }
 
+/* Returns whether a line ends with . ! ? or a quote, but not with "...". Trailing citations are ignored. */
 static int has_closing_punctuation(const uint8_t *line, uint32_t size)
 {
-    size = without_citations(line, size);
+    size = size_without_citations(line, size);
     return size && (mr_quality_is_terminal(line[size - 1]) || is_quote(line[size - 1])) &&
-           !suffix(line, size, LITERAL("..."));
+           !match_suffix(line, size, LITERAL("..."));
 }
 
-/* Judges a stripped line. As in C4, a line counts against its document only if no earlier rule has removed it. */
-static int keeps(const mr_quality_text *text, const mr_quality_line_rules *rules, uint32_t from, uint32_t to,
-                 double *statistics)
+/* Returns whether the trimmed line [from, to) passes the line rules. Also counts lines with "lorem ipsum" or "{", but,
+ * as in C4, only if no earlier rule removed the line. */
+static int should_keep_line(const mr_quality_text *text, const mr_quality_line_rules *rules, uint32_t from, uint32_t to,
+                            double *statistics)
 {
     const uint8_t *line = text->bytes + from;
     if ((rules->punctuation && !has_closing_punctuation(line, to - from)) ||
@@ -135,18 +143,20 @@ static int keeps(const mr_quality_text *text, const mr_quality_line_rules *rules
     return !(rules->policy && kinds & POLICY);
 }
 
-uint32_t mr_quality_filter_lines(const mr_quality_text *text, const mr_quality_line_rules *rules,
-                                 double enough_sentences, uint8_t *out, double *statistics)
+uint32_t mr_quality_filter_lines(const mr_quality_text *text, const mr_quality_line_rules *rules, double sentence_limit,
+                                 uint8_t *out, double *statistics)
 {
     mr_quality_set seen = mr_quality_empty_set(text->work, text->lines);
-    uint32_t size = 0, lines = 0, sentences = 0, punctuated = 0, brief = 0, characters = 0, repeated = 0, words = 0;
+    uint32_t size = 0, lines = 0, sentences = 0, punctuated_lines = 0, short_lines = 0, characters = 0,
+             repeated_characters = 0, words = 0;
     statistics[MR_QUALITY_LOREM_IPSUM] = statistics[MR_QUALITY_CURLY_BRACKETS] = 0;
     for (uint32_t start = 0, next; start < text->size; start = next) {
+        /* [start, next) is the line with its line break, and [from, to) is the line without surrounding whitespace. */
         uint32_t end = mr_quality_first(text, MR_BYTE_BREAK, start, text->size);
         uint32_t from = mr_quality_first(text, MR_BYTE_IN_WORD, start, end);
         uint32_t to = mr_quality_last(text, MR_BYTE_IN_WORD, from, end);
         next = mr_quality_first(text, MR_BYTE_CHARACTER, end + 1, text->size);
-        if (!keeps(text, rules, from, to, statistics))
+        if (!should_keep_line(text, rules, from, to, statistics))
             continue;
         if (out)
             memcpy(out + size, text->bytes + start, next - start);
@@ -156,17 +166,17 @@ uint32_t mr_quality_filter_lines(const mr_quality_text *text, const mr_quality_l
         uint32_t length = mr_quality_count(text, MR_BYTE_CHARACTER, from, to);
         lines++;
         characters += length;
-        brief += length <= SHORT_LINE;
+        short_lines += length <= SHORT_LINE;
         words += mr_quality_count(text, MR_BYTE_WORD, from, to);
-        sentences += count_sentences(text, from, to, enough_sentences - sentences);
-        repeated += mr_quality_seen(seen, mr_quality_hash(text->bytes + from, to - from)) ? length : 0;
-        to = from + without_citations(text->bytes + from, to - from);
-        punctuated += (uint32_t)mr_quality_is_terminal(pop(text, from, &to));
+        sentences += count_sentences(text, from, to, sentence_limit - sentences);
+        repeated_characters += mr_quality_seen(seen, mr_quality_hash(text->bytes + from, to - from)) ? length : 0;
+        to = from + size_without_citations(text->bytes + from, to - from);
+        punctuated_lines += (uint32_t)mr_quality_is_terminal(pop_character(text, from, &to));
     }
     statistics[MR_QUALITY_SENTENCES] = sentences;
-    statistics[MR_QUALITY_PUNCTUATED_LINES] = mr_quality_ratio(punctuated, lines);
-    statistics[MR_QUALITY_SHORT_LINES] = mr_quality_ratio(brief, lines);
-    statistics[MR_QUALITY_REPEATED_KEPT_CHARS] = mr_quality_ratio(repeated, characters);
+    statistics[MR_QUALITY_PUNCTUATED_LINES] = mr_quality_ratio(punctuated_lines, lines);
+    statistics[MR_QUALITY_SHORT_LINES] = mr_quality_ratio(short_lines, lines);
+    statistics[MR_QUALITY_REPEATED_KEPT_CHARS] = mr_quality_ratio(repeated_characters, characters);
     statistics[MR_QUALITY_BREAKS_PER_WORD] = mr_quality_ratio(lines - 1, words);
     return size;
 }
