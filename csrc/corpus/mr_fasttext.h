@@ -28,7 +28,7 @@
 #define MR_FASTTEXT_SLACK 32 /* bytes past the end of a text that may be read */
 
 typedef enum {
-    MR_FASTTEXT_SOUND = 0,
+    MR_FASTTEXT_SOUND = 0, /* no error */
     MR_FASTTEXT_NO_MODEL = 1,
     MR_FASTTEXT_VERSION = 2,
     MR_FASTTEXT_UNSUPERVISED = 3,

@@ -5,7 +5,7 @@ enum { MAGIC = 793712314, SUPERVISED = 3, CENTROIDS = 256 };
 /* Limits above which a file is rejected. */
 enum { DIM_MAX = 1 << 16, CHARACTER_NGRAM_MAX = 64, ENTRIES_MAX = 1 << 29 };
 enum { ENTRY_TAIL = 10 }; /* bytes after the text of a dictionary entry: NUL, count and is_label */
-#define WEIGHT_MAX 1e6f
+#define WEIGHT_MAX 1e6f   /* larger weights are rejected, so that sums cannot overflow */
 
 /* A file reader. Reading past the end yields zeros and sets `is_truncated`, so one check covers several reads. */
 typedef struct {
@@ -41,7 +41,9 @@ static int64_t read_int(cursor *in, size_t size)
 /* Returns the outcome of a parsing step: truncation takes precedence, then `error` unless `is_valid`. */
 static mr_fasttext_fault parse_result(const cursor *in, int is_valid, mr_fasttext_fault error)
 {
-    return in->is_truncated ? MR_FASTTEXT_TRUNCATED : is_valid ? MR_FASTTEXT_SOUND : error;
+    if (in->is_truncated)
+        return MR_FASTTEXT_TRUNCATED;
+    return is_valid ? MR_FASTTEXT_SOUND : error;
 }
 
 /* Reads and validates the file header and the model's hyperparameters. */
