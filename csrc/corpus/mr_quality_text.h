@@ -1,13 +1,13 @@
-/* The index of a document that quality rules work on: bit masks of its bytes, its lines and the hashes of its words. */
+/* The per-document index that the quality rules use: bit masks of byte classes, line boundaries and word hashes. */
 #ifndef MR_QUALITY_TEXT_H
 #define MR_QUALITY_TEXT_H
 
 #include "base/mr_bytes.h"
 
 #define MR_QUALITY_SLACK 16                          /* spare entries after each array of offsets */
-#define MR_QUALITY_BASE UINT64_C(0x9E3779B97F4A7C15) /* of the polynomial hash of a sequence */
+#define MR_QUALITY_BASE UINT64_C(0x9E3779B97F4A7C15) /* base of the polynomial hash of word sequences */
 
-/* Classes of bytes. Those after the end of the text are in none. */
+/* Byte classes. Bytes past the end of the text belong to none. */
 typedef enum {
     MR_BYTE_CHARACTER, /* begins a character */
     MR_BYTE_VISIBLE,   /* begins a character that is not white space */
@@ -16,14 +16,14 @@ typedef enum {
     MR_BYTE_COUNTED,
     MR_BYTE_IN_WORD = MR_BYTE_COUNTED,
     MR_BYTE_IN_LINE, /* is not LF */
-    MR_BYTE_BREAK,   /* begins a line break of any kind; of CR LF, the LF */
+    MR_BYTE_BREAK,   /* begins a line break of any kind; in CR LF, only the LF */
     MR_BYTE_CLASSES
 } mr_byte_class;
 
-/* Describes 64 bytes. */
+/* The class masks of 64 bytes of text. */
 typedef struct {
     uint64_t mask[MR_BYTE_CLASSES];
-    uint32_t before[MR_BYTE_COUNTED]; /* number of such bytes in earlier lanes */
+    uint32_t before[MR_BYTE_COUNTED]; /* number of bytes of each class in earlier lanes */
 } mr_quality_lane;
 
 typedef struct {
@@ -31,20 +31,21 @@ typedef struct {
     uint32_t size;
 
     /* Filled by scan(). */
-    mr_quality_lane *lanes; /* size / 64 + 1 */
+    mr_quality_lane *lanes; /* size / 64 + 1 entries */
     uint32_t characters, hashes, ellipses;
     uint32_t words, alphabetic_words, alphanumeric_words, alphanumeric_word_chars;
     uint32_t lines, bullet_lines, ellipsis_lines;
 
     /* Filled by find_runs(). */
-    uint32_t *edges; /* 2 * lines: the start and end of each run of bytes without LF */
+    uint32_t *edges; /* up to 2 * lines entries: the start and end of each run of bytes without LF */
     uint32_t runs;
 
     /* Filled by hash_words(). */
-    uint32_t *starts;   /* of the words; then `size`, four times */
-    uint64_t *prefixes; /* words + 1: the polynomial hash of the first i words */
+    uint32_t *starts;   /* the offset of each word, followed by four copies of `size` */
+    uint64_t *prefixes; /* words + 1 entries: prefixes[i] is the polynomial hash of the first i words */
 
-    void *work; /* for one step at a time: 8 * mr_quality_slots(words) or 16 * mr_quality_slots(lines) bytes */
+    /* Scratch for one step at a time: max(8 * mr_quality_slots(words), 16 * mr_quality_slots(lines)) bytes. */
+    void *work;
 } mr_quality_text;
 
 /* The steps that are compiled for each instruction set (mr_dispatch.h). */
@@ -54,21 +55,21 @@ typedef struct mr_quality_path {
     void (*hash_words)(mr_quality_text *text);
 } mr_quality_path;
 
-extern const mr_quality_path mr_quality_scalar; /* of the baseline instruction set, which is NEON on arm64 */
+extern const mr_quality_path mr_quality_scalar; /* uses the baseline instruction set, which includes NEON on arm64 */
 #if defined(__x86_64__)
 extern const mr_quality_path mr_quality_avx2;
 #endif
 
 typedef uint8_t mr_quality_bytes __attribute__((vector_size(16)));
 
-static inline mr_quality_bytes mr_quality_load(const uint8_t *at)
+static inline mr_quality_bytes mr_quality_load(const uint8_t *data)
 {
     mr_quality_bytes bytes;
-    memcpy(&bytes, at, sizeof bytes);
+    memcpy(&bytes, data, sizeof bytes);
     return bytes;
 }
 
-/* Counts the bytes of a counted class in [from, to). */
+/* Returns the number of bytes of a class in [from, to), in constant time. The class must be below MR_BYTE_COUNTED. */
 static inline uint32_t mr_quality_count(const mr_quality_text *text, mr_byte_class class, uint32_t from, uint32_t to)
 {
     const mr_quality_lane *first = text->lanes + from / 64, *last = text->lanes + to / 64;
@@ -102,7 +103,8 @@ static inline uint32_t mr_quality_last(const mr_quality_text *text, mr_byte_clas
     return from < to ? to : from;
 }
 
-/* Each constant has a byte that UTF-8 lacks, so that no text makes a factor 0. */
+/* Hashes two words by a folded multiplication. Each constant contains a byte that never occurs in UTF-8, so text cannot
+ * turn a factor into 0. */
 static inline uint64_t mr_quality_mix(uint64_t a, uint64_t b)
 {
     a ^= 0xA24BAED4F93EE407u;
@@ -110,24 +112,27 @@ static inline uint64_t mr_quality_mix(uint64_t a, uint64_t b)
     return a * b ^ (uint64_t)((__uint128_t)a * b >> 64);
 }
 
-/* Unlike XXH3 it does not branch on the size of a word, because it may read 16 bytes after the string. */
-static inline uint64_t mr_quality_hash(const uint8_t *at, size_t size)
+/* Hashes a string, reading up to 16 bytes past its end. Unlike XXH3, it therefore need not branch on the size of a
+ * short word. */
+static inline uint64_t mr_quality_hash(const uint8_t *data, size_t size)
 {
     static const uint64_t padding[4] = {0, 0, UINT64_MAX, UINT64_MAX};
     uint64_t hash = 0;
-    for (; __builtin_expect(size > 16, 0); at += 16, size -= 16)
-        hash = mr_quality_mix(mr_bytes_load(at, 8) ^ hash, mr_bytes_load(at + 8, 8));
+    for (; __builtin_expect(size > 16, 0); data += 16, size -= 16)
+        hash = mr_quality_mix(mr_bytes_load(data, 8) ^ hash, mr_bytes_load(data + 8, 8));
     const uint8_t *pad = (const uint8_t *)padding + 16 - size;
-    return mr_quality_mix((mr_bytes_load(at, 8) | mr_bytes_load(pad, 8)) ^ hash,
-                          mr_bytes_load(at + 8, 8) | mr_bytes_load(pad + 8, 8));
+    return mr_quality_mix((mr_bytes_load(data, 8) | mr_bytes_load(pad, 8)) ^ hash,
+                          mr_bytes_load(data + 8, 8) | mr_bytes_load(pad + 8, 8));
 }
 
-/* Returns the size of a hash table: sparse while it fits the cache, and at most half full. */
+/* Returns the slot count of a hash table for `keys` keys. Tables that fit in the cache are sparse, and larger ones at
+ * most half full. */
 static inline size_t mr_quality_slots(size_t keys)
 {
     return 2 * keys + 6 * (keys < 8192 ? keys : 8192) + MR_QUALITY_SLACK;
 }
 
+/* Maps a hash to an index in [0, slots) without a division. */
 static inline size_t mr_quality_slot(uint64_t hash, size_t slots)
 {
     return (hash >> 32) * slots >> 32;

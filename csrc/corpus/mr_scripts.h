@@ -1,9 +1,9 @@
-/* The scripts that are written without spaces between words, and how much text one of their characters is.
+/* The scripts that are written without spaces between words, and how much text each of their characters represents.
  *
  * A *weight* is an amount of text, in sixtieths of an English word. The weights are the ratios between English texts
  * and their translations, rounded. docs/internals/design/corpus.md has the method.
  *
- * These numbers of characters translate one English word, in the sources that have the script:
+ * Characters per English word, in the sources that include each script:
  *
  *     Han, in Chinese                                1.5 to 1.7    used: 1.6
  *     Kana, if a Han character is 0.6 words          3.1 to 3.8          3.3
@@ -20,11 +20,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define MR_SCRIPTS_FIRST 0xE00 /* no code point below it is of such a script */
+#define MR_SCRIPTS_FIRST 0xE00 /* all scripts without spaces are at or above this code point */
 
 enum {
-    MR_WEIGHT_WORD = 60,     /* of a script with spaces; all other weights are less */
-    MR_WEIGHT_HAN = 38,      /* 1.6 for a word */
+    MR_WEIGHT_WORD = 60,     /* a word in a script with spaces; all other weights are lower */
+    MR_WEIGHT_HAN = 38,      /* 1.6 characters per English word */
     MR_WEIGHT_SYLLABLE = 35, /* 1.7 */
     MR_WEIGHT_KANA = 18,     /* 3.3 */
     MR_WEIGHT_LETTER = 12,   /* 5; vowel signs and tone marks count as letters */
@@ -32,7 +32,8 @@ enum {
     MR_WEIGHT_MIN = MR_WEIGHT_MYANMAR
 };
 
-/* Returns the weight of a letter, mark or number that is a word by itself, or 0 if its script has separators. */
+/* Returns the weight, in sixtieths of an English word, of a letter, mark or number in a script without word separators.
+ * Each such character counts as a word. Returns 0 for all other scripts. */
 static inline unsigned mr_scripts_weight_alone(uint32_t point)
 {
     static const struct {
@@ -69,7 +70,8 @@ static inline unsigned mr_scripts_weight_alone(uint32_t point)
     return 0;
 }
 
-/* Returns the weight of a word of mr_shingles.h that begins with this code point. */
+/* Returns the weight, in sixtieths of an English word, of a word (see mr_shingles.h) that starts with this code point.
+ */
 static inline unsigned mr_scripts_weight(uint32_t point)
 {
     if (point - 0xF00 < 0x100) /* Tibetan has no spaces, but a punctuation mark after each syllable */

@@ -12,35 +12,41 @@
 
 #define INLINE static inline __attribute__((always_inline))
 
+/* Bytes case-folded per step, bytes hashed per step, and the maximum bytes of an unfinished word that are copied to the
+ * next piece. */
 enum { STEP = 32, BLOCK = 16, CARRIED_MAX = 1024 };
 
-/* Folds up to STEP bytes of ASCII, with NUL for separators, and returns their number. */
+/* Lowercases up to STEP ASCII bytes and replaces separators with NUL. Stops at a non-ASCII byte, and returns the number
+ * of bytes converted. */
 typedef size_t fold_fn(const uint8_t *from, uint8_t *to);
 
-/* Returns a bit for each of 64 bytes that is not NUL. */
-typedef uint64_t filled_fn(const uint8_t *folded);
+/* Returns a mask of the nonzero bytes in folded[0, 64). */
+typedef uint64_t nonzero_mask_fn(const uint8_t *folded);
 
-/* A call, so that the ranges do not lengthen the loop over ASCII. */
-static __attribute__((noinline)) int is_word_alone(uint32_t point)
+/* Returns whether a character belongs to a script without spaces. Not inlined, to keep the ASCII loop small. */
+static __attribute__((noinline)) int is_unspaced_script(uint32_t point)
 {
     return mr_scripts_weight_alone(point) != 0;
 }
 
-INLINE uint8_t *fold_character(const uint8_t **at, uint8_t *out)
+/* Case-folds the non-ASCII character at *cursor to `out`, and advances *cursor. A separator becomes NUL, and a
+ * character that counts as a whole word is enclosed in NULs. Returns the end of the output. */
+INLINE uint8_t *fold_character(const uint8_t **cursor, uint8_t *out)
 {
-    const uint8_t *from = *at;
-    uint32_t point = mr_utf8_next(at);
+    const uint8_t *from = *cursor;
+    uint32_t point = mr_utf8_next(cursor);
     if (point - 0x430 < 0x30) { /* lower-case Cyrillic */
         memcpy(out, from, 2);
         return out + 2;
     }
     *out = 0;
-    int is_common = (point - 0x4E00 < 0x5200) | (point - 0x3041 < 0x56) | (point - 0x30A1 < 0x5A); /* Han and Kana */
-    if (!is_common && !mr_unicode_is_token(point))
+    /* Han and Kana. */
+    int is_common_cjk = (point - 0x4E00 < 0x5200) | (point - 0x3041 < 0x56) | (point - 0x30A1 < 0x5A);
+    if (!is_common_cjk && !mr_unicode_is_token(point))
         return out + 1;
-    if (is_common || (point >= MR_SCRIPTS_FIRST && is_word_alone(point))) {
+    if (is_common_cjk || (point >= MR_SCRIPTS_FIRST && is_unspaced_script(point))) {
         memcpy(out + 1, from, 4);
-        out += 1 + (*at - from);
+        out += 1 + (*cursor - from);
         *out = 0;
         return out + 1;
     }
@@ -49,13 +55,13 @@ INLINE uint8_t *fold_character(const uint8_t **at, uint8_t *out)
     return out + mr_utf8_point_size(point);
 }
 
-/* Continues a hash with up to BLOCK bytes. No word has a NUL, so the size need not be hashed. */
-INLINE uint64_t hash_block(uint64_t hash, const uint8_t *at, size_t size)
+/* Mixes up to BLOCK bytes, zero-padded, into a hash. Words never contain NUL, so the size need not be hashed. */
+INLINE uint64_t hash_block(uint64_t hash, const uint8_t *data, size_t size)
 {
     static const uint64_t ones[4] = {UINT64_MAX, UINT64_MAX};
     const uint8_t *mask = (const uint8_t *)ones + BLOCK - size;
-    return mr_shingles_mix(hash ^ (mr_bytes_load(at, 8) & mr_bytes_load(mask, 8)),
-                           mr_bytes_load(at + 8, 8) & mr_bytes_load(mask + 8, 8));
+    return mr_shingles_mix(hash ^ (mr_bytes_load(data, 8) & mr_bytes_load(mask, 8)),
+                           mr_bytes_load(data + 8, 8) & mr_bytes_load(mask + 8, 8));
 }
 
 void mr_words_begin(mr_words *words, const uint8_t *text, size_t size)
@@ -65,7 +71,8 @@ void mr_words_begin(mr_words *words, const uint8_t *text, size_t size)
     words->count = words->has_open = 0;
 }
 
-/* Moves what the next piece needs of this one to the front; returns how many folded bytes that is. */
+/* Prepares the buffers for the next piece of text: moves the unfinished last word and the last prefix hashes to the
+ * front. Returns the number of word bytes kept. */
 static size_t carry_over(mr_words *words)
 {
     size_t size = 0;
@@ -82,38 +89,43 @@ static size_t carry_over(mr_words *words)
     return size;
 }
 
-INLINE int next_piece(mr_words *words, fold_fn fold, filled_fn filled, unsigned lowest(uint64_t bits))
+/* Splits the next piece of the text into case-folded words, and computes their prefix hashes. Returns 0 at the end of
+ * the text. */
+INLINE int next_piece(mr_words *words, fold_fn fold, nonzero_mask_fn nonzero_mask, unsigned lowest_bit(uint64_t bits))
 {
-    const uint8_t *at = words->at, *end = words->end;
-    if (at >= end)
+    const uint8_t *cursor = words->at, *end = words->end;
+    if (cursor >= end)
         return 0;
+    /* Step 1: case-fold the piece, with NUL for separators. The ASCII loop may overshoot the end of the text. */
     uint8_t *folded = words->folded, *out = folded + carry_over(words);
-    while (at < end && out < folded + MR_SHINGLES_PIECE) {
-        if (*at >= 0x80) {
-            out = fold_character(&at, out);
+    while (cursor < end && out < folded + MR_SHINGLES_PIECE) {
+        if (*cursor >= 0x80) {
+            out = fold_character(&cursor, out);
         } else {
             size_t size;
             do
-                size = fold(at, out), at += size, out += size;
-            while (size == STEP && at < end && out < folded + MR_SHINGLES_PIECE);
+                size = fold(cursor, out), cursor += size, out += size;
+            while (size == STEP && cursor < end && out < folded + MR_SHINGLES_PIECE);
         }
     }
-    out -= at > end ? at - end : 0;
+    out -= cursor > end ? cursor - end : 0;
     memset(out, 0, 64 + BLOCK);
-    words->at = at, words->has_open = at < end && out[-1];
+    words->at = cursor, words->has_open = cursor < end && out[-1];
 
+    /* Step 2: find the word boundaries, where NUL and other bytes alternate. */
     uint16_t *edge = words->edges;
-    uint64_t inside = 0;
+    uint64_t carry = 0;
     for (unsigned base = 0; folded + base <= out; base += 64) {
-        uint64_t mask = filled(folded + base), changes = mask ^ (mask << 1 | inside);
+        uint64_t mask = nonzero_mask(folded + base), changes = mask ^ (mask << 1 | carry);
         uint16_t *stop = edge + __builtin_popcountll(changes);
-        do /* in groups, so that the number of rounds is predictable */
+        do /* 32 at a time, so that the iteration count is predictable */
 #pragma GCC unroll 32
             for (int i = 0; i < 32; i++, changes &= changes - 1)
-                *edge++ = (uint16_t)(base + lowest(changes));
+                *edge++ = (uint16_t)(base + lowest_bit(changes));
         while (changes);
-        edge = stop, inside = mask >> 63;
+        edge = stop, carry = mask >> 63;
     }
+    /* Step 3: hash each complete word, and extend the polynomial prefix hash. */
     const size_t count = words->count = (uint32_t)(edge - words->edges) / 2 - words->has_open;
     uint64_t *prefix = words->prefix + MR_SHINGLE_MAX, sum = prefix[-1], hash = words->hashed;
 #pragma GCC unroll 2
@@ -127,7 +139,8 @@ INLINE int next_piece(mr_words *words, fold_fn fold, filled_fn filled, unsigned 
     return 1;
 }
 
-static uint64_t power_of(unsigned n)
+/* Returns MR_SHINGLES_BASE^n modulo 2^64. */
+static uint64_t base_power(unsigned n)
 {
     uint64_t power = 1;
     for (uint64_t square = MR_SHINGLES_BASE; n; n >>= 1, square *= square)
@@ -135,7 +148,8 @@ static uint64_t power_of(unsigned n)
     return power;
 }
 
-INLINE uint64_t shingle(const mr_words *words, unsigned n, uint64_t power, size_t end)
+/* Returns the hash of the n words before index `end`, from two prefix hashes. `power` must be MR_SHINGLES_BASE^n. */
+INLINE uint64_t shingle_hash(const mr_words *words, unsigned n, uint64_t power, size_t end)
 {
     const uint64_t *last = words->prefix + MR_SHINGLE_MAX - 1 + end;
     return *last - *(last - n) * power;
@@ -143,26 +157,28 @@ INLINE uint64_t shingle(const mr_words *words, unsigned n, uint64_t power, size_
 
 uint64_t mr_words_shingle(const mr_words *words, unsigned n, size_t end)
 {
-    return shingle(words, n, power_of(n), end);
+    return shingle_hash(words, n, base_power(n), end);
 }
 
-/* Writes the hashes of the n-grams that end in the piece, which are those of its last words, and returns their
- * number. */
+/* Writes the hash of each n-gram that ends in the current piece, and returns their count. No n-gram ends at the first n
+ * - 1 words of a text. */
 INLINE size_t all_shingles(const mr_words *words, unsigned n, uint64_t *restrict out)
 {
     size_t first = words->before < n ? n - 1 - words->before : 0,
            count = words->count > first ? words->count - first : 0;
-    const uint64_t power = power_of(n);
+    const uint64_t power = base_power(n);
 #pragma GCC unroll 4
     for (size_t i = 0; i < count; i++) {
-        uint64_t hash = shingle(words, n, power, first + i + 1);
-        __asm__("" : "+r"(hash)); /* vectors of 64-bit products are slower */
+        uint64_t hash = shingle_hash(words, n, power, first + i + 1);
+        __asm__("" : "+r"(hash)); /* prevents vectorization: 64-bit vector multiplies are slower */
         out[i] = hash;
     }
     return count;
 }
 
-INLINE size_t probe(const mr_words *words, unsigned n, const uint64_t *filter, size_t mask, uint16_t *found)
+/* Tests the current piece's n-grams against a Bloom filter of mask + 1 words. Writes the index of each hit's last word
+ * to `hit_words`, and returns the number of hits. */
+INLINE size_t probe(const mr_words *words, unsigned n, const uint64_t *filter, size_t mask, uint16_t *hit_words)
 {
     uint64_t hashes[MR_SHINGLES_WORDS], bits[MR_SHINGLES_WORDS];
     size_t count = all_shingles(words, n, hashes), first = words->count - count, hits = 0;
@@ -171,7 +187,7 @@ INLINE size_t probe(const mr_words *words, unsigned n, const uint64_t *filter, s
 #pragma GCC unroll 4
     for (size_t i = 0; i < count; i++)
         if (__builtin_expect(!(bits[i] & ~filter[hashes[i] & mask]), 0))
-            found[hits++] = (uint16_t)(first + i);
+            hit_words[hits++] = (uint16_t)(first + i);
     return hits;
 }
 
@@ -188,7 +204,7 @@ void mr_minhash_seed(mr_minhash *minhash, unsigned hashes, unsigned n, uint64_t 
 {
     minhash->hashes = hashes, minhash->n = n;
     for (uint64_t i = 0; i < MR_MINHASH_MAX; i++) {
-        const uint64_t both[2] = {seed, i}, random = mr_hash_xxh3((const uint8_t *)both, sizeof both, 0);
+        const uint64_t input[2] = {seed, i}, random = mr_hash_xxh3((const uint8_t *)input, sizeof input, 0);
         minhash->multiply[i] = (uint32_t)random | 0x10001, minhash->add[i] = (uint32_t)(random >> 32);
     }
 }
@@ -205,11 +221,12 @@ void mr_minhash_sign(const mr_shingles_path *path, mr_minhash *minhash, mr_words
         shingles[0] = count ? mr_words_shingle(words, (unsigned)count, words->count) : path->hash(text, size).low;
         path->minimize(minhash, shingles, 1);
     }
-    /* The high bits of a minimum are mostly 0, and the low ones depend only on the low bits of the shingle. */
+    /* XOR both halves: a minimum's high bits are mostly 0, and its low bits depend only on the shingle's low bits. */
     for (size_t i = 0, hashes = minhash->hashes; i < hashes; i++)
         signature[i] = (uint16_t)(minhash->least[i] ^ minhash->least[i] >> 16);
 }
 
+/* Lowercases up to STEP leading ASCII bytes and replaces separators with NUL. Returns the number converted. */
 static inline size_t fold_scalar(const uint8_t *from, uint8_t *to)
 {
     size_t size = 0;
@@ -220,7 +237,7 @@ static inline size_t fold_scalar(const uint8_t *from, uint8_t *to)
     return size;
 }
 
-static inline uint64_t filled_scalar(const uint8_t *folded)
+static inline uint64_t nonzero_mask_scalar(const uint8_t *folded)
 {
     uint64_t mask = 0;
     for (int i = 0; i < 64; i++)
@@ -228,32 +245,34 @@ static inline uint64_t filled_scalar(const uint8_t *folded)
     return mask;
 }
 
-static inline unsigned lowest_scalar(uint64_t bits)
+/* Returns the index of the lowest set bit, or 63 if there is none. */
+static inline unsigned lowest_bit_scalar(uint64_t bits)
 {
     return (unsigned)__builtin_ctzll(bits | UINT64_C(1) << 63);
 }
 
 static int next_scalar(mr_words *words)
 {
-    return next_piece(words, fold_scalar, filled_scalar, lowest_scalar);
+    return next_piece(words, fold_scalar, nonzero_mask_scalar, lowest_bit_scalar);
 }
 
+/* Updates the minimum of each MinHash function with `count` more shingles. */
 static void minimize_scalar(mr_minhash *minhash, const uint64_t *shingles, size_t count)
 {
     for (size_t i = 0; i < minhash->hashes; i++) {
-        uint32_t least = minhash->least[i];
+        uint32_t minimum = minhash->least[i];
         for (size_t k = 0; k < count; k++) {
-            uint32_t x = (uint32_t)(shingles[k] >> i % 2 * 32), by = minhash->multiply[i];
-            uint32_t value = ((x >> 16) * (by & 0xFFFF0000) | (x * by & 0xFFFF)) + minhash->add[i];
-            least = value < least ? value : least;
+            uint32_t x = (uint32_t)(shingles[k] >> i % 2 * 32), multiplier = minhash->multiply[i];
+            uint32_t value = ((x >> 16) * (multiplier & 0xFFFF0000) | (x * multiplier & 0xFFFF)) + minhash->add[i];
+            minimum = value < minimum ? value : minimum;
         }
-        minhash->least[i] = least;
+        minhash->least[i] = minimum;
     }
 }
 
-static size_t probe_scalar(const mr_words *words, unsigned n, const uint64_t *filter, size_t mask, uint16_t *found)
+static size_t probe_scalar(const mr_words *words, unsigned n, const uint64_t *filter, size_t mask, uint16_t *hit_words)
 {
-    return probe(words, n, filter, mask, found);
+    return probe(words, n, filter, mask, hit_words);
 }
 
 const mr_shingles_path mr_shingles_scalar = {next_scalar, minimize_scalar, probe_scalar, mr_hash_xxh3_128};
@@ -261,63 +280,66 @@ const mr_shingles_path mr_shingles_scalar = {next_scalar, minimize_scalar, probe
 #if defined(__x86_64__)
 #define LOAD(at) _mm256_loadu_si256((const __m256i *)(at))
 
+/* Returns 0xFF for each byte in [first, first + count), and 0 for the others. */
 MR_TARGET_AVX2 static inline __m256i in_range(__m256i bytes, int first, int count)
 {
-    __m256i moved = _mm256_add_epi8(bytes, _mm256_set1_epi8((char)(128 - first)));
-    return _mm256_cmpgt_epi8(_mm256_set1_epi8((char)(count - 128)), moved);
+    __m256i biased = _mm256_add_epi8(bytes, _mm256_set1_epi8((char)(128 - first)));
+    return _mm256_cmpgt_epi8(_mm256_set1_epi8((char)(count - 128)), biased);
 }
 
+/* Lowercases up to STEP leading ASCII bytes and replaces separators with NUL. Returns the number converted. */
 MR_TARGET_AVX2 static inline size_t fold_avx2(const uint8_t *from, uint8_t *to)
 {
     __m256i bytes = LOAD(from), lower = _mm256_or_si256(bytes, _mm256_set1_epi8(0x20));
     __m256i in_word = _mm256_or_si256(in_range(lower, 'a', 26), in_range(bytes, '0', 10));
     _mm256_storeu_si256((__m256i *)to, _mm256_and_si256(lower, in_word));
-    /* so that the next load need not wait */
+    /* A predicted branch, so that the address of the next load does not wait for this result. */
     if (__builtin_expect(_mm256_testz_si256(bytes, _mm256_set1_epi8(-128)), 1))
         return STEP;
     return _tzcnt_u32((unsigned)_mm256_movemask_epi8(bytes));
 }
 
-MR_TARGET_AVX2 static inline uint64_t filled_avx2(const uint8_t *folded)
+MR_TARGET_AVX2 static inline uint64_t nonzero_mask_avx2(const uint8_t *folded)
 {
     uint64_t low = (uint32_t)_mm256_movemask_epi8(_mm256_cmpeq_epi8(LOAD(folded), _mm256_setzero_si256()));
     uint64_t high = (uint32_t)_mm256_movemask_epi8(_mm256_cmpeq_epi8(LOAD(folded + 32), _mm256_setzero_si256()));
     return ~(high << 32 | low);
 }
 
-MR_TARGET_AVX2 static inline unsigned lowest_avx2(uint64_t bits)
+MR_TARGET_AVX2 static inline unsigned lowest_bit_avx2(uint64_t bits)
 {
     return (unsigned)_tzcnt_u64(bits);
 }
 
 MR_TARGET_AVX2 static int next_avx2(mr_words *words)
 {
-    return next_piece(words, fold_avx2, filled_avx2, lowest_avx2);
+    return next_piece(words, fold_avx2, nonzero_mask_avx2, lowest_bit_avx2);
 }
 
+/* Updates the minimum of each MinHash function with `count` more shingles, MR_MINHASH_GROUP functions at a time. */
 MR_TARGET_AVX2 static void minimize_avx2(mr_minhash *minhash, const uint64_t *shingles, size_t count)
 {
     enum { VECTORS = MR_MINHASH_GROUP / 8 };
     for (size_t first = 0; first < minhash->hashes; first += MR_MINHASH_GROUP) {
-        __m256i least[VECTORS];
+        __m256i minima[VECTORS];
         for (int i = 0; i < VECTORS; i++)
-            least[i] = LOAD(minhash->least + first + 8 * i);
+            minima[i] = LOAD(minhash->least + first + 8 * i);
         for (size_t k = 0; k < count; k++) {
             __m256i halves = _mm256_set1_epi64x((long long)shingles[k]);
             for (int i = 0; i < VECTORS; i++) {
                 __m256i product = _mm256_mullo_epi16(halves, LOAD(minhash->multiply + first + 8 * i));
-                least[i] = _mm256_min_epu32(least[i], _mm256_add_epi32(product, LOAD(minhash->add + first + 8 * i)));
+                minima[i] = _mm256_min_epu32(minima[i], _mm256_add_epi32(product, LOAD(minhash->add + first + 8 * i)));
             }
         }
         for (int i = 0; i < VECTORS; i++)
-            _mm256_storeu_si256((__m256i *)(minhash->least + first + 8 * i), least[i]);
+            _mm256_storeu_si256((__m256i *)(minhash->least + first + 8 * i), minima[i]);
     }
 }
 
 MR_TARGET_AVX2 static size_t probe_avx2(const mr_words *words, unsigned n, const uint64_t *filter, size_t mask,
-                                        uint16_t *found)
+                                        uint16_t *hit_words)
 {
-    return probe(words, n, filter, mask, found);
+    return probe(words, n, filter, mask, hit_words);
 }
 
 const mr_shingles_path mr_shingles_avx2 = {next_avx2, minimize_avx2, probe_avx2, mr_hash_xxh3_128_avx2};

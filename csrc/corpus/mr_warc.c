@@ -23,6 +23,7 @@ static mr_string trimmed(const uint8_t *start, const uint8_t *end)
     return (mr_string){start, (size_t)(end - start)};
 }
 
+/* Returns whether the first `size` bytes of `text` match `lower_case`, ignoring ASCII case. */
 static int has_prefix(const uint8_t *text, const char *lower_case, size_t size)
 {
     for (size_t i = 0; i < size; i++) {
@@ -33,26 +34,27 @@ static int has_prefix(const uint8_t *text, const char *lower_case, size_t size)
     return 1;
 }
 
-static int is_named(mr_string name, const char *lower_case)
+static int equals_ignoring_case(mr_string name, const char *lower_case)
 {
     return name.size == strlen(lower_case) && has_prefix(name.at, lower_case, name.size);
 }
 
+/* Returns whether a line has the form WARC/<digits>.<digits>. */
 static int is_version(mr_string line)
 {
     if (line.size < 8 || !has_prefix(line.at, "warc/", 5) || !is_digit(line.at[5]) || !is_digit(line.at[line.size - 1]))
         return 0;
-    size_t points = 0;
+    size_t dots = 0;
     for (size_t i = 6; i < line.size; i++) {
         if (!is_digit(line.at[i]) && line.at[i] != '.')
             return 0;
-        points += line.at[i] == '.';
+        dots += line.at[i] == '.';
     }
-    return points == 1;
+    return dots == 1;
 }
 
-/* Whether a line has the beginning of another record, which follows a truncated header. */
-static int has_version(mr_string line)
+/* Returns whether a line contains "WARC/", which indicates a new record after a truncated header. */
+static int contains_record_start(mr_string line)
 {
     for (size_t i = 0; i + 5 <= line.size; i++)
         if (has_prefix(line.at + i, "warc/", 5))
@@ -60,20 +62,21 @@ static int has_version(mr_string line)
     return 0;
 }
 
-/* Returns where the value of a field is kept; NULL if it is not reported. */
+/* Returns the member of `header` that stores the named field, or NULL if the field is ignored. */
 static mr_string *field_named(mr_warc_header *header, mr_string name)
 {
-    if (is_named(name, "warc-type"))
+    if (equals_ignoring_case(name, "warc-type"))
         return &header->type;
-    if (is_named(name, "warc-record-id"))
+    if (equals_ignoring_case(name, "warc-record-id"))
         return &header->id;
-    if (is_named(name, "warc-target-uri"))
+    if (equals_ignoring_case(name, "warc-target-uri"))
         return &header->url;
-    if (is_named(name, "warc-date"))
+    if (equals_ignoring_case(name, "warc-date"))
         return &header->date;
-    return is_named(name, "warc-segment-number") ? &header->segment : NULL;
+    return equals_ignoring_case(name, "warc-segment-number") ? &header->segment : NULL;
 }
 
+/* Parses a Content-Length. Returns 0 unless it consists of 1 to LENGTH_DIGITS_MAX digits. */
 static int read_length(mr_string value, uint64_t *length)
 {
     *length = 0;
@@ -89,15 +92,15 @@ mr_warc_fault mr_warc_parse(const uint8_t *record, size_t size, mr_warc_header *
 {
     const uint8_t *end = record + size;
     mr_string length = {NULL, 0};
-    mr_string *value = NULL; /* of the last field, which the next line may continue */
+    mr_string *value = NULL; /* the last field's value, which the next line may continue */
     memset(header, 0, sizeof *header);
     if (!has_prefix(record, "warc/", size < 5 ? size : 5))
         return MR_WARC_NO_VERSION;
-    for (const uint8_t *at = record, *newline;; at = newline + 1) {
-        if (!(newline = memchr(at, '\n', (size_t)(end - at))))
+    for (const uint8_t *line_start = record, *newline;; line_start = newline + 1) {
+        if (!(newline = memchr(line_start, '\n', (size_t)(end - line_start))))
             return MR_WARC_INCOMPLETE;
-        const mr_string line = trimmed(at, newline);
-        if (at == record) {
+        const mr_string line = trimmed(line_start, newline);
+        if (line_start == record) {
             if (!is_version(line))
                 return MR_WARC_NO_VERSION;
             continue;
@@ -108,20 +111,21 @@ mr_warc_fault mr_warc_parse(const uint8_t *record, size_t size, mr_warc_header *
                 return MR_WARC_BAD_LENGTH;
             return header->type.size ? MR_WARC_SOUND : MR_WARC_NO_TYPE;
         }
-        if (line.at != at) {
+        /* Leading whitespace marks a continuation line. */
+        if (line.at != line_start) {
             if (value)
                 *value = trimmed(value->at, newline);
             continue;
         }
         value = NULL;
-        const uint8_t *colon = memchr(at, ':', line.size);
+        const uint8_t *colon = memchr(line_start, ':', line.size);
         if (!colon) {
-            if (has_version(line))
+            if (contains_record_start(line))
                 return MR_WARC_BAD_LINE;
             continue;
         }
-        const mr_string name = trimmed(at, colon);
-        mr_string *field = is_named(name, "content-length") ? &length : field_named(header, name);
+        const mr_string name = trimmed(line_start, colon);
+        mr_string *field = equals_ignoring_case(name, "content-length") ? &length : field_named(header, name);
         if (field == &length && length.at)
             return MR_WARC_BAD_LENGTH;
         if (field && !field->at) {

@@ -4,196 +4,207 @@
 
 #define INLINE static inline __attribute__((always_inline))
 
-/* What to try when the instructions behind a choice fail. */
+/* A choice point: the action to take when matching fails. RESUME tries another alternative, RESTORE undoes a capture,
+ * GIVE_BACK shortens a greedy repetition, and TAKE_MORE extends a lazy one. */
 typedef struct {
     enum { RESUME, RESTORE, GIVE_BACK, TAKE_MORE } kind;
-    uint32_t next;  /* the instruction; of RESTORE the slot */
-    uint32_t at;    /* the offset; of RESTORE the slot's value */
-    uint32_t limit; /* of GIVE_BACK the offset where the run began; of TAKE_MORE the characters left */
+    uint32_t next;  /* the instruction to resume at; for RESTORE, the capture slot */
+    uint32_t at;    /* the text offset to resume at; for RESTORE, the slot's old value */
+    uint32_t limit; /* for GIVE_BACK, the repetition's start; for TAKE_MORE, the characters still allowed */
 } choice;
 
 typedef struct {
     const mr_backtracker *backtracker;
     mr_string text;
     int64_t budget;
-    mr_status fault; /* why the search must end; it also empties the budget */
+    mr_status fault; /* the status to return if the budget is negative; an error also sets the budget to -1 */
 } search;
 
-static __attribute__((noinline)) uint64_t sets_of_wide(search *s, size_t at, size_t *size)
+/* Returns the mask of character sets that contain the non-ASCII character at `offset`, and sets *size to its length.
+ * Aborts the search if it is invalid or cannot be classified. */
+static __attribute__((noinline)) uint64_t sets_of_multibyte(search *s, size_t offset, size_t *size)
 {
-    int32_t class = mr_shapes_class(s->backtracker->shapes, s->text, at, size);
+    int32_t class = mr_shapes_class(s->backtracker->shapes, s->text, offset, size);
     if (class >= 0 && *size > 1)
         return s->backtracker->symbol_sets[class & 0xFFFF];
-    s->fault = class < 0 ? MR_CORRUPT : MR_OVERFLOW; /* one could not step back over a stray byte */
+    s->fault = class < 0 ? MR_CORRUPT : MR_OVERFLOW; /* backtracking cannot step back over invalid UTF-8 */
     s->budget = -1;
     return 0;
 }
 
-/* Returns the sets of the character at an offset, and sets its size. The end of the text is in no set. */
-INLINE uint64_t sets_at(search *s, size_t at, size_t *size)
+/* Returns the mask of character sets that contain the character at `offset`, and sets *size to its length. Returns 0 at
+ * the end of the text. */
+INLINE uint64_t sets_at(search *s, size_t offset, size_t *size)
 {
     *size = 1;
-    if (at == s->text.size)
+    if (offset == s->text.size)
         return 0;
-    uint8_t byte = s->text.at[at];
+    uint8_t byte = s->text.at[offset];
     if (__builtin_expect(byte < 0x80, 1) || s->backtracker->is_bytes)
         return s->backtracker->byte_sets[byte];
-    const uint32_t class = mr_shapes_cached_class(s->backtracker->shapes, s->text, at, size);
+    const uint32_t class = mr_shapes_cached_class(s->backtracker->shapes, s->text, offset, size);
     if (__builtin_expect(class != 0, 1))
         return s->backtracker->symbol_sets[class & 0xFFFF];
     size_t wide_size; /* so that the caller's variable can stay in a register */
-    const uint64_t sets = sets_of_wide(s, at, &wide_size);
+    const uint64_t sets = sets_of_multibyte(s, offset, &wide_size);
     *size = wide_size;
     return sets;
 }
 
-/* Returns the offset of the character before one that is not the first. */
-INLINE size_t previous(const search *s, size_t at)
+/* Returns the start of the character before `offset`, which must not be 0. */
+INLINE size_t previous_character(const search *s, size_t offset)
 {
-    size_t before = at - 1;
-    while (before && at - before < 4 && mr_continues(s->text.at[before]) && !s->backtracker->is_bytes)
-        before--;
-    return before;
+    size_t start = offset - 1;
+    while (start && offset - start < 4 && mr_continues(s->text.at[start]) && !s->backtracker->is_bytes)
+        start--;
+    return start;
 }
 
-/* Returns the offset behind up to `most` characters of a set. */
-INLINE size_t run_end(search *s, size_t at, uint32_t set, uint32_t most)
+/* Skips up to `max_count` characters of a set, starting at `offset`, and returns the offset after them.
+ * MR_BACKTRACK_NONE means no limit. */
+INLINE size_t run_end(search *s, size_t offset, uint32_t set, uint32_t max_count)
 {
     const uint64_t *byte_sets = s->backtracker->byte_sets;
     const uint64_t bit = (uint64_t)1 << set;
     const uint8_t *bytes = s->text.at;
-    if (most == MR_BACKTRACK_NONE) {
-        for (size_t size;; at += size) {
-            while (at < s->text.size && byte_sets[bytes[at]] & bit)
-                at++;
-            if (!(sets_at(s, at, &size) & bit))
-                return at;
+    if (max_count == MR_BACKTRACK_NONE) {
+        for (size_t size;; offset += size) {
+            while (offset < s->text.size && byte_sets[bytes[offset]] & bit)
+                offset++;
+            if (!(sets_at(s, offset, &size) & bit))
+                return offset;
         }
     }
-    for (size_t left = most, size; left; left--, at += size) {
-        const size_t first = at, stop = s->text.size - at < left ? s->text.size : at + left;
-        while (at < stop && byte_sets[bytes[at]] & bit)
-            at++;
-        left -= at - first;
-        if (at == stop || !(sets_at(s, at, &size) & bit))
+    for (size_t remaining = max_count, size; remaining; remaining--, offset += size) {
+        const size_t first = offset, stop = s->text.size - offset < remaining ? s->text.size : offset + remaining;
+        while (offset < stop && byte_sets[bytes[offset]] & bit)
+            offset++;
+        remaining -= offset - first;
+        if (offset == stop || !(sets_at(s, offset, &size) & bit))
             break;
     }
-    return at;
+    return offset;
 }
 
-INLINE int is_boundary(search *s, size_t at)
+/* Returns whether \b matches: exactly one of the characters around `offset` is a word character. */
+INLINE int is_word_boundary(search *s, size_t offset)
 {
     size_t size;
-    uint64_t before = at ? sets_at(s, previous(s, at), &size) : 0;
-    return (int)((before ^ sets_at(s, at, &size)) >> MR_BACKTRACK_WORD);
+    uint64_t previous_sets = offset ? sets_at(s, previous_character(s, offset), &size) : 0;
+    return (int)((previous_sets ^ sets_at(s, offset, &size)) >> MR_BACKTRACK_WORD);
 }
 
-INLINE int is_at(search *s, mr_regex_operation position, size_t at)
+/* Returns whether a zero-width assertion, such as ^, $ or \b, holds at `offset`. */
+INLINE int assertion_holds(search *s, mr_regex_operation assertion, size_t offset)
 {
     const mr_string text = s->text;
-    switch (position) {
+    switch (assertion) {
     case MR_REGEX_TEXT_START:
-        return !at;
+        return !offset;
     case MR_REGEX_TEXT_END:
-        return at == text.size;
+        return offset == text.size;
     case MR_REGEX_LINE_START:
-        return !at || text.at[at - 1] == '\n';
+        return !offset || text.at[offset - 1] == '\n';
     case MR_REGEX_LINE_END:
-        return at == text.size || text.at[at] == '\n';
+        return offset == text.size || text.at[offset] == '\n';
     case MR_REGEX_LAST_LINE_END:
-        return at == text.size || (at + 1 == text.size && text.at[at] == '\n');
+        return offset == text.size || (offset + 1 == text.size && text.at[offset] == '\n');
     default:
-        return is_boundary(s, at) == (position == MR_REGEX_BOUNDARY);
+        return is_word_boundary(s, offset) == (assertion == MR_REGEX_BOUNDARY);
     }
 }
 
-/* Gives back a character of a run, and all further ASCII at which the next instruction would fail at once. The budget
- * has paid for these when the run took them. Returns the new end of the run. */
-INLINE size_t shorter_run(const search *s, const choice *run)
+/* Shortens a greedy repetition by one character, and further past any ASCII characters on which the next instruction
+ * would fail immediately. Returns its new end. These characters were charged to the budget when they were consumed. */
+INLINE size_t shorten_greedy_run(const search *s, const choice *run)
 {
     const mr_regex_instruction *next = &s->backtracker->program[run->next];
     const uint8_t *bytes = s->text.at;
-    size_t at = previous(s, run->at);
+    size_t offset = previous_character(s, run->at);
     while (next->operation == MR_REGEX_SAVE)
         next++;
     if (next->operation != MR_REGEX_CHARACTER)
-        return at;
+        return offset;
     const uint64_t *byte_sets = s->backtracker->byte_sets, bit = (uint64_t)1 << next->a;
-    while (at > run->limit && (bytes[at] | bytes[at - 1]) < 0x80 && !(byte_sets[bytes[at]] & bit))
-        at--;
-    return at;
+    while (offset > run->limit && (bytes[offset] | bytes[offset - 1]) < 0x80 && !(byte_sets[bytes[offset]] & bit))
+        offset--;
+    return offset;
 }
 
-/* Takes the latest choice that has another way, and sets where that goes on. Returns 0 if there is none. */
-INLINE int backtrack(search *s, choice *choices, size_t *count, uint32_t *slots, uint32_t *next, size_t *at)
+/* Unwinds the stack to the latest choice point with an untried alternative, restoring captures on the way. Sets the
+ * instruction *next and the text position *offset at which to resume. Returns 0 if no alternative remains. */
+INLINE int backtrack(search *s, choice *choices, size_t *count, uint32_t *slots, uint32_t *next, size_t *offset)
 {
     for (; *count; --*count) {
-        choice *last = &choices[*count - 1];
+        choice *top = &choices[*count - 1];
         size_t size;
-        if (last->kind == RESTORE) {
-            slots[last->next] = last->at;
+        if (top->kind == RESTORE) {
+            slots[top->next] = top->at;
             continue;
         }
-        if (last->kind == RESUME) {
+        if (top->kind == RESUME) {
             --*count;
-        } else if (last->kind == GIVE_BACK) {
-            last->at = (uint32_t)shorter_run(s, last);
-            *count -= last->at <= last->limit;
-        } else if (last->limit && sets_at(s, last->at, &size) >> s->backtracker->program[last->next - 1].a & 1) {
-            last->at += (uint32_t)size;
-            last->limit--;
+        } else if (top->kind == GIVE_BACK) {
+            top->at = (uint32_t)shorten_greedy_run(s, top);
+            *count -= top->at <= top->limit;
+        } else if (top->limit && sets_at(s, top->at, &size) >> s->backtracker->program[top->next - 1].a & 1) {
+            top->at += (uint32_t)size;
+            top->limit--;
         } else {
             continue;
         }
-        *next = last->next;
-        *at = last->at;
+        *next = top->next;
+        *offset = top->at;
         return 1;
     }
     return 0;
 }
 
-/* Returns the end of a match that begins at an offset, or SIZE_MAX. If there is none, the slots are as before. */
-INLINE size_t match_at(search *s, size_t at, uint32_t *slots)
+/* Runs the regex program at `offset`. Returns the end of the match, or SIZE_MAX if there is none or the budget runs
+ * out. After a plain mismatch, the capture slots are unchanged. */
+INLINE size_t match_at(search *s, size_t offset, uint32_t *slots)
 {
     const mr_regex_instruction *program = s->backtracker->program;
     choice choices[MR_BACKTRACK_CHOICES];
-    const size_t start = at;
-    size_t count = 0, size;
+    const size_t start = offset;
+    size_t choice_count = 0, size;
     for (uint32_t next = 0; --s->budget >= 0;) {
-        const mr_regex_instruction *now = &program[next++];
-        int fits = 1;
-        if (count == MR_BACKTRACK_CHOICES) {
+        const mr_regex_instruction *instruction = &program[next++];
+        int matched = 1;
+        if (choice_count == MR_BACKTRACK_CHOICES) {
             s->budget = -1;
             break;
         }
-        switch (now->operation) {
+        switch (instruction->operation) {
         case MR_REGEX_CHARACTER:
-            fits = sets_at(s, at, &size) >> now->a & 1;
-            at += size;
-            for (; fits && program[next].operation == MR_REGEX_CHARACTER; s->budget--) { /* a word takes no dispatch */
-                fits = sets_at(s, at, &size) >> program[next++].a & 1;
-                at += size;
+            matched = sets_at(s, offset, &size) >> instruction->a & 1;
+            offset += size;
+            /* Consecutive characters skip the dispatch. */
+            for (; matched && program[next].operation == MR_REGEX_CHARACTER; s->budget--) {
+                matched = sets_at(s, offset, &size) >> program[next++].a & 1;
+                offset += size;
             }
-            if (!fits || program[next].operation != MR_REGEX_GREEDY) /* nor does the second half of x+ */
+            /* x+ is x followed by x*, which also skips the dispatch. */
+            if (!matched || program[next].operation != MR_REGEX_GREEDY)
                 break;
-            now = &program[next++];
+            instruction = &program[next++];
             __attribute__((fallthrough));
         case MR_REGEX_GREEDY:
-            size = run_end(s, at, now->a, now->b) - at;
-            choices[count] = (choice){GIVE_BACK, next, (uint32_t)(at + size), (uint32_t)at};
-            count += size > 0;
-            at += size;
+            size = run_end(s, offset, instruction->a, instruction->b) - offset;
+            choices[choice_count] = (choice){GIVE_BACK, next, (uint32_t)(offset + size), (uint32_t)offset};
+            choice_count += size > 0;
+            offset += size;
             s->budget -= (int64_t)size;
             break;
         case MR_REGEX_LAZY:
-            choices[count++] = (choice){TAKE_MORE, next, (uint32_t)at, now->b};
+            choices[choice_count++] = (choice){TAKE_MORE, next, (uint32_t)offset, instruction->b};
             break;
-        case MR_REGEX_SPLIT: { /* an alternative whose first character fails needs no choice */
-            const uint64_t sets = sets_at(s, at, &size);
+        case MR_REGEX_SPLIT: { /* skip alternatives whose first character fails, without pushing a choice point */
+            const uint64_t sets = sets_at(s, offset, &size);
             for (next--; program[next].operation == MR_REGEX_SPLIT; next = program[next].b, s->budget--) {
                 const mr_regex_instruction *preferred = &program[program[next].a];
                 if (preferred->operation != MR_REGEX_CHARACTER || sets >> preferred->a & 1) {
-                    choices[count++] = (choice){RESUME, program[next].b, (uint32_t)at, 0};
+                    choices[choice_count++] = (choice){RESUME, program[next].b, (uint32_t)offset, 0};
                     next = program[next].a;
                     break;
                 }
@@ -201,31 +212,31 @@ INLINE size_t match_at(search *s, size_t at, uint32_t *slots)
             break;
         }
         case MR_REGEX_JUMP:
-            next = now->a;
+            next = instruction->a;
             break;
         case MR_REGEX_SAVE:
-            choices[count++] = (choice){RESTORE, now->a, slots[now->a], 0};
-            slots[now->a] = (uint32_t)at;
+            choices[choice_count++] = (choice){RESTORE, instruction->a, slots[instruction->a], 0};
+            slots[instruction->a] = (uint32_t)offset;
             break;
         case MR_REGEX_MATCH:
-            if (at > start || !s->backtracker->skips_empty)
-                return at;
-            fits = 0;
+            if (offset > start || !s->backtracker->skips_empty)
+                return offset;
+            matched = 0;
             break;
         default:
-            fits = is_at(s, (mr_regex_operation)now->operation, at);
+            matched = assertion_holds(s, (mr_regex_operation)instruction->operation, offset);
         }
-        if (!fits && !backtrack(s, choices, &count, slots, &next, &at))
+        if (!matched && !backtrack(s, choices, &choice_count, slots, &next, &offset))
             break;
     }
     return SIZE_MAX;
 }
 
-/* Returns where to try after a match has failed at an offset inside the text.
+/* Returns the next start position to try after a failed match at `offset`, which must be inside the text.
  *
- * If the pattern begins with `x+`, a later start in the same run of x could only try the same ends of that run
- * again. */
-static size_t next_start(search *s, size_t at)
+ * If the pattern starts with `x+`, the whole run of x is skipped: a later start in it would only retry the same ends.
+ */
+static size_t next_start(search *s, size_t offset)
 {
     const mr_regex_instruction *first = s->backtracker->program;
     size_t size;
@@ -233,22 +244,22 @@ static size_t next_start(search *s, size_t at)
         first++;
     const int is_run = first->operation == MR_REGEX_CHARACTER && first[1].operation == MR_REGEX_GREEDY &&
                        first[1].a == first->a && first[1].b == MR_BACKTRACK_NONE;
-    const size_t end = is_run ? run_end(s, at, first->a, MR_BACKTRACK_NONE) : at;
-    sets_at(s, at, &size);
-    return end > at ? end : at + size;
+    const size_t end = is_run ? run_end(s, offset, first->a, MR_BACKTRACK_NONE) : offset;
+    sets_at(s, offset, &size);
+    return end > offset ? end : offset + size;
 }
 
-/* Skips characters with which no match begins. */
-INLINE size_t next_candidate(const mr_shapes *shapes, mr_string text, size_t at)
+/* Returns the first position at or after `offset` where a match might start, judging by one character. */
+INLINE size_t next_candidate(const mr_shapes *shapes, mr_string text, size_t offset)
 {
-    for (size_t size = 0;; at += size) {
-        while (at < text.size && !(shapes->bytes[text.at[at]] & (MR_SHAPE_BEGINS | MR_SHAPE_WIDE)))
-            at++;
-        if (at == text.size || !(shapes->bytes[text.at[at]] & MR_SHAPE_WIDE))
-            return at;
-        const uint32_t class = mr_shapes_cached_class(shapes, text, at, &size);
+    for (size_t size = 0;; offset += size) {
+        while (offset < text.size && !(shapes->bytes[text.at[offset]] & (MR_SHAPE_BEGINS | MR_SHAPE_WIDE)))
+            offset++;
+        if (offset == text.size || !(shapes->bytes[text.at[offset]] & MR_SHAPE_WIDE))
+            return offset;
+        const uint32_t class = mr_shapes_cached_class(shapes, text, offset, &size);
         if (!class || class & MR_SHAPE_BEGINS)
-            return at;
+            return offset;
     }
 }
 
@@ -257,24 +268,24 @@ mr_status mr_backtrack_search(const mr_backtracker *backtracker, mr_string text,
 {
     const mr_shapes *shapes = backtracker->shapes;
     search s = {backtracker, text, *budget, MR_OVERFLOW};
-    size_t at = from, end = SIZE_MAX;
+    size_t start = from, end = SIZE_MAX;
     for (uint32_t slot = 0; slot < backtracker->slot_count; slot++)
         slots[slot] = MR_BACKTRACK_NONE;
     if (shapes->is_anchored) {
-        end = match_at(&s, at, slots);
-    } else if (!shapes->required.size || shapes->is_prefix || mr_shapes_find(shapes, text, at) != SIZE_MAX) {
-        for (; s.budget >= 0; at = next_start(&s, at)) {
-            if (shapes->is_prefix && (at = mr_shapes_find(shapes, text, at)) == SIZE_MAX)
+        end = match_at(&s, start, slots);
+    } else if (!shapes->required.size || shapes->is_prefix || mr_shapes_find(shapes, text, start) != SIZE_MAX) {
+        for (; s.budget >= 0; start = next_start(&s, start)) {
+            if (shapes->is_prefix && (start = mr_shapes_find(shapes, text, start)) == SIZE_MAX)
                 break;
-            at = next_candidate(shapes, text, at);
-            if ((end = match_at(&s, at, slots)) != SIZE_MAX || at == text.size)
+            start = next_candidate(shapes, text, start);
+            if ((end = match_at(&s, start, slots)) != SIZE_MAX || start == text.size)
                 break;
         }
     }
     *budget = s.budget;
     if (s.budget < 0)
         return s.fault;
-    bounds[0] = (uint32_t)at;
+    bounds[0] = (uint32_t)start;
     bounds[1] = (uint32_t)end;
     return end == SIZE_MAX ? MR_NEED_INPUT : MR_OK;
 }

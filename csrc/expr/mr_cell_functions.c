@@ -12,120 +12,128 @@
 
 /* ---- text */
 
-/* Whether canonical JSON may have NaN or an infinity. These begin the text, or follow a mark. */
-static int may_have_name(mr_string text)
+/* Returns whether canonical JSON may contain NaN or Infinity: it has an N or I at the start, or after one of , : [ - */
+static int may_have_non_finite(mr_string text)
 {
-    int has_name = text.size && (*text.at == 'N' || *text.at == 'I');
+    int found = text.size && (*text.at == 'N' || *text.at == 'I');
     for (size_t i = 1; i < text.size; i++) {
-        const uint8_t before = text.at[i - 1];
-        const int follows_mark = (before == ',') | (before == ':') | (before == '[') | (before == '-');
-        has_name |= follows_mark & ((text.at[i] == 'N') | (text.at[i] == 'I'));
+        const uint8_t previous = text.at[i - 1];
+        const int follows_punctuation = (previous == ',') | (previous == ':') | (previous == '[') | (previous == '-');
+        found |= follows_punctuation & ((text.at[i] == 'N') | (text.at[i] == 'I'));
     }
-    return has_name;
+    return found;
 }
 
-static mr_status unquote(mr_string text, mr_string *result, mr_room_left *room)
+/* Writes the unescaped contents of a quoted JSON string to `buffer`. Returns MR_CORRUPT if it is invalid. */
+static mr_status unquote(mr_string text, mr_string *result, mr_room_left *buffer)
 {
-    const uint8_t *bad = NULL;
+    const uint8_t *bad_escape = NULL;
     if (text.size < 2)
         return MR_CORRUPT;
-    if (!mr_room_has(room, text.size))
+    if (!mr_room_has(buffer, text.size))
         return MR_NEED_ROOM;
-    *result = (mr_string){room->at, mr_json_unescape(text.at + 1, text.size - 2, room->at, &bad)};
-    room->at += result->size;
-    return bad ? MR_CORRUPT : MR_OK;
+    *result = (mr_string){buffer->at, mr_json_unescape(text.at + 1, text.size - 2, buffer->at, &bad_escape)};
+    buffer->at += result->size;
+    return bad_escape ? MR_CORRUPT : MR_OK;
 }
 
-static inline mr_status text_of(const mr_cell_call *call, mr_string cell, mr_string *result, mr_room_left *room)
+/* Converts one value to JSON, UUID text or a CSV field, according to call->operation. If nothing changes, *result
+ * points to the input. MR_CORRUPT means that Python must handle the value. */
+static inline mr_status convert_to_text(const mr_cell_call *call, mr_string cell, mr_string *result,
+                                        mr_room_left *buffer)
 {
-    uint8_t *start = room->at;
+    uint8_t *start = buffer->at;
     mr_status status = MR_OK;
     *result = cell;
     if (call->operation == MR_CELL_SAME)
         return MR_OK;
     if (call->operation == MR_CELL_JSON) {
-        status = mr_cell_to_json(call->layout, cell, MR_LIST_NULLS, room);
+        status = mr_cell_to_json(call->layout, cell, MR_LIST_NULLS, buffer);
     } else if (call->operation == MR_UUID_TEXT) {
         if (cell.size != MR_WIDE_BYTES)
             return MR_CORRUPT;
-        if (!mr_room_has(room, MR_WIDE_CHARS))
+        if (!mr_room_has(buffer, MR_WIDE_CHARS))
             return MR_NEED_ROOM;
         if (call->number)
-            *room->at++ = '"';
-        room->at += mr_uuid_format(cell.at, room->at);
+            *buffer->at++ = '"';
+        buffer->at += mr_uuid_format(cell.at, buffer->at);
         if (call->number)
-            *room->at++ = '"';
+            *buffer->at++ = '"';
     } else {
         const int is_field = call->operation == MR_CELL_JSON_FIELD && cell.size;
         if (is_field && *cell.at == '"')
-            return unquote(cell, result, room);
-        if (!may_have_name(cell))
+            return unquote(cell, result, buffer);
+        if (!may_have_non_finite(cell))
             return MR_OK;
-        status = is_field && (*cell.at | 0x20) != '{' ? MR_CORRUPT : mr_json_normalize(cell, MR_LIST_NULLS, room);
+        status = is_field && (*cell.at | 0x20) != '{' ? MR_CORRUPT : mr_json_normalize(cell, MR_LIST_NULLS, buffer);
     }
-    *result = (mr_string){start, (size_t)(room->at - start)};
+    *result = (mr_string){start, (size_t)(buffer->at - start)};
     return status;
 }
 
-/* ---- lists with nulls, which an aggregation collects as bytes */
+/* ---- lists that may contain nulls, which an aggregation collects as encoded members */
 
-static inline mr_status member_of(const mr_column *values, int is_null, size_t row, mr_string *result,
-                                  mr_room_left *room)
+/* Encodes one row's value, or a null, as a length-prefixed list member (mr_cell.h). */
+static inline mr_status encode_member(const mr_column *values, int is_null, size_t row, mr_string *result,
+                                      mr_room_left *buffer)
 {
-    uint8_t *start = room->at;
+    uint8_t *start = buffer->at;
     int fits;
     if (is_null)
-        fits = mr_room_put_byte(room, 0);
+        fits = mr_room_put_byte(buffer, 0);
     else if (!mr_type_is_text(values->type))
-        fits = mr_member_put_number(room, values->type, values->numbers[row]);
-    else /* an empty string may have no address */
-        fits = values->strings[row].size ? mr_member_put(room, values->strings[row]) : mr_room_put_byte(room, 1);
-    *result = (mr_string){start, (size_t)(room->at - start)};
+        fits = mr_member_put_number(buffer, values->type, values->numbers[row]);
+    else /* an empty string may have a NULL pointer, which would be encoded as a null */
+        fits = values->strings[row].size ? mr_member_put(buffer, values->strings[row]) : mr_room_put_byte(buffer, 1);
+    *result = (mr_string){start, (size_t)(buffer->at - start)};
     return fits ? MR_OK : MR_NEED_ROOM;
 }
 
-static mr_status of_members(const mr_layout *layout, mr_string cell, mr_string *result, mr_room_left *room)
+/* Builds a list of the type `layout` from `cell`, a list of byte strings that each hold one encoded member. */
+static mr_status list_from_members(const mr_layout *layout, mr_string cell, mr_string *result, mr_room_left *buffer)
 {
     static const mr_layout BYTES[] = {{.kind = MR_LAYOUT_LIST, .children = 1}, {.kind = MR_LAYOUT_BINARY}};
-    uint8_t *start = room->at;
+    uint8_t *start = buffer->at;
     mr_members members;
     if (!mr_members_open(&members, BYTES, cell))
         return MR_CORRUPT;
     const size_t count = members.count;
-    if (!mr_room_has(room, cell.size) || !mr_list_cell_begin(room))
+    if (!mr_room_has(buffer, cell.size) || !mr_list_cell_begin(buffer))
         return MR_NEED_ROOM;
-    for (mr_string member; members.count; mr_room_put(room, member.at, member.size))
+    for (mr_string member; members.count; mr_room_put(buffer, member.at, member.size))
         if (!mr_members_take(&members, BYTES + 1, &member))
             return MR_CORRUPT;
-    mr_list_cell_end(room, start, count, layout[1].width);
-    *result = (mr_string){start, (size_t)(room->at - start)};
+    mr_list_cell_end(buffer, start, count, layout[1].width);
+    *result = (mr_string){start, (size_t)(buffer->at - start)};
     return MR_OK;
 }
 
 /* ---- wide numbers */
 
-/* What stays the same for all rows. */
+/* Constants of a wide-number operation, computed once per batch. */
 typedef struct {
-    mr_wide unit_a, unit_b; /* by which the operands get the places with which they are computed */
-    mr_wide limit;          /* the least number with too many digits */
-} factors;
+    mr_wide unit_a, unit_b; /* the powers of ten that convert each operand to the working scale */
+    mr_wide limit;          /* 10^38, the smallest number with too many digits */
+} scale_factors;
 
-static factors factors_of(const mr_cell_call *call)
+/* Returns the powers of ten that an operation needs to align or convert the scales of its decimal operands. */
+static scale_factors compute_scale_factors(const mr_cell_call *call)
 {
-    factors all = {1, 1, mr_wide_power(MR_WIDE_DIGITS)};
+    scale_factors scaling = {1, 1, mr_wide_power(MR_WIDE_DIGITS)};
     unsigned scale = call->scale_a > call->scale_b ? call->scale_a : call->scale_b;
     if (call->operation == MR_WIDE_INT) {
-        all.unit_a = mr_wide_power(call->scale_a);
+        scaling.unit_a = mr_wide_power(call->scale_a);
     } else if (call->operation == MR_WIDE_RESCALE) {
-        all.unit_a = mr_wide_power(call->scale_out - call->scale_a);
+        scaling.unit_a = mr_wide_power(call->scale_out - call->scale_a);
     } else if (call->operation >= MR_WIDE_EQUAL && call->operation != MR_WIDE_MULTIPLY) {
-        all.unit_a = mr_wide_power(scale - call->scale_a);
-        all.unit_b = mr_wide_power(scale - call->scale_b);
+        scaling.unit_a = mr_wide_power(scale - call->scale_a);
+        scaling.unit_b = mr_wide_power(scale - call->scale_b);
     }
-    return all;
+    return scaling;
 }
 
-static inline int load(const mr_column *column, size_t row, mr_wide *value)
+/* Loads a wide, int or decimal value as a 128-bit integer. Returns 0 if it does not fit. */
+static inline int load_wide(const mr_column *column, size_t row, mr_wide *value)
 {
     if (mr_type_is_text(column->type))
         return mr_wide_load(column->strings[row], value);
@@ -133,103 +141,113 @@ static inline int load(const mr_column *column, size_t row, mr_wide *value)
     return 1;
 }
 
+/* Multiplies *value by `unit`. Returns 0 on overflow. */
 static inline int rescale(mr_wide *value, mr_wide unit)
 {
     return unit == 1 || !__builtin_mul_overflow(*value, unit, value);
 }
 
-static inline mr_status put_wide(mr_column *out, size_t row, mr_wide value, mr_room_left *room)
+/* Stores a 128-bit result, as 16 bytes in a wide column and otherwise as an int64. Returns MR_CORRUPT if it does not
+ * fit in int64. */
+static inline mr_status put_wide(mr_column *out, size_t row, mr_wide value, mr_room_left *buffer)
 {
     if (!mr_type_is_text(out->type)) {
         out->numbers[row] = (uint64_t)value;
         return (int64_t)value == value ? MR_OK : MR_CORRUPT;
     }
-    if (!mr_room_has(room, MR_WIDE_BYTES))
+    if (!mr_room_has(buffer, MR_WIDE_BYTES))
         return MR_NEED_ROOM;
-    mr_wide_store(room->at, value);
-    out->strings[row] = (mr_string){room->at, MR_WIDE_BYTES};
-    room->at += MR_WIDE_BYTES;
+    mr_wide_store(buffer->at, value);
+    out->strings[row] = (mr_string){buffer->at, MR_WIDE_BYTES};
+    buffer->at += MR_WIDE_BYTES;
     return MR_OK;
 }
 
-static inline mr_status put_real(mr_column *out, size_t row, double real)
+static inline mr_status put_float(mr_column *out, size_t row, double value)
 {
-    memcpy(&out->numbers[row], &real, sizeof real);
+    memcpy(&out->numbers[row], &value, sizeof value);
     return MR_OK;
 }
 
-/* Only the operand with fewer places is multiplied. If that overflows, it has the larger magnitude. */
-static inline int compare(mr_wide x, mr_wide y, const factors *all)
+/* Compares two decimals of possibly different scales, and returns -1, 0 or 1. Only the operand with the smaller scale
+ * is multiplied; if that overflows, it has the larger magnitude. */
+static inline int compare_wide(mr_wide x, mr_wide y, const scale_factors *scaling)
 {
     const int sign_x = x < 0 ? -1 : 1;
     const int sign_y = y < 0 ? -1 : 1;
-    if (!rescale(&x, all->unit_a))
+    if (!rescale(&x, scaling->unit_a))
         return sign_x;
-    return rescale(&y, all->unit_b) ? (x > y) - (x < y) : -sign_y;
+    return rescale(&y, scaling->unit_b) ? (x > y) - (x < y) : -sign_y;
 }
 
-static inline int calculate(mr_cell_operation operation, mr_wide *x, mr_wide y, const factors *all)
+/* Rescales both operands, then sets *x to their sum, difference or product. Other operations only rescale. Returns 0 if
+ * the result exceeds 38 digits. */
+static inline int checked_arithmetic(mr_cell_operation operation, mr_wide *x, mr_wide y, const scale_factors *scaling)
 {
-    if (!rescale(x, all->unit_a) || !rescale(&y, all->unit_b))
+    if (!rescale(x, scaling->unit_a) || !rescale(&y, scaling->unit_b))
         return 0;
     const int overflows = operation == MR_WIDE_ADD        ? __builtin_add_overflow(*x, y, x)
                           : operation == MR_WIDE_SUBTRACT ? __builtin_sub_overflow(*x, y, x)
                           : operation == MR_WIDE_MULTIPLY ? __builtin_mul_overflow(*x, y, x)
                                                           : 0;
-    return !overflows && -all->limit < *x && *x < all->limit;
+    return !overflows && -scaling->limit < *x && *x < scaling->limit;
 }
 
-static inline mr_status compute_wide(const mr_cell_call *call, const factors *all, mr_column *out, const mr_column *a,
-                                     const mr_column *b, const mr_column *c, size_t row, mr_room_left *room)
+/* Computes one row of an MR_WIDE_* operation. Returns MR_CORRUPT if the row must fall back to Python. */
+static inline mr_status compute_wide(const mr_cell_call *call, const scale_factors *scaling, mr_column *out,
+                                     const mr_column *a, const mr_column *b, const mr_column *c, size_t row,
+                                     mr_room_left *buffer)
 {
     const mr_cell_operation operation = call->operation;
     mr_wide x, y = 0;
-    if (!load(a, row, &x) || (operation >= MR_WIDE_EQUAL && !load(b, row, &y)))
+    if (!load_wide(a, row, &x) || (operation >= MR_WIDE_EQUAL && !load_wide(b, row, &y)))
         return MR_CORRUPT;
     switch (operation) {
     case MR_WIDE_TEXT:
-        if (!mr_room_has(room, MR_WIDE_CHARS))
+        if (!mr_room_has(buffer, MR_WIDE_CHARS))
             return MR_NEED_ROOM;
-        out->strings[row] = (mr_string){room->at, mr_wide_format(x, call->scale_a, room->at)};
-        room->at += out->strings[row].size;
+        out->strings[row] = (mr_string){buffer->at, mr_wide_format(x, call->scale_a, buffer->at)};
+        buffer->at += out->strings[row].size;
         return MR_OK;
     case MR_WIDE_KEY:
     case MR_WIDE_OF_KEY:
-        return put_wide(out, row, (mr_wide)((mr_wide_magnitude)x ^ KEY_SIGN), room);
+        return put_wide(out, row, (mr_wide)((mr_wide_magnitude)x ^ KEY_SIGN), buffer);
     case MR_WIDE_OF_LIMBS:
         y = (int64_t)b->numbers[row] * LIMB_UNIT + (int64_t)c->numbers[row];
         if (!rescale(&x, LIMB_UNIT * LIMB_UNIT) || __builtin_add_overflow(x, y, &x))
             return MR_CORRUPT;
-        return put_wide(out, row, x, room);
+        return put_wide(out, row, x, buffer);
     case MR_WIDE_FLOAT:
-        return put_real(out, row, mr_wide_quotient(x, call->scale_a, 1));
+        return put_float(out, row, mr_wide_quotient(x, call->scale_a, 1));
     case MR_WIDE_MEAN:
         if (b->numbers[row] - 1 >= COUNT_MAX)
             return MR_CORRUPT;
-        return put_real(out, row, mr_wide_quotient(x, call->scale_a, b->numbers[row]));
+        return put_float(out, row, mr_wide_quotient(x, call->scale_a, b->numbers[row]));
     case MR_WIDE_INT:
-        return put_wide(out, row, x / all->unit_a, room);
+        return put_wide(out, row, x / scaling->unit_a, buffer);
     case MR_WIDE_EQUAL:
-        out->numbers[row] = compare(x, y, all) == 0;
+        out->numbers[row] = compare_wide(x, y, scaling) == 0;
         return MR_OK;
     case MR_WIDE_LESS:
-        out->numbers[row] = compare(x, y, all) < 0;
+        out->numbers[row] = compare_wide(x, y, scaling) < 0;
         return MR_OK;
     default:
-        return calculate(operation, &x, y, all) ? put_wide(out, row, x, room) : MR_CORRUPT;
+        return checked_arithmetic(operation, &x, y, scaling) ? put_wide(out, row, x, buffer) : MR_CORRUPT;
     }
 }
 
-/* A sum takes five limbs of each value, so they get a loop of their own, in which the shift is a constant. */
-static inline mr_status take_limbs(unsigned number, mr_column *out, const mr_column *a, size_t *next, size_t rows)
+/* Extracts one 26-bit limb from each wide number in rows [*next, rows). Stops with MR_CORRUPT at a value that does not
+ * fit in 128 bits. A sum needs five limbs per value, so this has its own loop, inlined with a constant shift. */
+static inline mr_status extract_limbs(unsigned limb_index, mr_column *out, const mr_column *a, size_t *next,
+                                      size_t rows)
 {
     const mr_string *cells = a->strings;
     uint64_t *limbs = out->numbers;
     size_t row = *next;
     for (mr_wide x; row < rows; row++) {
         if (mr_wide_load(cells[row], &x)) {
-            x >>= MR_LIMB_BITS * number;
-            limbs[row] = (uint64_t)(number == TOP_LIMB ? x : x & (LIMB_UNIT - 1));
+            x >>= MR_LIMB_BITS * limb_index;
+            limbs[row] = (uint64_t)(limb_index == TOP_LIMB ? x : x & (LIMB_UNIT - 1));
         } else if (!mr_is_null(out, row)) {
             break;
         }
@@ -238,34 +256,36 @@ static inline mr_status take_limbs(unsigned number, mr_column *out, const mr_col
     return row < rows ? MR_CORRUPT : MR_OK;
 }
 
+/* Applies an operation to the non-null rows in [*next, rows). Stops at the first row that fails, and leaves its index
+ * in *next. */
 static mr_status compute_rows(const mr_cell_call *call, mr_column *out, const mr_column *a, const mr_column *b,
-                              const mr_column *c, size_t *next, size_t rows, mr_room_left *room)
+                              const mr_column *c, size_t *next, size_t rows, mr_room_left *buffer)
 {
-    const factors all = factors_of(call);
-    mr_room_left left = *room;
+    const scale_factors scaling = compute_scale_factors(call);
+    mr_room_left local_buffer = *buffer;
     mr_status status = MR_OK;
     size_t row = *next;
     for (; row < rows; row++) {
         if (mr_is_null(out, row))
             continue;
         if (call->operation >= MR_WIDE_TEXT)
-            status = compute_wide(call, &all, out, a, b, c, row, &left);
+            status = compute_wide(call, &scaling, out, a, b, c, row, &local_buffer);
         else if (call->operation == MR_CELL_MEMBER)
-            status = member_of(a, b->numbers[row] != 0, row, &out->strings[row], &left);
+            status = encode_member(a, b->numbers[row] != 0, row, &out->strings[row], &local_buffer);
         else if (call->operation == MR_CELL_OF_MEMBERS)
-            status = of_members(call->layout, a->strings[row], &out->strings[row], &left);
+            status = list_from_members(call->layout, a->strings[row], &out->strings[row], &local_buffer);
         else
-            status = text_of(call, a->strings[row], &out->strings[row], &left);
+            status = convert_to_text(call, a->strings[row], &out->strings[row], &local_buffer);
         if (status)
             break;
     }
-    *room = left;
+    *buffer = local_buffer;
     *next = row;
     return status;
 }
 
 mr_status mr_cell_compute(const mr_cell_call *call, mr_column *out, const mr_column *a, const mr_column *b,
-                          const mr_column *c, size_t *row, size_t rows, mr_room_left *room)
+                          const mr_column *c, size_t *row, size_t rows, mr_room_left *buffer)
 {
     switch (call->operation) {
     case MR_CELL_PYTHON:
@@ -275,17 +295,17 @@ mr_status mr_cell_compute(const mr_cell_call *call, mr_column *out, const mr_col
     case MR_WIDE_LIMB:
         switch (call->number) {
         case 0:
-            return take_limbs(0, out, a, row, rows);
+            return extract_limbs(0, out, a, row, rows);
         case 1:
-            return take_limbs(1, out, a, row, rows);
+            return extract_limbs(1, out, a, row, rows);
         case 2:
-            return take_limbs(2, out, a, row, rows);
+            return extract_limbs(2, out, a, row, rows);
         case 3:
-            return take_limbs(3, out, a, row, rows);
+            return extract_limbs(3, out, a, row, rows);
         default:
-            return take_limbs(TOP_LIMB, out, a, row, rows);
+            return extract_limbs(TOP_LIMB, out, a, row, rows);
         }
     default:
-        return compute_rows(call, out, a, b, c, row, rows, room);
+        return compute_rows(call, out, a, b, c, row, rows, buffer);
     }
 }

@@ -1,29 +1,30 @@
-/* The operations on cells that are not about lists: their text, and the arithmetic of wide numbers (mr_wide.h).
+/* Operations on cells (serialized nested or wide values, see mr_cell.h) other than the list functions: conversion to
+ * text, and arithmetic on wide numbers (mr_wide.h).
  *
- * mrcore/engine/expr/cells_operations.py and wide_values.py say what they mean. Python computes each row that is rare
- * or faulty, so it alone has the errors.
+ * mrcore/engine/expr/cells_operations.py and wide_values.py define their semantics. Unusual and invalid rows fall back
+ * to Python, so only Python raises errors.
  */
 #ifndef MR_CELL_FUNCTIONS_H
 #define MR_CELL_FUNCTIONS_H
 
 #include "values/mr_cell.h"
 
-#define MR_LIMB_BITS 26 /* five limbs hold a wide number, and an int64 holds the sum of 2^37 of each */
+#define MR_LIMB_BITS 26 /* five limbs hold a wide number, and 2^37 limbs can be summed in an int64 */
 
 typedef enum {
-    MR_CELL_PYTHON,      /* no row is computed here */
-    MR_CELL_SAME,        /* the bytes of a, as another type */
+    MR_CELL_PYTHON,      /* every row falls back to Python */
+    MR_CELL_SAME,        /* the bytes of a, reinterpreted as another type */
     MR_CELL_JSON,        /* the cell a as JSON, in which NaN and infinities are null */
-    MR_CELL_FINITE_JSON, /* the same of canonical JSON */
-    MR_CELL_JSON_FIELD,  /* canonical JSON as CSV has it: the same, but a string has no quotes */
-    MR_UUID_TEXT,        /* number: whether it has quotes */
-    MR_CELL_MEMBER,      /* the plain value a as a member of a list; a null if b is not 0 */
-    MR_CELL_OF_MEMBERS,  /* the list whose members are the elements of the list a */
+    MR_CELL_FINITE_JSON, /* the canonical JSON a, with NaN and infinities replaced by null */
+    MR_CELL_JSON_FIELD,  /* like FINITE_JSON, but a string is unquoted, as in a CSV field */
+    MR_UUID_TEXT,        /* a UUID as text, in quotes if `number` is set */
+    MR_CELL_MEMBER,      /* the scalar a encoded as a list member; a null member if b is not 0 */
+    MR_CELL_OF_MEMBERS,  /* the list built from a, a list of encoded members */
     MR_WIDE_TEXT,
     MR_WIDE_KEY, /* 16 bytes that sort as the numbers do */
     MR_WIDE_OF_KEY,
-    MR_WIDE_LIMB,     /* the limb `number`, from the lowest on; only the fifth has a sign */
-    MR_WIDE_OF_LIMBS, /* a, b and c are the sums of consecutive limbs, from the highest on */
+    MR_WIDE_LIMB,     /* limb `number` of a, where 0 is the lowest; only the fifth is signed */
+    MR_WIDE_OF_LIMBS, /* recombines the sums a, b and c of three consecutive limbs, highest first */
     MR_WIDE_FLOAT,
     MR_WIDE_MEAN, /* a divided by the count b, as a float */
     MR_WIDE_INT,
@@ -37,14 +38,14 @@ typedef enum {
 
 typedef struct {
     mr_cell_operation operation;
-    const mr_layout *layout; /* of a for MR_CELL_JSON, and of the result for MR_CELL_OF_MEMBERS */
+    const mr_layout *layout; /* the type of a for MR_CELL_JSON, or of the result for MR_CELL_OF_MEMBERS */
     unsigned number;
-    unsigned scale_a, scale_b, scale_out; /* places of numbers, whose columns have cells, ints or decimals */
+    unsigned scale_a, scale_b, scale_out; /* fractional digits; each column holds wide numbers, ints or decimals */
 } mr_cell_call;
 
-/* Computes the rows from *row on that are not null in `out`, and advances *row. Strings that it makes go to the room.
- * MR_NEED_ROOM: that is too small. MR_CORRUPT: Python must compute this row. */
+/* Computes the rows in [*row, rows) that are not already null in `out`, and advances *row. New strings are written to
+ * `buffer`. Returns MR_NEED_ROOM if it is full, or MR_CORRUPT if row *row must fall back to Python. */
 mr_status mr_cell_compute(const mr_cell_call *call, mr_column *out, const mr_column *a, const mr_column *b,
-                          const mr_column *c, size_t *row, size_t rows, mr_room_left *room);
+                          const mr_column *c, size_t *row, size_t rows, mr_room_left *buffer);
 
 #endif
