@@ -13,7 +13,7 @@ typedef enum {
     MR_BYTE_VISIBLE,   /* begins a character that is not white space */
     MR_BYTE_WORD,      /* begins a word */
     MR_BYTE_CHUNK,     /* begins a word after white space, or at the start of the text */
-    MR_BYTE_COUNTED,
+    MR_BYTE_COUNTED,   /* the number of classes above, which have running counts */
     MR_BYTE_IN_WORD = MR_BYTE_COUNTED,
     MR_BYTE_IN_LINE, /* is not LF */
     MR_BYTE_BREAK,   /* begins a line break of any kind; in CR LF, only the LF */

@@ -44,7 +44,7 @@ typedef struct mr_shingles_path {
     void (*minimize)(mr_minhash *minhash, const uint64_t *shingles, size_t count);
     /* Tests the piece's n-grams against a Bloom filter of mask + 1 words. Writes the index of each hit's last word to
      * `hit_words`, and returns the number of hits. */
-    size_t (*probe)(const mr_words *words, unsigned n, const uint64_t *filter, size_t mask, uint16_t *found);
+    size_t (*probe)(const mr_words *words, unsigned n, const uint64_t *filter, size_t mask, uint16_t *hit_words);
     mr_hash128 (*hash)(const uint8_t *text, size_t size); /* XXH3-128 */
 } mr_shingles_path;
 

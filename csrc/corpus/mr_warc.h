@@ -13,7 +13,7 @@
 #include "base/mr_column.h"
 
 typedef enum {
-    MR_WARC_SOUND = 0,
+    MR_WARC_SOUND = 0,      /* no error */
     MR_WARC_INCOMPLETE = 1, /* the input ends inside the header */
     MR_WARC_NO_VERSION = 2,
     MR_WARC_BAD_LINE = 3,   /* another record begins inside the header */

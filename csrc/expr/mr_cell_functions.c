@@ -186,10 +186,13 @@ static inline int checked_arithmetic(mr_cell_operation operation, mr_wide *x, mr
 {
     if (!rescale(x, scaling->unit_a) || !rescale(&y, scaling->unit_b))
         return 0;
-    const int overflows = operation == MR_WIDE_ADD        ? __builtin_add_overflow(*x, y, x)
-                          : operation == MR_WIDE_SUBTRACT ? __builtin_sub_overflow(*x, y, x)
-                          : operation == MR_WIDE_MULTIPLY ? __builtin_mul_overflow(*x, y, x)
-                                                          : 0;
+    int overflows = 0;
+    if (operation == MR_WIDE_ADD)
+        overflows = __builtin_add_overflow(*x, y, x);
+    else if (operation == MR_WIDE_SUBTRACT)
+        overflows = __builtin_sub_overflow(*x, y, x);
+    else if (operation == MR_WIDE_MULTIPLY)
+        overflows = __builtin_mul_overflow(*x, y, x);
     return !overflows && -scaling->limit < *x && *x < scaling->limit;
 }
 
