@@ -1,10 +1,10 @@
-"""The message by which a parent has its worker process work for a job, sent on their socket pair.
+"""The message with which a parent assigns its worker process to a job, sent over their socket pair.
 
-The parent, :mod:`mrcore.executors.worker_process`, sends one :class:`Attach` for each job. The process connects to that
-job's coordinator, works until the connection ends, and sends an empty frame, :data:`FREE`, when it is free again.
+The parent (:mod:`mrcore.executors.worker_process`) sends one :class:`Attach` per job. The worker connects to that job's
+coordinator, runs tasks until the connection ends, and then sends an empty frame, :data:`FREE`.
 
-Messages are marshalled, because both ends are this program under one interpreter, and a parent that starts processes
-early then has little to load.
+Messages use :mod:`marshal`, because both ends run this program under the same interpreter, and because a parent that
+starts workers early then has little to import.
 """
 
 from __future__ import annotations
@@ -18,22 +18,24 @@ FREE = encode_frame(b"")
 
 
 class Attach(NamedTuple):
-    """Work for a job.
+    """Assigns a worker process to a job.
 
     Attributes:
-        folder: directory of the coordinator's socket, which is named ``socket``.
-        files: directory of the job's files, where outputs go.
-        token: the secret that proves that a worker belongs to the job.
-        name: of the worker; no other worker of this job has had it.
-        slots, memory_bytes: what the worker registers with.
-        disk: the job's budget of intermediate files, as a :class:`mrcore.storage.intermediate.budget.DiskQuota`; None:
-            it has none.
-        disk_slot: the worker's slot in that budget while it works for the job.
-        log: file for what users' functions print; empty: they print to where the process was started.
-        cwd: the directory that relative paths start from; empty: the process stays in its own.
-        has_functions: whether the job calls users' functions.
-        is_apart: whether ``files`` is this machine's own; see :class:`mrcore.engine.environment.TaskEnv`.
-        trace: of the job, as :data:`mrcore.base.ids.Trace`; None: it has none, or each attempt is told its span.
+        folder: the directory of the coordinator's Unix socket, which is named ``socket``.
+        files: the job's work directory, where outputs are written.
+        token: the secret that authenticates the job's workers.
+        name: the worker's name, which is never reused within the job.
+        slots, memory_bytes: the capacity with which the worker registers.
+        disk: the job's temporary disk budget, as the fields of a :class:`mrcore.storage.intermediate.budget.DiskQuota`,
+            or None.
+        disk_slot: the worker's accounting slot in that budget.
+        log: the file that captures printed output of user functions; empty to keep the process's original stderr.
+        cwd: the working directory; empty to leave it unchanged.
+        has_functions: whether the job calls user functions.
+        is_apart: whether ``files`` is local to this machine rather than shared; see
+            :class:`mrcore.engine.environment.TaskEnv`.
+        trace: the job's :data:`mrcore.base.ids.Trace`; None if it is not traced, or if each attempt is sent its own
+            span.
     """
 
     folder: bytes
@@ -57,5 +59,5 @@ def encode_attach(attach: Attach) -> bytes:
 
 
 def decode_attach(data: bytes) -> Attach:
-    """Decodes what :func:`encode_attach` wrote; only for bytes from our own parent."""
+    """Decodes the output of :func:`encode_attach`. Only safe for trusted bytes from the parent process."""
     return Attach(*marshal.loads(data))

@@ -1,4 +1,4 @@
-"""Runs one attempt, and describes how it ended in values that a coordinator understands."""
+"""Runs one attempt in a worker process, and converts its result or error into an outcome for the coordinator."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ if TYPE_CHECKING:
     from mrcore.wire.cluster_messages import StartAttempt
 
 _FINAL = (InputError, BudgetError, SerializationError, UsageError)
-"""Errors that any other attempt would meet, too."""
+"""Errors that a retry would hit again."""
 
 
 class Outcome(NamedTuple):
@@ -62,7 +62,7 @@ class Outcome(NamedTuple):
     counters: Mapping[str, int] = MappingProxyType({})
     result: bytes = b""
     failure: FailureClass | None = None
-    error: str = ""  # name of a class in mrcore.errors; empty: a defect
+    error: str = ""  # name of a class in mrcore.errors, or empty for an internal error
     text: str = ""
     user_traceback: str = ""
     traceback: str = ""
@@ -76,15 +76,15 @@ class Runner:
     """Runs attempts in this process, one at a time.
 
     Args:
-        page: names the record at work, so that the parent can read it there if this process dies.
-        folder: of the job's files.
-        quota, slot: the job's budget of intermediate files, if it has one, and this process's slot in it.
-        modules: is told when users' functions have run.
-        is_apart: whether the folder is this machine's own, with slices of run files.
-        trace: of the job, for attempts that are not told their spans.
+        page: shared memory that identifies the current input record, for the parent to read if this process dies.
+        folder: the job's work directory.
+        quota, slot: the job's temporary disk budget, if any, and this process's accounting slot in it.
+        modules: tracks the modules that user functions load.
+        is_apart: whether the directory is local to this machine, and holds fetched slices of run files.
+        trace: the job's trace, for attempts that are not sent their own span.
 
     Attributes:
-        has_user_code: whether users' functions have run.
+        has_user_code: whether user functions have run.
     """
 
     def __init__(
@@ -102,7 +102,7 @@ class Runner:
         self._env.folder = folder
         self._env.is_apart = is_apart
         if is_apart:
-            from mrcore.transfer.part_reader import open_reader  # for workers of clusters alone
+            from mrcore.transfer.part_reader import open_reader  # only cluster workers need it
 
             set_reader(open_reader)
         self._quota = quota
@@ -112,26 +112,36 @@ class Runner:
         self._container: Container | None = None
         self._trace = trace
         self._compared: set[Library] = set()
-        self._moved: tuple[int, int] | None = None  # when the output was moved to the driver's folder
+        self._moved: tuple[int, int] | None = None  # start and end time of moving the output to the driver's directory
 
     def run(self, start: StartAttempt, progress: Callable[[int], None], note: Callable[[str, str], None]) -> Outcome:
-        """Runs an attempt to its end. It raises only exceptions that are meant to stop the attempt."""
+        """Runs an attempt and returns its outcome. Only exceptions that interrupt the attempt propagate.
+
+        Args:
+            progress: called with the number of input bytes consumed since the last call.
+            note: called with the kind and text of each log or status message.
+        """
         env = self._env
         env.progress = progress
         env.note = note
         env.skip = tuple([(position.path, position.offset) for position in start.skip])
-        paths: dict[str, bytes] = {}  # of the inputs
+        input_paths: dict[str, bytes] = {}  # by input name
         try:
             spec = decode_spec(start.spec)
             if spec.folder is not None and _find_mark(spec.folder) is None:
-                # The driver will fetch the output, compare its checksum, and sync its own copy.
+                # The driver's directory is not visible here. The driver will fetch the output, verify its checksum and
+                # sync its own copy.
                 spec = msgspec.structs.replace(spec, folder=None, sync=False)
             skip_syncs_for(spec.sync_after_s)
             if self._quota is not None:
                 path, limit, remedy, is_machines = self._quota
                 env.disk = DiskBudget(path, limit, self._slot, remedy, is_machines=is_machines)
-            paths = {one.name: env.run_file(one.name.encode(), spec.partition, spec.keys) for one in start.inputs}
-            if lost := _missing(paths, start.inputs):
+            # Check the outputs of earlier tasks first, so that lost ones are reported for recomputation.
+            input_paths = {
+                input_file.name: env.run_file(input_file.name.encode(), spec.partition, spec.keys)
+                for input_file in start.inputs
+            }
+            if lost := _missing(input_paths, start.inputs):
                 text = f"{len(lost)} outputs of earlier tasks are lost, including {lost[0][0]}"
                 return Outcome(failure=FailureClass.CORRUPT_INPUT, error="CorruptionError", text=text, lost_inputs=lost)
             if spec.code is not None:
@@ -140,69 +150,76 @@ class Runner:
                     self._prepare_functions()
             name = str(start.attempt)
             env.output = env.file(name.encode())
-            env.runs = tuple([paths[one.name] for one in sorted(start.inputs, key=_place)])
-            if start.is_checked:  # workers must agree on the bytes, which buffers of earlier tasks would change
+            env.runs = tuple([input_paths[input_file.name] for input_file in sorted(start.inputs, key=_place)])
+            # Verified outputs must be byte-identical on all workers, and buffers kept from earlier tasks could change
+            # them.
+            if start.is_checked:
                 env.free_kept()
             try:
                 result = run_task(spec, env)
-            finally:  # another version may be why it has failed
+            finally:  # a version mismatch may explain a failure
                 self._compare_libraries(() if spec.code is None else spec.code.libraries, note)
             digest = b""
             if start.is_checked:
-                from mrcore.executors.checked_answers import answer_of  # for workers of clusters alone
+                from mrcore.executors.checked_answers import answer_of  # only cluster workers need it
 
                 result = answer_of(result, env.folder)
             if start.has_digests and result.check:
-                from mrcore.storage.outputs.output_digests import output_digest  # the same
+                from mrcore.storage.outputs.output_digests import output_digest  # only cluster workers need it
 
                 digest = output_digest(env.output)
             if spec.folder is not None and result.check:
                 self._moved = _move(env.output, spec.folder)
             if env.disk is not None and self._quota is not None:
-                env.disk.close()  # on NFS, the open file would keep the job's folder from being removed
+                env.disk.close()  # on NFS, an open file would prevent removal of the job's directory
         except MrcoreError as error:
-            return self._failed(start, error, paths)
-        except Exception as error:  # a defect of mrcore: reported, not hidden
+            return self._failed(start, error, input_paths)
+        except Exception as error:  # a bug in mrcore: report it to the coordinator
             text = clipped(plain_text(f"{type(error).__name__}: {error}"), TEXT_MAX)
             return Outcome(failure=FailureClass.DEFECT, text=text, traceback=_traceback())
         finally:
             env.skip = ()
             if self._quota is not None:
-                env.disk = None  # after a failure, writers that are not finalized yet may still give bytes back
+                env.disk = None  # not closed: after a failure, unfinalized writers may still release bytes
             if self._modules is not None and self.has_user_code:
                 self._modules.note()
         counters = dict(result.counters)
-        told = msgspec.msgpack.encode(msgspec.structs.replace(result, counters=(), output=b""))
-        check = bytes.fromhex(result.check or "0" * 16)
-        return Outcome(name, result.bytes_out, check, counters, told, output_digest=digest)
+        encoded_result = msgspec.msgpack.encode(msgspec.structs.replace(result, counters=(), output=b""))
+        checksum = bytes.fromhex(result.check or "0" * 16)
+        return Outcome(name, result.bytes_out, checksum, counters, encoded_result, output_digest=digest)
 
     def stopped(self, start: StartAttempt) -> Outcome:
         """Removes the files of an attempt that was interrupted, and returns its outcome."""
         remove_output(self._env.file(str(start.attempt).encode()))
         return Outcome(failure=FailureClass.CANCELLED, text="it was told to stop")
 
-    def take_spans(self, told_ns: int, began_ns: int) -> tuple[tuple[str, int, int], ...]:
-        """Returns the parts of the attempt that has just ended; see :data:`mrcore.wire.cluster_fields.Spans`.
+    def take_spans(self, received_ns: int, started_ns: int) -> tuple[tuple[str, int, int], ...]:
+        """Returns the run, sync and publish intervals of the last attempt, relative to ``received_ns``.
+
+        See :data:`mrcore.wire.cluster_fields.Spans`.
 
         Args:
-            told_ns, began_ns: when this process was told to start it, and when it began to run it.
+            received_ns: when this process received the request to start the attempt.
+            started_ns: when the attempt started to run.
         """
-        synced = take_sync_times()
-        moved = self._moved
+        sync_span = take_sync_times()
+        move_span = self._moved
         self._moved = None
-        if synced and synced[0] < began_ns:  # this thread did that before the attempt
-            synced = None
-        if synced and moved and synced[1] > moved[0]:  # a copy to another disk has syncs of its own
-            synced = (synced[0], moved[0]) if synced[0] < moved[0] else None
-        after = synced or moved
-        spans = [("run", began_ns - told_ns, (after[0] if after else time.monotonic_ns()) - told_ns)]
-        if synced:
-            spans.append(("sync", synced[0] - told_ns, synced[1] - told_ns))
-        if moved:
-            spans.append(("publish", moved[0] - told_ns, moved[1] - told_ns))
+        if sync_span and sync_span[0] < started_ns:  # the sync predates this attempt
+            sync_span = None
+        # Syncs of a cross-disk copy belong to the publish interval.
+        if sync_span and move_span and sync_span[1] > move_span[0]:
+            sync_span = (sync_span[0], move_span[0]) if sync_span[0] < move_span[0] else None
+        next_span = sync_span or move_span
+        spans = [("run", started_ns - received_ns, (next_span[0] if next_span else time.monotonic_ns()) - received_ns)]
+        if sync_span:
+            spans.append(("sync", sync_span[0] - received_ns, sync_span[1] - received_ns))
+        if move_span:
+            spans.append(("publish", move_span[0] - received_ns, move_span[1] - received_ns))
         return tuple(spans)
 
     def _prepare_functions(self) -> None:
+        """Prepares this process to run user functions: module loading, the memory limit and standard descriptors."""
         self.has_user_code = True
         if self._modules is not None:
             self._modules.prepare()
@@ -213,19 +230,21 @@ class Runner:
             self._container = Container()
             self._env.contain = self._container.contain
             self._env.definitions = LoadedDefinitions()
-        open_standard()  # a function that ran before may have closed them
+        open_standard()  # an earlier user function may have closed the standard descriptors
 
     def _compare_libraries(self, libraries: tuple[Library, ...], note: Callable[[str, str], None]) -> None:
-        """Tells the driver of libraries that were loaded here since the last attempt, and have another version."""
-        if new := [one for one in libraries if one[0] in sys.modules and one not in self._compared]:
+        """Reports libraries loaded since the last attempt whose version here differs from the driver's."""
+        if unchecked := [
+            library for library in libraries if library[0] in sys.modules and library not in self._compared
+        ]:
             from mrcore.engine.python.libraries import differences
 
-            self._compared.update(new)
-            for difference in differences(new):
+            self._compared.update(unchecked)
+            for difference in differences(unchecked):
                 note("log", OTHER_VERSION + "\0".join(difference))
 
     def forget(self) -> None:
-        """Frees the memory that was kept for the next attempt, and undoes what loading the job's functions has done."""
+        """Frees the buffers cached between attempts and unloads the job's user functions."""
         self._env.drop()
         if self._env.definitions is not None:
             self._env.definitions.forget()
@@ -233,11 +252,12 @@ class Runner:
             self._modules.end_job()
 
     def _failed(self, start: StartAttempt, error: MrcoreError, paths: Mapping[str, bytes]) -> Outcome:
+        """Converts an attempt's error into an outcome, checking whether a missing or corrupt input caused it."""
         lost: tuple[tuple[str, LossReason], ...] = ()
-        inputs = start.inputs if paths else ()  # it may have failed before it knew their paths
+        inputs = start.inputs if paths else ()  # the attempt may have failed before resolving its input paths
         if isinstance(error, CorruptionError):
             lost = _missing(paths, inputs) or _damaged(paths, inputs)
-        elif isinstance(error, InputError):  # an output that was given up when the task had begun is no bad input
+        elif isinstance(error, InputError):  # an upstream output discarded after the task started is not bad user input
             lost = _missing(paths, inputs)
         record = getattr(error, "record", None)
         return Outcome(
@@ -253,7 +273,7 @@ class Runner:
 
 
 def class_of(error: MrcoreError) -> FailureClass:
-    """Returns the class of an error, from which the scheduler sees whether another attempt may succeed."""
+    """Returns an error's failure class, which determines whether the scheduler retries the task."""
     if isinstance(error, UserCodeError) or (isinstance(error, BadRecordError) and error.record is not None):
         return FailureClass.USER_CODE
     if isinstance(error, DiskFullError):
@@ -266,70 +286,74 @@ def class_of(error: MrcoreError) -> FailureClass:
 
 
 def is_local_fault(error: MrcoreError) -> bool:
-    """Whether an error that would end the job may be that of this machine alone: of a disk, a library or a store."""
+    """Whether an otherwise fatal error may be specific to this machine's disk, libraries or object store access."""
     if isinstance(error, DiskFullError):
         return True
     return class_of(error) is FailureClass.BAD_INPUT and (error._is_local or isinstance(error.__cause__, ImportError))
 
 
-def _find_mark(place: tuple[bytes, bytes, bytes]) -> os.stat_result | None:
-    """Returns the status of the mark in the driver's folder, or None if this machine does not see that folder."""
-    from mrcore.storage.outputs.marked_folder import MarkedFolder, find_mark  # for workers of clusters alone
+def _find_mark(driver_directory: tuple[bytes, bytes, bytes]) -> os.stat_result | None:
+    """Returns the stat result of the marker file in the driver's directory, or None if it is not visible here."""
+    from mrcore.storage.outputs.marked_folder import MarkedFolder, find_mark  # only cluster workers need it
 
-    with uninterrupted((INTERRUPT,)):  # otherwise the mark might stay open
-        return find_mark(MarkedFolder(*place))
+    with uninterrupted((INTERRUPT,)):  # an interrupt could leak the marker's descriptor
+        return find_mark(MarkedFolder(*driver_directory))
 
 
-def _move(output: bytes, place: tuple[bytes, bytes, bytes]) -> tuple[int, int] | None:
-    """Moves a finished output into the driver's folder if this machine sees that; returns from when to when."""
-    from mrcore.storage.outputs.marked_folder import MarkedFolder, move_into  # for workers of clusters alone
+def _move(output: bytes, driver_directory: tuple[bytes, bytes, bytes]) -> tuple[int, int] | None:
+    """Moves a finished output into the driver's directory.
+
+    Returns the start and end time of the move, or None if the directory is not visible on this machine.
+    """
+    from mrcore.storage.outputs.marked_folder import MarkedFolder, move_into  # only cluster workers need it
 
     began_ns = time.monotonic_ns()
-    mark = _find_mark(place)
+    mark = _find_mark(driver_directory)
     if mark is None:
         return None
-    move_into(output, MarkedFolder(*place), mark)
+    move_into(output, MarkedFolder(*driver_directory), mark)
     return began_ns, time.monotonic_ns()
 
 
-def _place(one: InputFile) -> tuple[int, int]:
-    _, stage, task, _ = parse_attempt(one.name)
+def _place(input_file: InputFile) -> tuple[int, int]:
+    """Returns the stage and task that produced an input file."""
+    _, stage, task, _ = parse_attempt(input_file.name)
     return stage, task
 
 
 def _missing(paths: Mapping[str, bytes], inputs: tuple[InputFile, ...]) -> tuple[tuple[str, LossReason], ...]:
-    """Returns the inputs that are not there, or do not have the size that they had."""
-    found = []
-    for one in inputs:
+    """Returns the name and loss reason of each input file that is missing or has the wrong size."""
+    lost = []
+    for input_file in inputs:
         try:
-            size = os.stat(paths[one.name]).st_size
+            size = os.stat(paths[input_file.name]).st_size
         except OSError:
-            found.append((one.name, LossReason.MISSING))
+            lost.append((input_file.name, LossReason.MISSING))
         else:
-            if size != one.size_bytes:
-                found.append((one.name, LossReason.CORRUPT))
-    return tuple(found)
+            if size != input_file.size_bytes:
+                lost.append((input_file.name, LossReason.CORRUPT))
+    return tuple(lost)
 
 
 def _damaged(paths: Mapping[str, bytes], inputs: tuple[InputFile, ...]) -> tuple[tuple[str, LossReason], ...]:
-    """Returns the inputs whose content is not what was written. Cost: it reads all of them."""
-    found = []
-    for one in inputs:
-        if any(one.check):
+    """Returns the name and loss reason of each input file with a wrong checksum. Reads every input in full."""
+    corrupt = []
+    for input_file in inputs:
+        if any(input_file.check):
             try:
-                _, check = file_check(paths[one.name])
+                _, checksum = file_check(paths[input_file.name])
             except InputError:
-                check = ""
-            is_sound = check == one.check.hex()
-        else:  # a slice has checksums of its own alone
-            is_sound = _is_sound(paths[one.name])
-        if not is_sound:
-            found.append((one.name, LossReason.CORRUPT))
-    return tuple(found)
+                checksum = ""
+            is_intact = checksum == input_file.check.hex()
+        else:  # a slice of a run file has only its internal checksums
+            is_intact = _is_sound(paths[input_file.name])
+        if not is_intact:
+            corrupt.append((input_file.name, LossReason.CORRUPT))
+    return tuple(corrupt)
 
 
 def _is_sound(path: bytes) -> bool:
-    """Whether all blocks of a run file are as they were written."""
+    """Whether a run file's footer and all its blocks can be read and pass their checksums."""
     try:
         with RunReader(path) as reader:
             for segment in reader.check_footer():
@@ -341,7 +365,8 @@ def _is_sound(path: bytes) -> bool:
 
 
 def _traceback() -> str:
-    import traceback  # imported here: seldom needed, and a tenth of a worker's start
+    """Returns the traceback of the current exception as plain text, truncated to fit in a message."""
+    import traceback  # imported lazily: rarely needed, and a tenth of a worker's start-up time
 
     try:
         text = traceback.format_exc()

@@ -1,8 +1,8 @@
-"""What every executor does: it takes steps of tasks, and returns results and files that it has named itself.
+"""The executor interface: an executor runs steps of tasks, names their output files and returns their results.
 
-A step is a set of tasks, and perhaps a second set that merges what the first one writes. The driver of a job gives the
-executor one step after the other. The executor decides how often and where a task is tried, and what to do when its
-process dies. The suite :mod:`mrcore.testing.executor_contract` tests what all executors promise.
+A step is a set of map tasks, optionally followed by reduce tasks that merge their outputs. The driver submits one step
+at a time. The executor decides where a task runs, how often it is retried, and what happens when its process dies.
+:mod:`mrcore.testing.executor_contract` tests the guarantees that all executors share.
 """
 
 from __future__ import annotations
@@ -36,16 +36,17 @@ class WatcherRelay(Watcher):
 
 
 class Merge(NamedTuple):
-    """The second half of a step: each of its tasks reads what all tasks of the first half wrote.
+    """The reduce phase of a step. Each of its tasks reads the outputs of all the step's map tasks.
 
     Attributes:
-        name: shown to people, such as ``reduce``.
-        tasks: how many there are.
-        specs: makes their specs from the first half's results, which it gets in task order. It is called once each time
-            that the step is run, in any thread; a MrcoreError that it raises ends the step.
-        is_known: whether the specs do not depend on the results. Then ``specs`` may be called before, without any.
-        guess: makes from some of the results what ``specs`` will probably return, always the same; or returns None, as
-            long as it cannot. So an executor can begin the second half while the first one runs.
+        name: the display name, such as ``reduce``.
+        tasks: the number of tasks.
+        specs: builds the task specs from the map results, given in task order. It is called once per run of the step,
+            on any thread. If it raises MrcoreError, the step fails.
+        is_known: whether the specs are independent of the map results. If so, ``specs`` may be called early with no
+            results.
+        guess: predicts the result of ``specs`` from some of the map results, or returns None if it cannot yet. The
+            prediction never changes. It lets an executor start reduce tasks while map tasks still run.
     """
 
     name: str
@@ -56,24 +57,23 @@ class Merge(NamedTuple):
 
 
 class Step(NamedTuple):
-    """Tasks to run.
+    """Tasks that the driver submits together: a map phase and an optional reduce phase.
 
     Attributes:
-        name: shown to people, such as ``map``.
-        tasks: their specs, each with another number.
-        merge: the second half, if there is one.
-        reads_input: whether the first half reads the job's input, so that the executor reports the bytes that it
-            consumes.
-        reads: numbers of the earlier steps whose output these tasks read. The executor makes outputs again that can no
-            longer be read.
-        is_read: whether somebody will read the output. If not, and an earlier run has done the step, its results are
-            enough, and lost files are not made again.
-        stays: only tasks of later steps read the output, so it may stay on the machines that made it. The caller calls
-            :meth:`Executor.fetch` before it opens a file of it.
-        is_interim: only the next step of the same stage reads the output.
-        number: identifies the step in all runs of the job; None: the number of steps that were run before it.
-        memory_parts: tasks that run in the caller's process may leave their tables here, instead of in files.
-        is_small: it runs no user code, and takes about as long as sending it to a worker would.
+        name: the display name, such as ``map``.
+        tasks: the specs of the map tasks, each with a distinct task number.
+        merge: the reduce phase, if there is one.
+        reads_input: whether the map tasks read the job's input. If so, the executor reports the bytes consumed.
+        reads: the numbers of the earlier steps whose output these tasks read. The executor recomputes those outputs if
+            they are lost.
+        is_read: whether the output files will be read. If not, and an earlier run completed the step, its results
+            suffice and lost files are not recomputed.
+        stays: whether only later tasks read the output, so that it may stay on the machines that produced it. The
+            caller must call :meth:`Executor.fetch` before opening such a file.
+        is_interim: whether only the next step of the same stage reads the output.
+        number: identifies the step across runs of the job. None means the number of steps that ran before it.
+        memory_parts: where tasks that run in the caller's process may store their tables instead of writing files.
+        is_small: whether the step runs no user code and takes about as long as sending it to a worker would.
     """
 
     name: str
@@ -92,50 +92,48 @@ class Step(NamedTuple):
 class Executor(Protocol):
     """Runs steps for one job.
 
-    The caller enters the executor as a context. Leaving it stops whatever still runs, so that afterwards nothing runs
-    for this job. The caller runs one step at a time, each to its end, unless the job is over.
+    An executor is a context manager. Exiting it stops everything that still runs for the job. The caller runs one step
+    at a time, and runs each to completion unless the job ends.
     """
 
     @property
     def workers(self) -> int:
-        """Number of processes that work at a time; 0: only the calling one."""
+        """The number of concurrent worker processes, or 0 if tasks run in the calling process."""
         ...
 
     def run(self, step: Step, watcher: Watcher = NOBODY) -> Iterator[tuple[int, TaskResult]]:
-        """Runs a step; yields (0, result) of each task, in any order, then (1, result) of each task of the second half.
+        """Runs a step, yielding (0, result) for each map task and then (1, result) for each reduce task.
 
-        Each task is yielded once, with the result of its committed attempt. The result's ``output`` is the final name
-        of the file, which no other attempt touches.
+        Within a phase, the order is arbitrary. Each task is yielded once, with the result of its committed attempt. The
+        result's ``output`` is the file's final path, which no other attempt touches.
 
         Args:
-            step: what to run.
-            watcher: is told of stages, workers, attempts, bytes consumed and what users' functions say; and may end the
-                job.
+            step: the step to run.
+            watcher: receives events about stages, workers, attempts, progress and log messages, and may abort the job.
 
         Raises:
-            MrcoreError: the failure that ended the job: a task's own error, WorkerLostError, or what the watcher
-                raises.
+            MrcoreError: the failure that ended the job: a task's own error, WorkerLostError, or the watcher's error.
         """
         ...
 
     def fetch(self, outputs: Iterable[bytes]) -> None:
-        """Makes sure that this process can open outputs of steps, under the paths that their results have.
+        """Ensures that this process can open the given task outputs at the paths in their results.
 
         Raises:
-            MrcoreError: the failure that ended the job, because an output was lost and cannot be made again.
+            MrcoreError: the job failed because an output was lost and cannot be recomputed.
         """
         ...
 
     def remove(self, outputs: Iterable[bytes]) -> None:
-        """Removes outputs of steps that nobody reads any more, and other files of the job's folder."""
+        """Removes task outputs, or other files in the job's directory, that are no longer needed."""
         ...
 
     def is_done(self, number: int) -> bool:
-        """Whether this run resumes an earlier one that has done the step of this number."""
+        """Whether this run resumes an earlier run that completed the step with this number."""
         ...
 
     def grow(self, workers: int) -> None:
-        """Raises the number of processes to ``workers`` if it is lower, and if this executor has any."""
+        """Increases the number of worker processes to at least ``workers``, if this executor uses any."""
         ...
 
     def __enter__(self) -> Executor: ...
@@ -144,10 +142,10 @@ class Executor(Protocol):
 
 
 def error_of(name: str, text: str, traceback: str, user_traceback: str = "") -> errors.MrcoreError:
-    """Makes the error that a worker reported, to be raised in this process."""
-    kind = getattr(errors, name, None) if name else None
-    if isinstance(kind, type) and issubclass(kind, errors.MrcoreError):
-        error = kind(text)
+    """Rebuilds an exception that a worker reported. An unknown class ``name`` gives an internal error."""
+    error_class = getattr(errors, name, None) if name else None
+    if isinstance(error_class, type) and issubclass(error_class, errors.MrcoreError):
+        error = error_class(text)
     else:
         error = errors.MrcoreError(f"internal error in a task: {text}: run again with -v and report it")
     if isinstance(error, errors.UserCodeError):
@@ -160,7 +158,7 @@ def error_of(name: str, text: str, traceback: str, user_traceback: str = "") -> 
 
 
 def with_last_specs(step: Step, change: Callable[[TaskSpec], TaskSpec]) -> Step:
-    """Returns a step with other specs in its last half."""
+    """Returns a copy of a step with ``change`` applied to each task spec of its last phase."""
     if (merge := step.merge) is None:
         return step._replace(tasks=[*map(change, step.tasks)])
     specs = merge.specs

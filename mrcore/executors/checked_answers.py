@@ -1,4 +1,4 @@
-"""What an attempt says of its task if others run it, too: only what is the same on each machine."""
+"""Removes machine-specific details from task results, so that the results of different workers can be compared."""
 
 from __future__ import annotations
 
@@ -13,16 +13,18 @@ if TYPE_CHECKING:
 
 
 def answer_of(result: TaskResult, folder: bytes) -> TaskResult:
-    """Returns a result without what depends on the machine.
+    """Returns a task result without its machine-specific statistics and paths.
 
     Args:
-        folder: of the job's files on this machine.
+        folder: the job's work directory on this machine.
     """
     report = None if result.left_out is None else _without_folder(result.left_out, folder)
     return msgspec.structs.replace(result, memory=0, passes=0, merged_bytes=0, left_out=report)
 
 
 def _without_folder(report: SkipReport, folder: bytes) -> SkipReport:
+    """Returns a report of skipped rows with the prefix ``folder`` removed from its paths."""
+
     def name(path: bytes) -> bytes:
         return path.removeprefix(os.path.join(folder, b""))
 

@@ -1,12 +1,13 @@
-"""Limits how much memory users' functions may map in a worker process.
+"""Limits the memory that user functions can allocate in a worker process.
 
-The system's limit of data (RLIMIT_DATA) counts everything in a process: interpreter, engine and functions. Where a task
-says how much its functions take, the limit is that amount on top of what the process had when they were loaded, and
-follows what the engine maps. Elsewhere it is a ceiling for the whole process, so that a function that takes too much
-does not bring down the machine.
+RLIMIT_DATA covers the whole process: the interpreter, the engine and user functions. If a task declares how much memory
+its functions need, the limit is that amount plus the size of the process when they were loaded, and it tracks the
+engine's own mappings. Otherwise the limit is a fixed ceiling for the process, so that a runaway function cannot bring
+down the machine.
 
-At the limit, Python raises MemoryError with a traceback and the current record. RLIMIT_AS would count mapped input, and
-without any limit the kernel's OOM killer would choose the victim.
+At the limit, Python raises MemoryError, which is reported with a traceback and the current record. RLIMIT_AS is
+unsuitable because it counts memory-mapped input. With no limit, the kernel's OOM killer would choose which process to
+kill.
 """
 
 from __future__ import annotations
@@ -24,14 +25,18 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Code
 
 LOADED_BYTES = 64 << 20
-"""Added to what the task says: for modules that functions import, and what Python and the engine hold beside sort
-buffers."""
+"""Headroom above a task's declared memory, for imported modules and for interpreter and engine memory other than sort
+buffers.
+"""
 SOURCE_BYTES = 384 << 20
-"""Each of the two clients of Kafka has three threads, and one for each broker that it asks. A stack has 8 MiB."""
+"""Headroom for a message source. Each of two Kafka clients has three threads plus one per broker, with 8 MiB stacks."""
 
 
 def _stores_bytes() -> int:
-    """Returns what requests to stores may map later: stacks, also of a library's thread for each core, and blocks."""
+    """Returns the memory headroom for object store requests, or 0 if no store is in use.
+
+    It covers the stacks of the request threads and of one library thread per core, and the read-ahead blocks.
+    """
     if "mrcore.storage.stores.read_ahead" not in sys.modules:
         return 0
     from mrcore.storage.stores.read_ahead import BLOCK_MAX, BLOCKS
@@ -41,18 +46,18 @@ def _stores_bytes() -> int:
 
 
 def _sources_bytes() -> int:
-    """Returns what the reader of a source of messages may map later: the stacks of its threads, and its buffers."""
+    """Returns the memory headroom for a message source's thread stacks and buffers, or 0 if the job has none."""
     return SOURCE_BYTES if SOURCES_VARIABLE in os.environ else 0
 
 
 class Container:
-    """The memory limit of this process, from a job's first task with users' functions on."""
+    """Manages this process's memory limit, starting with a job's first task that has user functions."""
 
     def __init__(self) -> None:
         self._before_bytes = 0
 
     def contain(self, code: Code) -> None:
-        """Sets the limit; to be called when the functions are loaded and before any is called."""
+        """Sets the memory limit. Call this after loading the user functions and before calling any of them."""
         if code.memory:
             self._before_bytes = self._before_bytes or resources.data_bytes() - mapped_bytes()
             limit_others(self._before_bytes + code.memory + LOADED_BYTES + _stores_bytes() + _sources_bytes())

@@ -33,15 +33,15 @@ if TYPE_CHECKING:
 class Inline:
     """Runs steps without worker processes: for small input, for debugging, and as the reference for all executors.
 
-    A task is tried once; where records may be skipped, it is tried until it succeeds or no more may be skipped. An
-    interrupted job cannot be resumed.
+    A task is not retried, unless bad records may be skipped: then it is retried until it succeeds or the skip limit is
+    reached. An interrupted job cannot be resumed.
 
     Args:
-        folder: directory for outputs.
-        disk: the budget that their bytes count against.
+        folder: the directory for outputs.
+        disk: the disk budget that the outputs count against.
         skip_bad: how many records of the job may be skipped, each after it has failed twice.
-        trace: of the job, if it has one.
-        attachments: of the job; this process has its variables while a task runs.
+        trace: the job's trace, if any.
+        attachments: the job's environment variables and data files. The variables are set while a task runs.
     """
 
     workers = 0
@@ -66,11 +66,11 @@ class Inline:
 
     @staticmethod
     def output_name(number: int, task: int) -> str:
-        """Returns the name of the file that a task of a step without a second half writes."""
+        """Returns the output file name of a task in step ``number``, which must have no reduce phase."""
         return AttemptId(f"i{number}", 0, task, 0).task_name
 
     def run(self, step: Step, watcher: Watcher = NOBODY) -> Iterator[tuple[int, TaskResult]]:
-        """See :meth:`mrcore.executors.base.Executor.run`."""
+        """Runs a step's tasks in order and yields (phase, result); see :meth:`mrcore.executors.base.Executor.run`."""
         name = f"i{self._steps if step.number is None else step.number}"
         self._steps = self._steps + 1
 
@@ -82,28 +82,30 @@ class Inline:
         env = TaskEnv(progress)
         env.folder = self._folder
         env.disk = self._disk
-        first: list[TaskResult] = []
+        map_results: list[TaskResult] = []
         watcher.say(StageBegan(step.name, name, 0, len(step.tasks)))
         for spec in step.tasks:
-            first.append(self._run(step, spec, AttemptId(name, 0, spec.task, 0), (), env, watcher))
-            yield 0, first[-1]
+            map_results.append(self._run(step, spec, AttemptId(name, 0, spec.task, 0), (), env, watcher))
+            yield 0, map_results[-1]
         if step.merge is None:
             return
-        runs = tuple(result.output for result in first)
+        runs = tuple(result.output for result in map_results)
         watcher.say(StageBegan(step.merge.name, name, 1, step.merge.tasks))
         env.progress = lambda count: watcher.check()
-        for spec in step.merge.specs(first):
+        for spec in step.merge.specs(map_results):
             yield 1, self._run(step, spec, AttemptId(name, 1, spec.task, 0), runs, env, watcher)
-        self.remove(result.output for result in first)  # merged, so nobody reads these files any more
+        self.remove(result.output for result in map_results)  # the map outputs are merged and no longer needed
 
     def _run(
         self, step: Step, spec: TaskSpec, attempt: AttemptId, runs: tuple[bytes, ...], env: TaskEnv, watcher: Watcher
     ) -> TaskResult:
+        """Runs one task on the sorted ``runs``, if any, reports its start and end, and returns its result."""
         env.output = os.path.join(self._folder, attempt.task_name.encode())
         env.runs = runs
         env.note = lambda kind, text: watcher.say(Noted(kind, text, attempt))
         env.traceparent = traceparent_of(self._trace, attempt)
-        if spec.code is not None and spec.code.places:  # only a plan with objects of the user's has places
+        # Module locations are set only if the plan contains user objects.
+        if spec.code is not None and spec.code.places:
             from mrcore.engine.udf.loaded_definitions import LoadedDefinitions
 
             self._definitions = self._definitions or LoadedDefinitions()
@@ -124,7 +126,8 @@ class Inline:
         return result
 
     def _try(self, spec: TaskSpec, env: TaskEnv) -> TaskResult:
-        failed: Counter[tuple[bytes, int]] = Counter()
+        """Runs a task, retrying after a bad record and skipping records that fail twice, up to the job's limit."""
+        failure_counts: Counter[tuple[bytes, int]] = Counter()
         env.skip = ()
         while True:
             try:
@@ -133,12 +136,13 @@ class Inline:
             except (UserCodeError, BadRecordError) as error:
                 if error.record is None or not self._skips_left:
                     raise
-                failed[error.record] += 1
-                if failed[error.record] > 1:
+                failure_counts[error.record] += 1
+                if failure_counts[error.record] > 1:
                     env.skip = (*env.skip, error.record)
                     self._skips_left -= 1
 
     def _variables_set(self) -> contextlib.AbstractContextManager[None]:
+        """Returns a context manager that sets the job's environment variables."""
         if not self._variables:
             return contextlib.nullcontext()
         from mrcore.storage.inputs.attachments import variables_set
@@ -146,10 +150,10 @@ class Inline:
         return variables_set(self._variables)
 
     def fetch(self, outputs: Iterable[bytes]) -> None:
-        """Does nothing, because all files are in one folder."""
+        """Does nothing, because all outputs are already in the job's directory."""
 
     def remove(self, outputs: Iterable[bytes]) -> None:
-        """See :meth:`mrcore.executors.base.Executor.remove`."""
+        """Removes the given files, ignoring missing ones, and returns their bytes to the disk budget."""
         for path in outputs:
             with contextlib.suppress(FileNotFoundError):
                 size = os.path.getsize(path)
@@ -173,7 +177,7 @@ class Inline:
 
 @contextlib.contextmanager
 def _input_kept_apart(spec: TaskSpec) -> Iterator[None]:
-    """Keeps programs that users' functions start from reading standard input, where the task itself reads it."""
+    """Hides standard input from the subprocesses of user functions, if the task itself reads it."""
     if spec.code is not None and any(span.path == STDIN for span in spec.spans):
         with contextlib.ExitStack() as stack:
             with reading(b"standard input"):

@@ -1,7 +1,7 @@
-"""The events of a job, as one stream: for its history, its progress, its handle, and tests.
+"""The events of a job, which feed its history, its progress display, its handle and tests.
 
-The driver of a job reports how the job begins and ends, and its executor everything in between. Events come from
-several threads; those of one thread come in order.
+The driver reports the start and end of a job, and the executor reports everything in between. Events come from several
+threads, and are ordered only within each thread.
 """
 
 from __future__ import annotations
@@ -21,20 +21,20 @@ if TYPE_CHECKING:
 class Planned(msgspec.Struct, frozen=True):
     """The job is about to run."""
 
-    input_bytes: int  # of the inputs whose size is known
-    stages: int  # how many will begin, as far as the driver knows
+    input_bytes: int  # total size of the inputs whose size is known
+    stages: int  # the expected number of StageBegan events
 
 
 class StageBegan(msgspec.Struct, frozen=True):
-    """Tasks of one kind begin: the map or the reduce tasks of a step."""
+    """The map phase or the reduce phase of a step begins."""
 
-    name: str  # shown to people, such as ``map``
-    step: str  # its name, as mrcore.base.ids spells it
-    stage: int  # number of this half in the step
+    name: str  # display name, such as ``map``
+    step: str  # the step's name; see mrcore.base.ids
+    stage: int  # 0 for the map phase, 1 for the reduce phase
     tasks: int
-    done: int = 0  # how many of them were committed before, as by a run that this one resumes
-    operators: str = ""  # what they do, such as ``read_csv, filter, group_by``; empty: not known
-    plan_stage: int | None = None  # the number that explain() gives their stage
+    done: int = 0  # tasks already committed, for example by an earlier run that this one resumes
+    operators: str = ""  # such as ``read_csv, filter, group_by``; empty if unknown
+    plan_stage: int | None = None  # the stage's number in explain()
 
 
 class WorkerBegan(msgspec.Struct, frozen=True):
@@ -42,7 +42,7 @@ class WorkerBegan(msgspec.Struct, frozen=True):
 
     worker: str
     pid: int
-    host: str = ""  # empty: that of the driver
+    host: str = ""  # empty for the driver's host
 
 
 class WorkerEnded(msgspec.Struct, frozen=True):
@@ -58,27 +58,27 @@ class AttemptBegan(msgspec.Struct, frozen=True):
     attempt: AttemptId
     worker: str
     speculative: bool = False
-    stamp: int = 0  # as of a note
+    stamp: int = 0  # timestamp from the remote machine, or 0 for a local event
 
 
 class AttemptEnded(msgspec.Struct, frozen=True):
-    """A worker no longer runs a task."""
+    """An attempt of a task has ended."""
 
     attempt: AttemptId
     worker: str
     outcome: str  # committed, failed, lost, cancelled, discarded
     error: str = ""
-    numbers: Mapping[str, int] = {}  # of a committed attempt: see numbers_of()
-    log: tuple[int, int] | None = None  # which bytes of its worker's log it printed, from and to
+    numbers: Mapping[str, int] = {}  # statistics of a committed attempt; see numbers_of()
+    log: tuple[int, int] | None = None  # the byte range of the worker's log that the attempt printed
     error_type: str = ""  # name of a class in mrcore.errors
-    spans: Spans = ()  # its parts, as its worker has timed them
+    spans: Spans = ()  # the attempt's phases, as timed by the worker
     fetches: Fetches = ()
-    pid: int = 0  # of its process, if that is not the worker
-    stamp: int = 0  # as of a note
+    pid: int = 0  # the process that ran the attempt, if it is not the worker itself
+    stamp: int = 0  # timestamp from the remote machine, or 0 for a local event
 
 
 def numbers_of(result: TaskResult) -> dict[str, int]:
-    """Returns the numbers of a finished task that its event reports."""
+    """Returns the statistics of a finished task for its ``AttemptEnded`` event."""
     return {
         "bytes_in": result.bytes_in,
         "bytes_out": result.written,
@@ -90,27 +90,37 @@ def numbers_of(result: TaskResult) -> dict[str, int]:
 
 
 class Consumed(msgspec.Struct, frozen=True):
-    """Map tasks have read input since the last such event; the size is negative where an attempt failed."""
+    """Map tasks have read more input. A negative size retracts the progress of a failed attempt."""
 
     size: int  # bytes
 
 
 class Noted(msgspec.Struct, frozen=True):
-    """A user's function wrote a line to the log, or said what it is doing; or there is something to say of the job."""
+    """A message from a user function, or a notice about the job.
+
+    ``kind`` is one of:
+
+    - ``log``: a log line.
+    - ``status``: what a task is currently doing.
+    - ``printed``: output that a task printed on another machine.
+    - ``safe``: the condition under which no completed work is lost.
+    - ``evicted``: a worker was evicted because its results differ from those of other workers.
+    - ``waits``: why the cluster starts no task of the job. An empty text means that tasks start again.
+    """
 
     kind: str  # ``log``: a line for people; ``status``: what the task is doing; ``printed``: what it printed elsewhere;
     # ``safe``: what must hold so that nothing is lost that is done; ``evicted``: whose results differ;
     # ``waits``: why a cluster starts no task of the job; empty: it does again
     text: str
     attempt: AttemptId | None = None
-    stamp: int = 0  # of when another machine wrote it; 0: it is of this one
+    stamp: int = 0  # timestamp from the remote machine, or 0 for a local event
 
 
 class RecordAtWork(msgspec.Struct, frozen=True):
-    """A user's function has been working on one record for long; with an empty path, it has gone on to another one."""
+    """A user function has spent a long time on one record. An empty path means that it has moved on."""
 
     worker: str
-    path: bytes  # as mrcore.engine.record_page names the record
+    path: bytes  # with offset, identifies the record; see mrcore.engine.record_page
     offset: int
     seconds: float
 
@@ -120,7 +130,7 @@ class Ended(msgspec.Struct, frozen=True):
 
     outcome: str  # one of mrcore.storage.job_history.history.OUTCOMES
     error: str = ""
-    traceback: str = ""  # of the user's function that failed
+    traceback: str = ""  # the traceback of the user function that failed
 
 
 JobEvent = (
@@ -138,14 +148,14 @@ JobEvent = (
 
 
 class Watcher:
-    """Receives the events of an executor, and may end the job. This one ignores all events and lets the job run."""
+    """Receives an executor's events and may abort the job. This base class ignores all events and never aborts."""
 
     def say(self, event: JobEvent) -> None:
-        """Takes an event. Any thread may call this, so it must not block."""
+        """Receives an event. May be called from any thread, and must not block."""
 
     def check(self) -> None:
-        """Ends the job by raising an error; called often, in the thread that runs the job.
+        """Raises an exception if the job should stop. Called frequently on the thread that runs the job.
 
         Raises:
-            JobCancelledError, KeyboardInterrupt: the job is to end.
+            JobCancelledError, KeyboardInterrupt: the job was cancelled or interrupted.
         """

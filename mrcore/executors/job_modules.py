@@ -1,4 +1,4 @@
-"""The modules that the workers of a job load. One process imports them before it is cloned, so that no clone has to.
+"""The modules that a job's workers need. One process preloads them before it is cloned, so the clones inherit them.
 
 A module that is missing here is still imported when a task needs it, but then once in every worker.
 """
@@ -25,7 +25,7 @@ _DECOMPRESSORS = {
     "xz": "lzma",
     "lz4": "lz4.frame",
 }
-"""By compression. All names but these and that of pyarrow are relative to ``mrcore``."""
+"""The module for each compression format. All other module names here, except pyarrow, are relative to ``mrcore``."""
 EVERY_JOB = (
     "executors.attempt_runner",
     "executors.worker_client",
@@ -45,18 +45,18 @@ ROW_STAGES = (
     "engine.shuffle.least_keys",
     "engine.aggregates.column_fallbacks",
 )
-STORES = ("engine.store_tasks", "storage.stores.s3")  # which start no thread
+STORES = ("engine.store_tasks", "storage.stores.s3")  # safe to preload: importing them starts no thread
 PROGRAMS = ("engine.udf.job_file", "engine.udf.module_files")
 
 
 def load_protocol() -> None:
-    """Imports what both the coordinator and its workers need, so that a fork that follows has it."""
+    """Imports the protocol modules that both the coordinator and workers need, so that a later fork inherits them."""
     from mrcore.net import process_clock  # noqa: F401
     from mrcore.wire import cluster_messages, handshake, stamped_frames  # noqa: F401
 
 
 def load_module(name: str) -> None:
-    """Imports one of the modules. If a library is missing, the task that needs it will report that."""
+    """Preloads a module. A missing library is ignored here, and reported by the task that needs it."""
     from mrcore.errors import MrcoreError
     from mrcore.formats.arrow.arrow_library import import_pyarrow
 
@@ -68,7 +68,7 @@ def load_module(name: str) -> None:
 
 
 def warm_up() -> None:
-    """Does the work that libraries put off until their first use, which every clone would repeat."""
+    """Triggers the lazy initialization of libraries before cloning, so that each clone does not repeat it."""
     import hmac
 
     import msgspec
@@ -76,7 +76,7 @@ def warm_up() -> None:
     from mrcore.base.ids import parse_attempt
     from mrcore.engine.spec import TaskSpec
 
-    msgspec.msgpack.Decoder(TaskSpec)  # evaluates the annotations of all its classes, which keep the result
+    msgspec.msgpack.Decoder(TaskSpec)  # evaluates and caches the annotations of all the spec classes
     hmac.digest(b"key", b"", "sha256")
     with contextlib.suppress(ValueError):
         parse_attempt("")  # compiles its pattern
@@ -88,8 +88,8 @@ def modules_of(
     """Returns the modules that the tasks of a graph need.
 
     Args:
-        packings: the compressions of its input files.
-        needs_pyarrow: to read some of these.
+        packings: the compression formats of the input files.
+        needs_pyarrow: whether reading some of the input files requires pyarrow.
     """
     from mrcore.engine.spec import REGEX
     from mrcore.formats.row_form import Columnar
@@ -100,7 +100,7 @@ def modules_of(
         names += ["engine.scan.pieces", _DECOMPRESSORS[packing]]
     for stage in graph.stages:
         names += stage.kind.worker_modules(stage)
-    reads = [read for read in graph.inputs if not isinstance(read, Documents)]  # these have readers of their own
+    reads = [read for read in graph.inputs if not isinstance(read, Documents)]  # documents have their own readers
     if any(isinstance(read, Text) and read.keys.tokenizer.startswith(REGEX) for read in reads):
         names += ["engine.text.regex", "engine.regex.tokens"]
     if any(isinstance(read, Text) and read.keys.ngrams for read in reads):
@@ -115,6 +115,6 @@ def modules_of(
         names += ROW_STAGES
     if any(stage.merge or stage.sources[0].sides for stage in graph.stages):
         names += ["engine.rows.join_tasks"]
-    if has_user_code:  # which needs pyarrow with NumPy, whose threads prevent cloning
+    if has_user_code:  # user code needs pyarrow with NumPy, whose threads prevent cloning
         names = [name for name in (*names, *PROGRAMS) if name != PYARROW]
     return tuple(dict.fromkeys(names))

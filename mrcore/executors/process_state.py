@@ -1,4 +1,4 @@
-"""The state of a process beside its memory: users' functions may change it, and the next job must not inherit that."""
+"""Snapshots of process-wide OS settings, to detect changes by user functions that the next job must not inherit."""
 
 from __future__ import annotations
 
@@ -14,17 +14,16 @@ _SIGNALS = tuple(sorted(signal.valid_signals()))
 
 
 class ProcessState(NamedTuple):
-    """The state at one moment. Two are equal if nothing was changed in between.
+    """A snapshot of the process's OS settings. Two snapshots are equal if nothing changed between them.
 
     Attributes:
-        variables: of the environment.
-        umask: for new files.
-        limits: soft and hard limits of resources; for data only the hard one, because the soft one is set for each
-            task.
-        handlers: of signals, as Python knows them.
-        blocked: signals that are blocked.
-        timers: those that will send signals.
-        priority, processors: how urgently the process runs, and where.
+        variables: the environment variables.
+        umask: the file creation mask.
+        limits: the soft and hard resource limits, without the soft data limit, which mrcore sets for each task.
+        handlers: the signal handlers that Python knows of.
+        blocked: the blocked signals.
+        timers: the interval timers.
+        priority, processors: the nice value and the CPU affinity.
     """
 
     variables: dict[str, str]
@@ -38,9 +37,9 @@ class ProcessState(NamedTuple):
 
 
 def process_state() -> ProcessState:
-    """Returns the state of this process. Cost: some 25 system calls.
+    """Returns a snapshot of this process's OS settings, using about 25 system calls.
 
-    No other thread may make files meanwhile, because the umask has to be changed to be read.
+    No other thread may create files during the call, because reading the umask requires changing it.
     """
     umask = os.umask(0o077)
     os.umask(umask)
@@ -52,7 +51,7 @@ def process_state() -> ProcessState:
         tuple(limits.values()),
         tuple(signal.getsignal(number) for number in _SIGNALS),
         frozenset(signal.pthread_sigmask(signal.SIG_BLOCK, ())),
-        tuple(signal.getitimer(which) for which in _TIMERS),
+        tuple(signal.getitimer(timer) for timer in _TIMERS),
         os.getpriority(os.PRIO_PROCESS, 0),
         frozenset(os.sched_getaffinity(0)),
     )

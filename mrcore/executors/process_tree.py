@@ -1,6 +1,6 @@
-"""Finds the processes below a process, and kills them until none is left.
+"""Finds and kills the descendants of a process.
 
-It finds them where the system says who the children of a process are (/proc); elsewhere it finds none.
+Descendants are read from /proc. On systems that do not list child processes there, none are found.
 """
 
 from __future__ import annotations
@@ -18,56 +18,56 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable
 
 _ROUNDS_MAX = 1000
-"""How often to look for processes that are still there, once a millisecond. What remains then is left to the kernel,
-which could not end it."""
+"""How many times to poll for surviving processes, once per millisecond, before giving up on them as unkillable."""
 
+# The /proc states of a process that has exited: zombie, dead, or no entry.
 _ENDED = ("Z", "X", "")
 
 
 def kill(pids: Iterable[int], number: int = signal.SIGKILL) -> None:
-    """Sends a signal to those of the processes that still exist."""
+    """Sends a signal to each process, ignoring processes that are gone or may not be signalled."""
     for pid in pids:
         with contextlib.suppress(ProcessLookupError, PermissionError):
             os.kill(pid, number)
 
 
 def below(pid: int, spared: Collection[int] = ()) -> list[int]:
-    """Returns the living processes below a process, without those that are spared and what is below them.
+    """Returns the live descendants of a process, excluding the ``spared`` processes and their descendants.
 
-    It finds none when this process has no descriptor left to read /proc with.
+    Returns an empty list if this process has no free descriptor with which to read /proc.
     """
-    found: list[int] = []
-    waiting = [pid]
-    while waiting:
-        children = [child for child in resources.children(waiting.pop()) if child not in spared]
-        found += children
-        waiting += children
-    return [one for one in found if resources.process_state(one) not in _ENDED]
+    descendants: list[int] = []
+    stack = [pid]
+    while stack:
+        children = [child for child in resources.children(stack.pop()) if child not in spared]
+        descendants += children
+        stack += children
+    return [descendant for descendant in descendants if resources.process_state(descendant) not in _ENDED]
 
 
 def kill_below(pid: int, spared: Collection[int] = ()) -> None:
-    """Kills the processes below a process, and those that it adopts meanwhile because their own parents have ended.
+    """Kills all descendants of a process, including orphans that it adopts during the call.
 
     Args:
-        pid: a process that adopts orphans and starts nothing now, because it is stopped or is the calling process.
-        spared: processes that are left alone, with what is below them.
+        pid: a subreaper that cannot start new processes, because it is stopped or is the calling process.
+        spared: processes to leave running, together with their descendants.
     """
     for _ in range(_ROUNDS_MAX):
-        found = below(pid, spared)
-        if not found:
+        descendants = below(pid, spared)
+        if not descendants:
             return
-        kill(found)
+        kill(descendants)
         time.sleep(0.001)
 
 
-def _let_tracker_end(own: int, others: Collection[int]) -> None:
-    """Waits for multiprocessing's resource tracker, which removes forgotten shared memory and then ends by itself."""
+def _let_tracker_end(own_pid: int, spared: Collection[int]) -> None:
+    """Waits for multiprocessing's resource tracker, which removes leaked shared memory and then exits by itself."""
     tracker = getattr(sys.modules.get("multiprocessing.resource_tracker"), "_resource_tracker", None)
     pid = getattr(tracker, "_pid", None)
     pipe = getattr(tracker, "_fd", None)
     if not isinstance(pid, int) or not isinstance(pipe, int):
         return
-    kill_below(own, {*others, pid})  # they keep its pipe open
+    kill_below(own_pid, {*spared, pid})  # other descendants would keep the tracker's pipe open
     with contextlib.suppress(OSError):
         os.close(pipe)
         for _ in range(_ROUNDS_MAX):
@@ -77,25 +77,25 @@ def _let_tracker_end(own: int, others: Collection[int]) -> None:
 
 
 def adopt_all() -> Callable[[], None]:
-    """Keeps everything that is started from now on below this process, and returns a function that ends all of it.
+    """Makes this process a subreaper. Returns a function that kills all descendants started after this call.
 
-    Only for a process that belongs to the command alone. Processes that were there before are not ended, because a
-    shell that became this process by ``exec`` may have left children.
+    Use this only in a process that runs nothing but an mrcore command. Existing descendants are spared, because a shell
+    that started this process with ``exec`` may have left children.
 
     Raises:
-        OSError: the system refused.
+        OSError: the process cannot become a subreaper.
     """
     from mrcore.kernels.system.process import adopt_orphans
 
-    own = os.getpid()
-    others = below(own)
+    own_pid = os.getpid()
+    preexisting = below(own_pid)
     adopt_orphans()
 
     def end() -> None:
-        if os.getpid() == own:
-            _let_tracker_end(own, others)
-            kill_below(own, others)
-            with contextlib.suppress(ChildProcessError):  # reaps the dead, so that they leave the table of processes
+        if os.getpid() == own_pid:
+            _let_tracker_end(own_pid, preexisting)
+            kill_below(own_pid, preexisting)
+            with contextlib.suppress(ChildProcessError):  # reap the zombies to free their process table entries
                 while os.waitpid(-1, os.WNOHANG)[0]:
                     pass
 

@@ -1,8 +1,8 @@
-"""Forks a worker from the program itself, so that it need not start Python and load the engine again.
+"""Forks a worker from the user's program, which avoids starting Python and importing the engine again.
 
-The fork has the program's memory, hash seed and ``__main__``, so it runs only mrcore's own code: jobs with user
-functions get spawned workers. In all else it is made to resemble a spawned worker. It keeps the descriptors that
-``exec`` would keep, has default signal handlers, and never returns to the program's code or finalizes its objects.
+The fork inherits the program's memory, hash seed and ``__main__``, so it runs only mrcore's own code: jobs with user
+functions get spawned workers. In all other respects it behaves like a spawned worker. It keeps only the descriptors
+that ``exec`` would keep, has default signal handlers, and never returns to the program's code or finalizes its objects.
 """
 
 from __future__ import annotations
@@ -27,16 +27,16 @@ if TYPE_CHECKING:
     from mrcore.executors.worker_process import WorkerProcess
 
 PROGRAM_BYTES_MAX = 64 << 20
-"""The most private memory of a program that is forked. Its workers would keep alive whatever it frees later."""
+"""A program with more private memory than this is not forked: workers would keep pages alive after it frees them."""
 PROGRAM_FILES_MAX = 64
-"""The most descriptors of such a program. They count against the limit of each of its workers."""
+"""A program with more open descriptors than this is not forked: they would count against each worker's limit."""
 _PATCHING = ("_pytest", "unittest.mock", "gevent", "eventlet")
-"""Modules that replace the functions of others. A patch would stay in the workers after the program has undone it."""
+"""Modules that monkey-patch other modules. A patch would persist in the workers after the program has undone it."""
 
 
 def can_fork() -> bool:
-    """Whether the caller is the main and only thread of a small program that is neither patched nor traced."""
-    if threading.get_native_id() != os.getpid():  # the kernel ends a worker with the thread that started it
+    """Whether forking is safe: the caller is the only thread of a small program that is neither patched nor traced."""
+    if threading.get_native_id() != os.getpid():  # the kernel ends a worker when the thread that started it exits
         return False
     if sys.gettrace() or sys.getprofile() or any(name in sys.modules for name in _PATCHING):
         return False
@@ -52,13 +52,13 @@ def can_fork() -> bool:
 
 
 def fork_worker(release: Callable[[], None]) -> WorkerProcess:
-    """Returns a worker that is forked from this process. Only if :func:`can_fork`.
+    """Forks a worker from this process and returns it. Requires that :func:`can_fork` is true.
 
     Args:
-        release: runs in the worker, and unmaps files that it must not keep open.
+        release: called in the worker to unmap files that it must not keep open.
 
     Raises:
-        OSError: the system has no room for another process.
+        OSError: the system cannot create another process.
     """
     from mrcore.executors.worker_process import WorkerChannel, WorkerProcess, worker_variables
 
@@ -68,14 +68,18 @@ def fork_worker(release: Callable[[], None]) -> WorkerProcess:
     except BaseException:
         channel.close()
         raise
-    made = WorkerProcess(clone=(channel, pid))
-    made.refuses_user_code = True
-    return made
+    process = WorkerProcess(clone=(channel, pid))
+    process.refuses_user_code = True
+    return process
 
 
 def _fork(control: int, page: int, variables: Mapping[str, str], release: Callable[[], None]) -> int:
+    """Forks a child that resets its inherited state and runs the worker loop. Returns its pid in the parent.
+
+    ``control`` and ``page`` are the child's descriptors of the socket pair and the shared record page.
+    """
     parent = os.getpid()
-    was_enabled = gc.isenabled()
+    gc_was_enabled = gc.isenabled()
     gc.disable()
     try:
         with uninterrupted(tuple(signal.valid_signals())):  # no handler of the program may run in the worker
@@ -85,7 +89,7 @@ def _fork(control: int, page: int, variables: Mapping[str, str], release: Callab
             def work() -> None:
                 release()
                 try:
-                    _kept = _reset_signals(), _reset_descriptors((control, page))
+                    _keep_alive = _reset_signals(), _reset_descriptors((control, page))
                     _reset_interpreter(variables)
                     from mrcore.executors import worker
                 except OSError:  # such as too many open files, which the program will report
@@ -94,11 +98,12 @@ def _fork(control: int, page: int, variables: Mapping[str, str], release: Callab
 
             _run_and_exit(work)
     finally:
-        if was_enabled:
+        if gc_was_enabled:
             gc.enable()
 
 
 def _run_and_exit(work: Callable[[], None]) -> NoReturn:
+    """Runs ``work`` in an empty context, then exits the forked process without running any cleanup handlers."""
     status = 1
     try:
         gc.freeze()  # the finalizers of the program's garbage might flush or remove its files
@@ -122,29 +127,34 @@ def _reset_signals() -> object:
     return handlers
 
 
-def _reset_descriptors(own: Collection[int]) -> object:
-    """Lets go of the program's files. Returns its standard streams, whose buffers must not be flushed a second time.
+def _reset_descriptors(keep_fds: Collection[int]) -> object:
+    """Detaches a forked worker from the program's open files, except the descriptors in ``keep_fds``.
 
-    Descriptors lead to /dev/null instead of being closed, because objects of the program still hold their numbers.
-    Inheritable ones stay, because an input may be named ``/dev/fd/3``.
+    Descriptors are redirected to /dev/null rather than closed, because the program's objects still hold their numbers.
+    Inheritable descriptors stay open, because an input may be named ``/dev/fd/3``.
+
+    Returns the old standard streams. The caller must keep them alive, so that their buffers are not flushed a second
+    time.
     """
     streams = sys.stdout, sys.stderr, sys.__stdout__, sys.__stderr__
-    nothing = os.open(os.devnull, os.O_RDWR)
-    found = resources.open_files()
-    for fd in found:
-        if fd not in (*own, nothing) and not os.get_inheritable(fd):
-            os.dup2(nothing, fd, inheritable=False)
-    os.dup2(nothing, 0)
-    os.dup2(2 if 2 in found else nothing, 1)
+    null_fd = os.open(os.devnull, os.O_RDWR)
+    open_fds = resources.open_files()
+    for fd in open_fds:
+        if fd not in (*keep_fds, null_fd) and not os.get_inheritable(fd):
+            os.dup2(null_fd, fd, inheritable=False)
+    # As in a spawned worker, stdin is empty and stdout goes to stderr.
+    os.dup2(null_fd, 0)
+    os.dup2(2 if 2 in open_fds else null_fd, 1)
     os.dup2(1, 2)
-    if nothing > 2:
-        os.close(nothing)
+    if null_fd > 2:
+        os.close(null_fd)
     for name, fd in (("stdout", 1), ("stderr", 2)):
         setattr(sys, name, open(fd, "w", errors="backslashreplace", closefd=False))  # noqa: SIM115 - it stays open
     return streams
 
 
 def _reset_interpreter(variables: Mapping[str, str]) -> None:
+    """Replaces the environment with ``variables``, and resets interpreter settings inherited from the program."""
     for name in os.environ.keys() - variables.keys():
         del os.environ[name]
     for name, value in variables.items() - os.environ.items():
@@ -156,6 +166,7 @@ def _reset_interpreter(variables: Mapping[str, str]) -> None:
 
 
 def _depth() -> int:
+    """Returns the number of frames on the current call stack."""
     depth = 0
     with contextlib.suppress(ValueError):
         while sys._getframe(depth):

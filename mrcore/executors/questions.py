@@ -1,8 +1,8 @@
-"""What a worker process does without a job: it makes clones of itself, and looks at files that pyarrow reads.
+"""Requests that a worker process serves outside any job: cloning itself, and inspecting files with pyarrow.
 
-The parent sends a :class:`Question` instead of an :class:`mrcore.executors.attach.Attach`, and gets back the process
-ids of the clones that the worker has made, and then the answer, if something was asked. A clone need not load the
-engine, or pyarrow (docs/internals/design/scheduling.md).
+The parent sends a :class:`Question` instead of an :class:`mrcore.executors.attach.Attach`. The worker replies with the
+process ids of the clones that it created, followed by an :class:`Answer` if a schema or splitters were requested. A
+clone inherits the imported engine and pyarrow (docs/internals/design/scheduling.md).
 """
 
 from __future__ import annotations
@@ -16,23 +16,23 @@ from mrcore.formats.discovery.inputs import Input
 from mrcore.formats.row_form import Column, ColumnarForm, Parquet, open_columnar
 from mrcore.storage.inputs.mapped import FileState
 
-MARK = b"?"  # with which the frame of a question begins, and that of its clones
+MARK = b"?"  # prefix of question frames, and of the reply frames that list clones
 CLONES_MAX = 64
-"""Clones that a question may ask for, because the system passes on at most 253 descriptors at once."""
+"""The maximum number of clones per question. Each needs two descriptors, and one message can pass at most 253."""
 
 
 class Question(msgspec.Struct, frozen=True):
-    """Which columns some files have, or which of their keys divide the others evenly.
+    """A request to an idle worker: infer a schema, sample splitters, preload modules or create clones.
 
     Attributes:
-        form: of the files whose columns are wanted; None: they are not.
-        files: path, size and state of each.
-        keys: an encoded :class:`mrcore.engine.rows.row_sampling.RowKeys`; empty: none are wanted.
-        modules: to load before the clones are made; see :mod:`mrcore.executors.job_modules`.
-        clones: for each clone that the worker should make, the mark in its environment. Two descriptors for each come
-            with the message: the clone's end of a socket pair, and the page for the record at work.
+        form: the format of the files whose schema is requested, or None if no schema is requested.
+        files: the path, size and state of each of those files.
+        keys: an encoded :class:`mrcore.engine.rows.row_sampling.RowKeys` to sample splitters for, or empty.
+        modules: the modules to import before cloning; see :mod:`mrcore.executors.job_modules`.
+        clones: for each clone to create, the marker to set in its environment. The message carries two descriptors per
+            clone: its end of a socket pair, and its shared record page.
         stated: the columns of the user's schema, if there is one.
-        main_module: to which the worker hands itself over; see :mod:`mrcore.executors.local.dedicated_workers`.
+        main_module: a module that takes over the worker process; see :mod:`mrcore.executors.local.dedicated_workers`.
     """
 
     form: ColumnarForm | None = None
@@ -45,17 +45,17 @@ class Question(msgspec.Struct, frozen=True):
 
     @property
     def is_asked(self) -> bool:
-        """Whether something is asked, for which pyarrow is needed."""
+        """Whether a schema or splitters are requested, either of which needs pyarrow."""
         return self.form is not None or bool(self.keys)
 
     @property
     def starts_threads(self) -> bool:
-        """Whether pyarrow may start threads for the answer. For the schema of Parquet it does not."""
+        """Whether pyarrow may start threads to answer. Reading a Parquet schema starts none."""
         return not isinstance(self.form, Parquet)
 
 
 class Answer(msgspec.Struct, frozen=True):
-    """The columns, the keys, or an error: the name of its class, and its text."""
+    """A worker's reply: the columns, the splitter keys, or an error as (class name, message)."""
 
     columns: tuple[Column, ...] = ()
     keys: tuple[bytes, ...] = ()
@@ -63,25 +63,26 @@ class Answer(msgspec.Struct, frozen=True):
 
 
 def encode_question(question: Question, clones: tuple[str, ...] = ()) -> bytes:
-    """Returns the payload of a frame, with the marks of clones."""
+    """Encodes a question as a frame payload. ``clones`` has the environment marker of each clone to create."""
     return MARK + msgspec.msgpack.encode(msgspec.structs.replace(question, clones=clones))
 
 
 def decode_question(payload: bytes) -> Question:
-    """Returns what :func:`encode_question` was given."""
+    """Decodes a payload written by :func:`encode_question`."""
     return msgspec.msgpack.decode(payload[len(MARK) :], type=Question)
 
 
 def answer(question: Question) -> bytes:
-    """Answers a question, in a worker; returns the payload of a frame."""
+    """Computes the requested schema or splitters in a worker, and returns the encoded :class:`Answer`."""
     try:
-        found = Answer(keys=_find_keys(question.keys)) if question.keys else Answer(_find_columns(question))
+        reply = Answer(keys=_find_keys(question.keys)) if question.keys else Answer(_find_columns(question))
     except errors.MrcoreError as error:
-        found = Answer(error=(errors.class_name(error), str(error)))
-    return msgspec.msgpack.encode(found)
+        reply = Answer(error=(errors.class_name(error), str(error)))
+    return msgspec.msgpack.encode(reply)
 
 
 def _find_columns(question: Question) -> tuple[Column, ...]:
+    """Returns the columns of the files listed in a question."""
     from mrcore.formats.schemas.table_columns import find_table_columns
 
     assert question.form is not None
@@ -89,35 +90,36 @@ def _find_columns(question: Question) -> tuple[Column, ...]:
     return find_table_columns(inputs, functools.partial(open_columnar, question.form), question.stated)
 
 
-def _find_keys(wanted: bytes) -> tuple[bytes, ...]:
+def _find_keys(encoded_request: bytes) -> tuple[bytes, ...]:
+    """Samples the files of an encoded ``RowKeys`` request, and returns the splitter keys."""
     from mrcore.engine.rows.row_sampling import RowKeys, plan_row_splitters
 
-    return plan_row_splitters(msgspec.msgpack.decode(wanted, type=RowKeys))
+    return plan_row_splitters(msgspec.msgpack.decode(encoded_request, type=RowKeys))
 
 
 def decode_answer(payload: bytes) -> Answer:
-    """Returns the answer in a frame.
+    """Decodes a worker's answer.
 
     Raises:
-        MrcoreError: the answer is an error.
+        MrcoreError: the error that the worker reported.
     """
-    found = msgspec.msgpack.decode(payload, type=Answer)
-    if found.error is not None:
-        name, text = found.error
+    reply = msgspec.msgpack.decode(payload, type=Answer)
+    if reply.error is not None:
+        name, text = reply.error
         raise getattr(errors, name)(text)
-    return found
+    return reply
 
 
 def names_clones(payload: bytes) -> bool:
-    """Whether a frame from a worker names its clones; otherwise it is an answer."""
+    """Whether a frame from a worker lists the pids of clones, rather than holding an answer."""
     return payload.startswith(MARK)
 
 
 def encode_clones(pids: list[int]) -> bytes:
-    """Returns the payload of a frame that names clones; without any, it says that there will be no more."""
+    """Encodes the pids of new clones as a frame payload. An empty list signals that no more clones follow."""
     return MARK + msgspec.msgpack.encode(pids)
 
 
 def decode_clones(payload: bytes) -> list[int]:
-    """Returns what :func:`encode_clones` was given."""
+    """Returns the pids in a payload written by :func:`encode_clones`."""
     return msgspec.msgpack.decode(payload[len(MARK) :], type=list[int])

@@ -1,11 +1,10 @@
-"""The log of what users' functions print: one file for each worker and job, of which each attempt has a range.
+"""Captures the printed output of user functions: one log file per worker and job, with a byte range per attempt.
 
-Descriptors 1 and 2 lead to that file, so that programs that a function starts print there too. A file that grows beyond
-:data:`LOG_BYTES_MAX` takes no more, because users' output must not fill the disk.
+Descriptors 1 and 2 are redirected to the file, so the output of subprocesses is captured too. Once the file exceeds
+:data:`LOG_BYTES_MAX`, further output is dropped, so that it cannot fill the disk.
 
-Printing never fails, and no job fails because of its log. Where the log cannot be opened or written, or its disk has
-hardly any space left, output goes to where the process was started, the command's standard error; where that is gone
-too, output is dropped.
+Printing never fails, and no job fails because of its log. If the log cannot be opened or written, or its disk is nearly
+full, output goes to the process's original standard error. If that fails too, the output is dropped.
 """
 
 from __future__ import annotations
@@ -24,14 +23,13 @@ if TYPE_CHECKING:
 
 LOG_BYTES_MAX = 64 << 20
 FREE_BYTES_LEAST = 256 << 10
-"""Below this much space on its file system, a log is not written to: otherwise a program that prints would fail on the
-last block."""
+"""A log is not written if its file system has less free space than this, so a printing subprocess never hits ENOSPC."""
 
 _CUT = b"\n[mrcore: this log is full; what was printed from here on is left out]\n"
 
 
 class TaskLog:
-    """The standard output and error of this process."""
+    """Redirects this process's standard output and standard error to a log file."""
 
     def __init__(self) -> None:
         self._own = os.dup(2)
@@ -42,7 +40,7 @@ class TaskLog:
     def take_streams(self) -> None:
         """Replaces ``sys.stdout`` and ``sys.stderr``, so that ``print`` never fails.
 
-        They write each line at once, because a process that is killed does not flush them.
+        The new streams are line-buffered, because a killed process does not flush its buffers.
         """
         for fd, name in ((1, "stdout"), (2, "stderr")):
             old = getattr(sys, name)
@@ -55,7 +53,7 @@ class TaskLog:
                 setattr(sys, f"__{name}__", stream)
 
     def direct(self, path: bytes) -> None:
-        """Sends what is printed to a file from now on; without a path, to where this process was started."""
+        """Redirects output to the file at ``path``, or to the original standard error if the path is empty."""
         self._flush()
         self._is_full = False
         self._is_file = bool(path)
@@ -74,12 +72,12 @@ class TaskLog:
             self._to(self._own)
 
     def give_up(self) -> None:
-        """Sends output to where this process was started: the file takes no more, or a function has closed it."""
+        """Redirects output to the original standard error, because the log file is unwritable or was closed."""
         self._is_file = False
         self._to(self._own)
 
     def position(self) -> int:
-        """Returns the number of bytes in the file."""
+        """Flushes the streams and returns the log file's size in bytes, or 0 if there is no log file."""
         self._flush()
         if self._is_full:
             return self._full_bytes
@@ -88,13 +86,13 @@ class TaskLog:
     def _size(self) -> int:
         try:
             return os.fstat(1).st_size
-        except OSError:  # a function has closed it
+        except OSError:  # a user function closed stdout
             return 0
 
     def check_size(self) -> None:
-        """Stops writing to a file that is too large, or whose disk is nearly full.
+        """Stops writing to the log file if it is too large or its disk is nearly full.
 
-        To be called now and then, in any thread.
+        Call this periodically, from any thread.
         """
         if not self._is_file or self._is_full:
             return
@@ -103,24 +101,25 @@ class TaskLog:
                 os.write(1, _CUT)
             self._full_bytes = self._size()
             self._is_full = True
-            nothing = os.open(os.devnull, os.O_WRONLY | os.O_CLOEXEC)
-            self._to(nothing)
-            os.close(nothing)
+            null_fd = os.open(os.devnull, os.O_WRONLY | os.O_CLOEXEC)
+            self._to(null_fd)
+            os.close(null_fd)
         elif not _has_space(1):
             self.give_up()
 
     def _to(self, fd: int) -> None:
+        """Points standard output and standard error at ``fd``."""
         os.dup2(fd, 1)
         os.dup2(fd, 2)
 
     def _flush(self) -> None:
         for stream in (sys.stdout, sys.stderr):
-            with contextlib.suppress(OSError, ValueError, AttributeError):  # a function may have closed or replaced it
+            with contextlib.suppress(OSError, ValueError, AttributeError):  # user code may have closed or replaced it
                 stream.flush()
 
 
 class _Descriptor(io.FileIO):
-    """A standard descriptor. Where writing fails, it calls ``give_up`` and tries once more, then drops the data."""
+    """A raw stdout or stderr stream. After a write error it calls ``give_up``, retries once, then drops the data."""
 
     def __init__(self, fd: int, give_up: Callable[[], None]) -> None:
         super().__init__(fd, "w", closefd=False)
@@ -137,14 +136,15 @@ class _Descriptor(io.FileIO):
         return memoryview(data).nbytes
 
     def _write(self, data: Buffer) -> int:
-        while (written := super().write(data)) is None:  # its reader has made it non-blocking, and is slow
+        while (written := super().write(data)) is None:  # the reader made the descriptor non-blocking, and it is full
             select.select((), (self.fileno(),), (), 1)
         return written
 
 
 def _has_space(fd: int) -> bool:
+    """Whether the file system of ``fd`` has enough free space for a log. Returns True if that is unknown."""
     try:
-        found = os.fstatvfs(fd)
-    except OSError:  # a function has closed it, or the system does not say
+        fs_stat = os.fstatvfs(fd)
+    except OSError:  # a user function closed the descriptor, or the call is unsupported
         return True
-    return found.f_bavail * found.f_frsize >= FREE_BYTES_LEAST
+    return fs_stat.f_bavail * fs_stat.f_frsize >= FREE_BYTES_LEAST

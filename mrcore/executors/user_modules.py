@@ -1,7 +1,7 @@
-"""Which modules of users a process has loaded, and whether their files have changed since.
+"""Tracks the user modules that a process has loaded, and whether their files have changed since.
 
-A process that is kept for the next job must not run old code. Modules of the standard library and of installed packages
-are left out, because nobody edits these between two jobs of one program.
+A worker that is reused for the next job must not run stale code. The standard library and installed packages are not
+tracked, because they are not edited between two jobs of one program.
 """
 
 from __future__ import annotations
@@ -16,28 +16,28 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.udf.interpreter_settings import InterpreterSettings
 
-GROWTH_COLLECTED = 64 << 20  # bytes by which a job must have grown the process for a garbage collection to pay
+GROWTH_COLLECTED = 64 << 20  # collect garbage only after a job that grew the process by more bytes than this
 
 _LIBRARY = os.path.dirname(os.__file__) + os.sep
 """The standard library's directory. ``sys.prefix`` would cover too much, because for a system's Python it is /usr."""
 
 
 class UserModules:
-    """The modules of users that this process has loaded so far.
+    """The user modules that this process has loaded so far.
 
     Attributes:
-        is_prepared: whether users' functions may have run.
+        is_prepared: whether user functions may have run in this process.
     """
 
     def __init__(self) -> None:
-        self._seen = 0  # number of modules of any kind at the last look
+        self._seen = 0  # len(sys.modules) at the last scan
         self.is_prepared = False
-        self._written: dict[str, int] = {}  # by file, when it was written
-        self._settings: InterpreterSettings | None = None  # from before the present job's functions were loaded
-        self._data_bytes = 0  # at the same moment
+        self._written: dict[str, int] = {}  # modification time by module path
+        self._settings: InterpreterSettings | None = None  # saved before the current job's functions were loaded
+        self._data_bytes = 0  # the process's data size before the current job's functions were loaded
 
     def prepare(self) -> None:
-        """Sets up the module finder and ``__main__`` as users' functions need them; to be called before they load."""
+        """Sets up the module finder and ``__main__``, and saves interpreter settings, before user functions load."""
         if not self.is_prepared:
             from mrcore.engine.udf.module_files import module_finder
             from mrcore.engine.udf.user_main import stand_in
@@ -52,19 +52,20 @@ class UserModules:
             self._data_bytes = resources.data_bytes()
 
     def end_job(self) -> None:
-        """Restores the interpreter's settings, and frees what the job's globals held."""
+        """Restores the interpreter's settings, and frees the objects that the job's globals referenced."""
         if self._settings is None:
             return
         self._settings.restore()
         self._settings = None
-        # Functions and their globals refer to each other, so a model would stay while the next job loads its own.
+        # Functions and their globals form reference cycles, so a large model would stay in memory while the next job
+        # loads its own.
         if resources.data_bytes() - self._data_bytes > GROWTH_COLLECTED:
             gc.collect()
 
     def note(self) -> None:
-        """Takes in the modules that were loaded since the last call; to be called before the end of a task is reported.
+        """Records the modification times of user modules that were loaded since the last call.
 
-        Cost: nothing if there are none.
+        Call this before reporting the end of a task. It returns at once if no module was loaded.
         """
         if len(sys.modules) == self._seen:
             return
@@ -75,7 +76,7 @@ class UserModules:
                 self._written[path] = _when_written(path)
 
     def has_job_file(self) -> bool:
-        """Whether a job's file has run here. Its globals belong to that job, and it may not bear a second run."""
+        """Whether a job file has run in this process. Its globals belong to that job, and a rerun may be unsafe."""
         if not self.is_prepared:
             return False
         from mrcore.engine.udf.job_file import job_modules
@@ -83,15 +84,17 @@ class UserModules:
         return bool(job_modules())
 
     def are_edited(self) -> bool:
-        """Whether the file of one of these modules has changed since it was loaded."""
-        return any(_when_written(path) != when for path, when in self._written.items())
+        """Whether the file of any loaded user module has changed since it was loaded."""
+        return any(_when_written(path) != mtime_ns for path, mtime_ns in self._written.items())
 
 
 def _is_installed(path: str) -> bool:
+    """Whether a module file belongs to the standard library or to an installed package."""
     return path.startswith(_LIBRARY) or "/site-packages/" in path or "/dist-packages/" in path
 
 
 def _when_written(path: str) -> int:
+    """Returns a file's modification time in nanoseconds, or 0 if the file is inaccessible."""
     try:
         return os.stat(path).st_mtime_ns
     except OSError:
