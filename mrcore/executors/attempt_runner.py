@@ -211,7 +211,8 @@ class Runner:
         if sync_span and move_span and sync_span[1] > move_span[0]:
             sync_span = (sync_span[0], move_span[0]) if sync_span[0] < move_span[0] else None
         next_span = sync_span or move_span
-        spans = [("run", started_ns - received_ns, (next_span[0] if next_span else time.monotonic_ns()) - received_ns)]
+        run_end_ns = next_span[0] if next_span else time.monotonic_ns()
+        spans = [("run", started_ns - received_ns, run_end_ns - received_ns)]
         if sync_span:
             spans.append(("sync", sync_span[0] - received_ns, sync_span[1] - received_ns))
         if move_span:

@@ -108,9 +108,7 @@ class Noted(msgspec.Struct, frozen=True):
     - ``waits``: why the cluster starts no task of the job. An empty text means that tasks start again.
     """
 
-    kind: str  # ``log``: a line for people; ``status``: what the task is doing; ``printed``: what it printed elsewhere;
-    # ``safe``: what must hold so that nothing is lost that is done; ``evicted``: whose results differ;
-    # ``waits``: why a cluster starts no task of the job; empty: it does again
+    kind: str
     text: str
     attempt: AttemptId | None = None
     stamp: int = 0  # timestamp from the remote machine, or 0 for a local event
