@@ -1,25 +1,22 @@
-"""The worker process: it works for one job after the other, as its parent tells it.
+"""The worker process, which serves one job after another as its parent assigns them.
 
 :mod:`mrcore.executors.worker_process` starts it as ``python -m mrcore.executors.worker CONTROL PAGE PARENT STREAM``.
-The arguments are descriptors of the socket pair with the parent and of a shared page, the parent's process id, and
-whether the process's standard input is a job's stream. :mod:`mrcore.executors.program_fork` calls :func:`run` instead.
+The arguments are those of :func:`run`, which :mod:`mrcore.executors.program_fork` calls directly.
 
-The process ends with its parent, of whose end it learns by the end of file on the socket pair and by a signal from the
-kernel. Everything that users' functions have started here ends with it, so that no process is left behind. It takes no
-notice of Ctrl-C and of requests to end, because the coordinator handles them.
+The worker exits when its parent does, which it detects through end of file on the socket pair and through a signal from
+the kernel. It kills every process that user functions have started, so none is left behind. It ignores Ctrl-C and
+termination signals, because the coordinator handles them.
 
-Programs that users' functions start are not affected by any of this: they inherit no descriptor of ours, and signals
-work there as in any program.
+Subprocesses of user functions must behave as they would in a script, and must end with the job:
 
-Subprocesses of users' functions must behave as in a script, and end with the job:
-
-- Standard input is /dev/null, or they could consume the job's input.
-- Workers and the command are subreapers; as a library, mrcore finds orphans by a variable of their environment. Process
-  groups would lose daemons, cgroups need privileges, and a guard would cost a process for each worker.
+- They inherit none of mrcore's descriptors, and signals work in them as in any program.
+- Their standard input is /dev/null, or else they could consume the job's input.
+- Workers and the ``mrcore`` command are subreapers. Used as a library, mrcore finds orphans by an environment variable.
+  Process groups would miss daemons, cgroups need privileges, and a supervisor would cost an extra process per worker.
 - The parent-death signal is SIGCONT, handled in C. SIGKILL allows no cleanup, and other signals do not wake a stopped
   worker.
 
-Because a worker adopts orphans, ``os.wait()`` in a function can return a process that the function did not start.
+Because a worker adopts orphans, ``os.wait()`` in a user function can return a process that the function did not start.
 """
 
 from __future__ import annotations
@@ -57,22 +54,22 @@ from mrcore.storage.inputs import standard_input
 from mrcore.storage.intermediate.budget import DiskQuota
 from mrcore.wire.frames import FrameDecoder, encode_frame
 
-_PAUSE_MS = 2  # within which the next question comes, if there is one
+_PAUSE_MS = 2  # how long to wait for a follow-up request before preloading each module
 
 
 class Worker:
-    """Serves the parent in this process, one job at a time.
+    """The main loop of a worker process, which serves its parent's requests one at a time.
 
     Args:
-        control: our end of the socket pair.
-        page: the shared page, or None.
+        control: the worker's end of the socket pair with the parent.
+        page: the shared memory page that identifies the current input record, or None.
     """
 
     def __init__(self, control: socket.socket, page: RecordPage | None) -> None:
         self._control = control
         self._page = page
         self._parent = os.getppid()
-        self._passed: list[int] = []  # descriptors that came with a question
+        self._passed: list[int] = []  # descriptors received with a request for clones
         self._log = TaskLog()
         self._log.take_streams()
         self._session = -1
@@ -84,7 +81,7 @@ class Worker:
         os.register_at_fork(before=self._note_fork, after_in_child=self._detach)
 
     def serve(self) -> None:
-        """Works for jobs until the parent closes its end of the socket pair."""
+        """Handles job assignments and questions until the parent closes its end of the socket pair."""
         frames = FrameDecoder()
         while data := self._receive():
             for payload in frames.feed(data):
@@ -92,41 +89,46 @@ class Worker:
                     self._work_for(decode_attach(payload))
                     self._control.sendall(FREE)
                 elif not self._answer(payload):
-                    frames = FrameDecoder()  # what else was received is not for this process
+                    frames = FrameDecoder()  # this is a new clone: drop data that was sent to the original
                     break
 
     def _receive(self) -> bytes:
+        """Returns the next bytes from the parent, and saves any descriptors that came with them."""
         data, fds = receive_with_descriptors(self._control, 1 << 16, 2 * CLONES_MAX)
         self._passed += fds
         return data
 
     def _answer(self, payload: bytes) -> bool:
-        """Answers a question. Before that, it makes the clones that are wanted. Returns False in a clone."""
+        """Preloads modules, creates the requested clones, and then sends the answer if one is expected.
+
+        Returns True in the original process and False in a new clone.
+        """
         question = decode_question(payload)
         if question.main_module:
             self._hand_over(question.main_module)
-        passed = self._passed
+        received_fds = self._passed
         self._passed = []
         for name in (PYARROW,) if question.is_asked else question.modules:
             self._load(name)
-        lines = list(zip(question.clones, passed[::2], passed[1::2], strict=True))
-        if not self._modules.is_prepared:  # else users' functions have run here
-            if lines or question.modules:
+        clone_channels = list(zip(question.clones, received_fds[::2], received_fds[1::2], strict=True))
+        if not self._modules.is_prepared:  # a process that has run user functions is never cloned
+            if clone_channels or question.modules:
                 warm_up()
             gc.freeze()
-            for mark, control, page in lines:
+            for mark, control, page in clone_channels:
                 try:
                     pid = clone()
-                except OSError:  # the parent starts other processes when it needs them
+                except OSError:  # the parent spawns new processes instead when it needs them
                     break
                 if not pid:
-                    for fd in passed:
+                    for fd in received_fds:
                         if fd not in (control, page):
                             os.close(fd)
                     self._become_clone(mark, control, page)
                     return False
-                self._control.sendall(encode_frame(encode_clones([pid])))  # at once, so that none is unknown
-        for fd in passed:
+                # Report each clone at once, so that the parent knows of it even if this process dies.
+                self._control.sendall(encode_frame(encode_clones([pid])))
+        for fd in received_fds:
             os.close(fd)
         self._control.sendall(encode_frame(encode_clones([])))
         if question.is_asked:
@@ -135,9 +137,9 @@ class Worker:
         return True
 
     def _hand_over(self, name: str) -> None:
-        """Leaves this process and its connection to a module. It does not return."""
+        """Passes the control socket to the ``serve`` function of module ``name``, then exits. Never returns."""
         module = importlib.import_module(name)
-        sys.modules["__main__"] = module  # this is no job's worker any more, so users' functions may start jobs
+        sys.modules["__main__"] = module  # no longer a job's worker, so user functions may start jobs
         gc.freeze()
         gc.enable()
         self._control.sendall(FREE)
@@ -145,12 +147,13 @@ class Worker:
         depart(0)
 
     def _load(self, name: str) -> None:
+        """Preloads a module. pyarrow is loaded with NumPy only if user functions have run in this process."""
         if name == PYARROW:
             NumPy.is_wanted = self._modules.is_prepared
         load_module(name)
 
     def _become_clone(self, mark: str, control: int, page: int) -> None:
-        """Takes up the line with the parent that was made for this process, and leaves that of its clone."""
+        """Initializes a new clone with its own control socket, record page and environment marker."""
         self._control.close()
         self._control = socket.socket(fileno=control)
         self._page = _map_page(page)
@@ -158,13 +161,13 @@ class Worker:
         mark_process(f"{MARK_VARIABLE}={mark}".encode())
         os.environ[MARK_VARIABLE] = mark
         if "random" in sys.modules:
-            sys.modules["random"].seed()  # else users' functions would draw the same numbers in all clones
+            sys.modules["random"].seed()  # otherwise user functions would get the same numbers in all clones
         self._state = self._state._replace(variables=self._state.variables | {MARK_VARIABLE: mark})
         if not bind_to(self._parent):
             depart(0)
 
     def _load_more(self) -> None:
-        """Loads what the job will need, until the parent says something."""
+        """Preloads modules that the coming job will need, until a message from the parent arrives."""
         poll = select.poll()
         poll.register(self._control, select.POLLIN)
         for name in (*EVERY_JOB, *BY_PYARROW):
@@ -173,7 +176,12 @@ class Worker:
             self._load(name)
 
     def _work_for(self, attach: Attach) -> None:
-        from mrcore.executors.attempt_runner import Runner  # not to answer a question, which has to be quick
+        """Connects to a job's coordinator and runs its attempts until the connection ends.
+
+        Exits the process if it is unfit for this job, or if the job leaves it unfit for reuse. The parent then starts a
+        new one.
+        """
+        from mrcore.executors.attempt_runner import Runner  # imported lazily to keep answers to questions fast
         from mrcore.executors.worker_client import WorkerClient
 
         if not gc.isenabled():
@@ -182,11 +190,11 @@ class Worker:
         if attach.cwd:
             os.chdir(attach.cwd)
         if self._modules.are_edited():
-            depart(0)  # a module was edited since it was loaded: a new process loads the new one
+            depart(0)  # a user module was edited, and only a new process loads the new version
         if attach.has_functions and self._modules.has_job_file():
-            depart(0)  # a new process runs the file again, which may read other settings by now
+            depart(0)  # the job file must run again in a new process, since its settings may have changed
         if attach.has_functions and NumPy.is_missing:
-            depart(0)  # a new process loads pyarrow as users' functions need it
+            depart(0)  # pyarrow was loaded without NumPy, which user functions need
         NumPy.is_wanted = attach.has_functions
         self._log.direct(attach.log)
         quota = None if attach.disk is None else DiskQuota(*attach.disk)
@@ -209,49 +217,55 @@ class Worker:
             WorkerClient(peer, attach, runner, self._log).serve()
         self._session = -1
         runner.forget()
-        threads = [thread for thread in threading.enumerate() if thread.name != "mrcore-store"]  # which end when idle
+        # Object store threads do not count, because they exit when idle.
+        threads = [thread for thread in threading.enumerate() if thread.name != "mrcore-store"]
         if end_children() or len(threads) > 1 or (runner.has_user_code and self._state != process_state()):
-            depart(0)  # users' functions left something behind: the next job gets a clean process
+            depart(0)  # user functions left processes, threads or changed settings: the next job needs a clean process
         self._log.direct(b"")
 
     def _note_fork(self) -> None:
+        """Records, just before a fork, whether the main thread is the one that forks."""
         self._forks_in_main_thread = threading.get_ident() == threading.main_thread().ident
 
     def _detach(self) -> None:
-        """Detaches a process that a user's function forked from our files and sockets; runs in that process.
+        """Runs in a child that a user function forked, and detaches it from the worker's files and sockets.
 
-        If this worker is killed, its parent finds the forked process and ends it. Where the worker's main thread forked
-        it, the kernel ends it sooner. Elsewhere the kernel is not asked to, because it would end the process with the
-        thread or process that forked it, which may end before the worker.
+        If the worker is killed, its parent finds the child and kills it. A child of the worker's main thread also gets
+        a parent-death signal, which acts sooner. Other children do not, because that signal fires when the forking
+        thread or process exits, which may happen before the worker does.
         """
         if self._forks_in_main_thread and os.getppid() == self._pid:
             die_with_parent()
         faulthandler.disable()
         if signal.getsignal(signal.SIGCONT) is signal.SIG_DFL:  # Python does not see the handler of end_with_parent()
             signal.signal(signal.SIGCONT, signal.SIG_DFL)
-        nothing = os.open(os.devnull, os.O_RDWR)
+        null_fd = os.open(os.devnull, os.O_RDWR)
         for fd in self._our_files():
-            os.dup2(nothing, fd, inheritable=False)
-        os.close(nothing)
+            os.dup2(null_fd, fd, inheritable=False)
+        os.close(null_fd)
 
     def _our_files(self) -> set[int]:
-        found = {fd for fd in (self._control.fileno(), self._session) if fd >= 0}
+        """Returns the descriptors of the worker's sockets and open output files."""
+        fds = {fd for fd in (self._control.fileno(), self._session) if fd >= 0}
         with contextlib.suppress(OSError):  # the system does not list open files
-            found |= {fd for fd, target in resources.open_files().items() if _is_output(target)}
-        return found
+            fds |= {fd for fd, target in resources.open_files().items() if _is_output(target)}
+        return fds
 
 
 def _is_output(path: str) -> bool:
+    """Whether a path is named like a finished or temporary task output."""
     return kind_of_file(os.fsencode(os.path.basename(path))) in (FileKind.FINAL, FileKind.PASSING)
 
 
 def _is_ours(handler: object) -> bool:
+    """Whether a signal handler was installed by mrcore."""
     from mrcore.executors.worker_client import WorkerClient
 
     return handler is take_no_notice or isinstance(getattr(handler, "__self__", None), WorkerClient)
 
 
 def _map_page(fd: int) -> RecordPage:
+    """Maps the shared record page from ``fd``, closes the descriptor and returns the page."""
     page = RecordPage(mmap.mmap(fd, RECORD_PAGE_BYTES))
     os.close(fd)
     return page
@@ -264,8 +278,15 @@ def main() -> None:
 
 
 def run(control: int, page_fd: int, parent: int, *, has_stream: bool) -> None:
-    """Serves the parent until it closes the socket pair. The module's documentation describes the arguments."""
-    gc.disable()  # until a job comes: what is loaded stays, so there is no need to look at it again and again
+    """Sets up the worker process, and serves the parent until it closes the socket pair.
+
+    Args:
+        control: the descriptor of the worker's end of the socket pair.
+        page_fd: the descriptor of the shared record page, or -1.
+        parent: the parent's process id.
+        has_stream: whether standard input is the input of a job.
+    """
+    gc.disable()  # until the first job: imported objects stay alive, so scanning them is wasted work
     take_no_requests()
     if not bind_to(parent):
         return

@@ -1,12 +1,12 @@
-"""A worker's side of one connection to a coordinator: it registers, runs the attempts that it is given, and reports.
+"""A worker's side of a connection to a coordinator: it registers, runs attempts and reports their outcomes.
 
-The main thread runs attempts, because signals and users' functions expect that thread. A second one listens: it sends
-heartbeats, takes requests to start and to stop attempts, and interrupts the main thread when its attempt is no longer
-wanted. The coordinator's side kills a process that does not react to the interrupt.
+Attempts run on the main thread, because signal handlers and user functions expect that. A listener thread sends
+heartbeats, receives requests to start and cancel attempts, and interrupts the main thread when its attempt is
+cancelled. The coordinator's side kills a process that does not react to the interrupt.
 
-If the coordinator ends while an attempt runs, this process ends too, because nobody would take the result. It does not
-count its lease, and takes no notice of answers to its heartbeats (``heard``): somebody may stop a driver with Ctrl-Z,
-and when the driver goes on, it must find its processes and their attempts alive.
+If the coordinator exits while an attempt runs, this process exits too, because the result could not be delivered. The
+worker does not time its own lease, and ignores heartbeat acknowledgements (``heard``): a user may suspend the driver
+with Ctrl-Z, and its workers and their attempts must still be alive when it resumes.
 """
 
 from __future__ import annotations
@@ -41,17 +41,18 @@ if TYPE_CHECKING:
     from mrcore.wire.cluster_fields import Spans
 
 _RECEIVE_BYTES = 1 << 18
+# The interval at which the interrupt is repeated until a cancelled attempt stops.
 _INTERRUPT_AGAIN_S = 0.05
 
 
 class WorkerClient:
-    """The connection, from its handshake on.
+    """Serves one connection to a coordinator, starting with the handshake.
 
     Args:
-        peer: connected; closed by the caller.
-        attach: the worker's name, its token, and what it registers with.
-        runner: runs attempts.
-        log: where users' functions print.
+        peer: the connected socket, which the caller closes.
+        attach: the worker's name, token and capacity.
+        runner: runs the attempts.
+        log: captures the printed output of user functions.
     """
 
     def __init__(self, peer: socket.socket, attach: Attach, runner: Runner, log: TaskLog) -> None:
@@ -67,7 +68,7 @@ class WorkerClient:
         self._sequence = 0
         self._starts: queue.SimpleQueue[wire.StartAttempt | None] = queue.SimpleQueue()
         self._waiting: dict[AttemptId, wire.StartAttempt] = {}  # attempts whose inputs are not all known
-        self._wanted: dict[AttemptId, int] = {}  # attempts that were started and not told to stop, and since when
+        self._wanted: dict[AttemptId, int] = {}  # when each attempt was received, until it ends or is cancelled
         self._current: AttemptId | None = None
         self._interruptible = False
         self._consumed = 0
@@ -75,33 +76,34 @@ class WorkerClient:
     # ---- the main thread ---------------------------------------------------------------
 
     def serve(self) -> None:
-        """Works until the coordinator closes the connection.
+        """Registers the worker and runs attempts until the coordinator closes the connection.
 
         Raises:
             AuthenticationError, ProtocolError: the other side is not the job's coordinator.
             OSError: the connection broke during the handshake.
         """
-        rest = self._shake_hands()
+        leftover = self._shake_hands()
         attach = self._attach
         self._send(wire.Register(attach.name, 0, attach.slots, attach.memory_bytes, "localhost", ()))
-        before = signal.signal(INTERRUPT, self._on_interrupt)
-        listener = threading.Thread(target=self._mind, args=(rest,), name="mrcore-listener", daemon=True)
+        previous_handler = signal.signal(INTERRUPT, self._on_interrupt)
+        listener = threading.Thread(target=self._mind, args=(leftover,), name="mrcore-listener", daemon=True)
         listener.start()
         try:
             while (start := self._starts.get()) is not None:
                 self._run(start)
         finally:
-            signal.signal(INTERRUPT, before)
+            signal.signal(INTERRUPT, previous_handler)
         listener.join()
 
     def _run(self, start: wire.StartAttempt) -> None:
+        """Runs one attempt on the main thread, unless it was already cancelled, and reports its outcome."""
         attempt = start.attempt
         generation = start.generation
         self._current = attempt
         self._consumed = 0
-        told_ns = self._wanted.get(attempt, 0)
-        began = self._log.position()
-        began_ns = time.monotonic_ns()
+        received_ns = self._wanted.get(attempt, 0)
+        log_start = self._log.position()
+        started_ns = time.monotonic_ns()
         try:
             try:
                 self._interruptible = True
@@ -112,18 +114,21 @@ class WorkerClient:
                 self._interruptible = False
         except Interrupted:
             outcome = self._runner.stopped(start)
-            if attempt in self._wanted:  # nobody had asked it to stop: a function raised this
+            if attempt in self._wanted:  # not cancelled, so a user function raised Interrupted itself
                 text = "a function raised the exception that cancels an attempt: raise a different one"
                 outcome = Outcome(failure=FailureClass.USER_CODE, error="UserCodeError", text=text)
         self._current = None
         self._wanted.pop(attempt, None)
-        printed = (began, self._log.position())
-        self._say(outcome, attempt, generation, printed, self._runner.take_spans(told_ns or began_ns, began_ns))
+        log_range = (log_start, self._log.position())
+        self._say(
+            outcome, attempt, generation, log_range, self._runner.take_spans(received_ns or started_ns, started_ns)
+        )
 
     def _say(
         self, outcome: Outcome, attempt: AttemptId, generation: int, printed: tuple[int, int], spans: Spans
     ) -> None:
-        pid = self._pid if self._attach.is_apart else 0  # a driver knows its own processes
+        """Sends the coordinator any lost inputs, followed by the attempt's result or failure."""
+        pid = self._pid if self._attach.is_apart else 0  # a local driver already knows the pids of its workers
         for name, reason in outcome.lost_inputs:
             self._send(wire.OutputLost(generation, name, reason))
         if outcome.failure is None:
@@ -163,13 +168,16 @@ class WorkerClient:
             )
 
     def _count(self, count: int) -> None:
+        """Adds to the input bytes that the current attempt has consumed, which heartbeats report."""
         self._consumed += count
 
     def _note(self, kind: str, text: str) -> None:
+        """Sends a log or status message of the current attempt to the coordinator."""
         if self._current is not None:
             self._send(wire.AttemptNoted(self._current, self._generation, NoteKind(kind), clipped(text, TEXT_MAX)))
 
     def _on_interrupt(self, number: int, frame: object) -> None:
+        """Handles the interrupt signal by raising Interrupted, once, if the current attempt was cancelled."""
         if self._interruptible and self._current not in self._wanted:
             self._interruptible = False
             raise Interrupted
@@ -177,7 +185,8 @@ class WorkerClient:
     # ---- both --------------------------------------------------------------------------
 
     def _send(self, message: wire.FromWorker) -> None:
-        if os.getpid() != self._pid:  # a user's function forked, and its child returned from it
+        """Sends a message to the coordinator, from either thread. Exits if that fails while attempts are active."""
+        if os.getpid() != self._pid:  # a user function forked, and the child returned into mrcore
             os._exit(1)
         data = self._frames.encode(FROM_WORKER.encode(message))
         try:
@@ -185,12 +194,12 @@ class WorkerClient:
                 self._peer.sendall(data)
         except OSError:  # the coordinator is gone
             if self._wanted:
-                depart(1)  # nobody would take the results
-            with contextlib.suppress(OSError):  # it may live and have half a message: it is to see the end
+                depart(1)  # the results could not be delivered
+            with contextlib.suppress(OSError):  # the coordinator may be alive and have a partial message: signal EOF
                 self._peer.shutdown(SHUT_RDWR)
 
     def _shake_hands(self) -> bytes:
-        """Waits until the other side has proved that it holds our token; returns the bytes that came after that."""
+        """Authenticates with the coordinator using the job's token. Returns any bytes received after the handshake."""
         nonce = os.urandom(NONCE_BYTES)
         deadline_ns = time.monotonic_ns() + TIMEOUT_NS
         handshake = Handshake(Role.WORKER, self._attach.name, self._attach.token, nonce, deadline_ns)
@@ -208,32 +217,44 @@ class WorkerClient:
 
     # ---- the listening thread ----------------------------------------------------------
 
-    def _mind(self, rest: bytes) -> None:
+    def _mind(self, leftover: bytes) -> None:
+        """Runs the listener thread, and exits the process if the listener raises an exception."""
         try:
-            self._listen(rest)
+            self._listen(leftover)
         except BaseException:  # the coordinator would wait forever for a worker that does not listen
             import traceback
 
             traceback.print_exc()
             depart(1)
 
-    def _listen(self, rest: bytes) -> None:
+    def _listen(self, leftover: bytes) -> None:
+        """Receives messages, sends heartbeats and interrupts cancelled attempts until the connection ends.
+
+        ``leftover`` holds bytes that arrived together with the end of the handshake.
+        """
         poll = select.poll()
         poll.register(self._peer, select.POLLIN)
-        due = time.monotonic()
-        data = rest
+        next_heartbeat = time.monotonic()
+        data = leftover
         while True:
             for payload in self._frames.feed(data):
                 self._take(FROM_COORDINATOR.decode(payload))
             now = time.monotonic()
-            if self._generation and now >= due and not poll.poll(0):  # what has come is read first: it may be the end
+            # Read pending data before sending a heartbeat, because the connection may have been closed.
+            if self._generation and now >= next_heartbeat and not poll.poll(0):
                 self._beat()
                 self._log.check_size()
                 if self._runner.has_user_code:
                     let_dead_go()
-                due = now + self._heartbeat_s
+                next_heartbeat = now + self._heartbeat_s
             data = b""
-            timeout_s = _INTERRUPT_AGAIN_S if self._interrupt() else max(0.0, due - now) if self._generation else None
+            timeout_s = (
+                _INTERRUPT_AGAIN_S
+                if self._interrupt()
+                else max(0.0, next_heartbeat - now)
+                if self._generation
+                else None
+            )
             if poll.poll(None if timeout_s is None else int(timeout_s * 1000)):
                 try:
                     data = self._peer.recv(_RECEIVE_BYTES)
@@ -241,15 +262,15 @@ class WorkerClient:
                     data = b""
                 if not data:
                     break
-        if self._wanted or self._current is not None:  # also an attempt that takes no notice of being stopped
+        if self._wanted or self._current is not None:  # includes an attempt that ignores its cancellation
             depart(1)
         self._starts.put(None)
 
     def _interrupt(self) -> bool:
-        """Interrupts the main thread if it runs an attempt that is no longer wanted; returns whether it did.
+        """Signals the main thread if it is running a cancelled attempt. Returns whether a signal was sent.
 
-        The caller repeats this until the attempt has ended. Python handles a signal that comes just before a blocking
-        system call only when that call has returned, and a function may sleep for hours.
+        The caller repeats this until the attempt ends. If a signal arrives just before a blocking system call, Python
+        handles it only after that call returns, and a user function may sleep for hours.
         """
         current = self._current
         if not self._interruptible or current is None or current in self._wanted:
@@ -258,6 +279,7 @@ class WorkerClient:
         return True
 
     def _beat(self) -> None:
+        """Sends a heartbeat that lists the active attempts and the progress of the current one."""
         self._sequence += 1
         current = self._current
         running = tuple(
@@ -266,6 +288,7 @@ class WorkerClient:
         self._send(wire.Heartbeat(self._generation, self._sequence, running, 0))
 
     def _take(self, message: object) -> None:
+        """Handles one message from the coordinator, on the listener thread."""
         match message:
             case wire.Registered():
                 self._generation = message.generation
@@ -283,13 +306,14 @@ class WorkerClient:
                 self._wanted.pop(message.attempt, None)
                 waiting = self._waiting.pop(message.attempt, None)
                 if waiting is not None:
-                    self._starts.put(waiting)  # the main thread sees that it is not wanted, and reports that
+                    self._starts.put(waiting)  # the main thread sees the cancellation and reports it
             case wire.LeaseLost():
-                depart(1)  # others run these attempts by now; a new process is cheaper than cleaning up
+                depart(1)  # the tasks have been reassigned, and a new process is cheaper than cleaning up
             case _:
                 pass
 
     def _release(self, attempt: AttemptId) -> None:
+        """Passes an attempt to the main thread if all its inputs are known."""
         start = self._waiting[attempt]
         if len(start.inputs) >= start.inputs_total:
             del self._waiting[attempt]
@@ -297,8 +321,8 @@ class WorkerClient:
 
 
 def _with(start: wire.StartAttempt, inputs: wire.Inputs) -> wire.StartAttempt:
-    """Returns the message with more inputs; of several inputs from one task, the last counts."""
+    """Returns ``start`` with ``inputs`` added. A newer input replaces an older one from the same task."""
     import msgspec
 
-    by_task = {parse_attempt(one.name).task_name: one for one in (*start.inputs, *inputs)}
+    by_task = {parse_attempt(input_file.name).task_name: input_file for input_file in (*start.inputs, *inputs)}
     return msgspec.structs.replace(start, inputs=tuple(by_task.values()))

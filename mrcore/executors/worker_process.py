@@ -1,8 +1,8 @@
-"""A worker process as its parent sees it: started, given jobs, found dead, and killed with all that it started.
+"""The parent's handle on a worker process: start it, assign jobs, detect its exit, and kill it with its descendants.
 
 A worker is spawned as a fresh interpreter, forked from the program (:mod:`mrcore.executors.program_fork`), or cloned
-by another worker. The thread that starts a worker must outlive it, because the kernel takes the end of that thread for
-the end of the parent (prctl(2), PR_SET_PDEATHSIG).
+from another worker. The thread that starts a worker must outlive it, because the kernel treats that thread's exit as
+the death of the parent (prctl(2), PR_SET_PDEATHSIG).
 """
 
 from __future__ import annotations
@@ -33,29 +33,28 @@ if TYPE_CHECKING:
 
 _MODULE = "mrcore.executors.worker"
 _KILLS_MAX = 100
-"""How often to look for processes that a dead worker left, and kill them. What remains then is left to the kernel,
-which could not end it."""
+"""How many times to find and kill a dead worker's orphans before giving up on them as unkillable."""
 
 _numbers = itertools.count()
 MARK_VARIABLE = "MRCORE_WORKER"
-"""A variable in a worker's environment, which all programs that users' functions start there inherit."""
+"""The environment variable that identifies a worker and, by inheritance, all subprocesses of its user functions."""
 
 
 class WorkerChannel:
-    """What connects a worker with its parent: a socket pair, and the page on which a worker names the record at work.
+    """The link between a worker and its parent: a socket pair, and a shared page that identifies the current record.
 
     Attributes:
         mark: the value of :data:`MARK_VARIABLE` in the worker's environment.
-        control: our end of the socket pair.
-        theirs: descriptors of the other end and of the page; -1: there is no page.
-        page: the page, or None.
+        control: the parent's end of the socket pair.
+        theirs: the worker's descriptors for the socket and the page. The second is -1 if there is no page.
+        page: the mapped page, or None.
 
     Raises:
-        OSError: the system has no room for it.
+        OSError: the system is out of descriptors or memory.
     """
 
     def __init__(self) -> None:
-        self.mark = f"{os.getpid()}.{next(_numbers):010}"  # always as long, so that a clone can change it
+        self.mark = f"{os.getpid()}.{next(_numbers):010}"  # fixed length, so a clone can overwrite it in place
         self.page: mmap.mmap | None = None
         self.control, peer = _above_standard(*socket.socketpair())
         page_fd = -1
@@ -70,7 +69,7 @@ class WorkerChannel:
         self.control.setblocking(False)
 
     def hand_over(self) -> None:
-        """Closes the worker's descriptors here, because the worker has them."""
+        """Closes the parent's copies of the worker's descriptors, once the worker has received them."""
         for fd in self.theirs:
             if fd >= 0:
                 os.close(fd)
@@ -89,21 +88,21 @@ class WorkerProcess:
     """One worker process.
 
     Args:
-        has_stream: whether it reads this process's standard input; only one worker may.
-        clone: the channel and the process id of a worker that was forked or cloned; None: spawn a new one.
-        variables: of a new process, beside those of this one.
+        has_stream: whether the worker reads this process's standard input. Only one worker may.
+        clone: the channel and pid of an already forked or cloned worker, or None to spawn a new one.
+        variables: additional environment variables for a spawned worker.
 
     Attributes:
-        pid: of the process.
-        control: our end of the socket pair; readable when the worker is free again, or dead.
-        jobs: how often it was told to work for a job, or asked something; of a clone, what was asked before counts.
-        refuses_user_code: whether it is a fork of the program, has loaded pyarrow without NumPy for a question, or is
-            a clone of such a process.
-        pidfd: readable once the process has ended; -1 where the system has no such descriptors. The end of file on
-            ``control`` is not enough, because a process that a user's function forked may hold the other end open.
+        pid: the process id.
+        control: the parent's end of the socket pair. It becomes readable when the worker is idle again or dead.
+        jobs: how many jobs and questions the worker has been sent. A clone starts at 1.
+        refuses_user_code: whether the worker cannot run user functions, because it is a fork of the program, has loaded
+            pyarrow without NumPy for a question, or is a clone of such a process.
+        pidfd: becomes readable when the process exits; -1 if the system has no pidfds. End of file on ``control`` is
+            not enough, because a child forked by a user function may hold the other end open.
 
     Raises:
-        OSError: the system has no room for another process.
+        OSError: the system cannot create another process.
     """
 
     def __init__(
@@ -114,7 +113,7 @@ class WorkerProcess:
         variables: Mapping[str, str] | None = None,
     ) -> None:
         self._status: int | None = None
-        self._is_killed = False  # by us, together with all that it started
+        self._is_killed = False  # whether the parent has killed the worker and its descendants
         self.jobs = 0
         self.refuses_user_code = False
         if clone is not None:
@@ -132,51 +131,52 @@ class WorkerProcess:
         self.pidfd = pidfd_open(self.pid)
 
     def _start(self, has_stream: bool, variables: Mapping[str, str]) -> int:
-        theirs = self._channel.theirs
+        """Spawns a new interpreter that runs the worker module, and returns its pid."""
+        worker_fds = self._channel.theirs
         return os.posix_spawn(
             sys.executable,
-            # -P: the current directory is not searched, so no file in it can pose as a module of ours
-            [sys.executable, "-P", "-m", _MODULE, *map(str, (*theirs, os.getpid(), int(has_stream)))],
+            # -P keeps the current directory off sys.path, so that no file in it can shadow mrcore's modules.
+            [sys.executable, "-P", "-m", _MODULE, *map(str, (*worker_fds, os.getpid(), int(has_stream)))],
             worker_variables(variables) | {MARK_VARIABLE: self._channel.mark},
-            # Each descriptor is copied onto itself, which clears close-on-exec. Another number could be that of
-            # an input such as /dev/fd/3, which the worker inherits.
+            # Duplicating a descriptor onto itself clears close-on-exec. A different target number could collide with an
+            # inherited input such as /dev/fd/3.
             file_actions=[
-                *((os.POSIX_SPAWN_DUP2, fd, fd) for fd in theirs if fd >= 0),
+                *((os.POSIX_SPAWN_DUP2, fd, fd) for fd in worker_fds if fd >= 0),
                 *_standard_descriptors(has_stream),
             ],
-            setsigmask=ASKING,  # the worker unblocks them when it has its handlers
+            setsigmask=ASKING,  # the worker unblocks these signals after installing its handlers
         )
 
     def attach(self, attach: Attach) -> None:
-        """Tells the worker to work for a job. It must be free; if it is dead, this does nothing."""
+        """Assigns this worker, which must be idle, to a job. Does nothing if the worker is dead."""
         self.jobs += 1
         with contextlib.suppress(OSError):
             self.control.sendall(encode_frame(encode_attach(attach)))
 
     def ask(self, payload: bytes, clones: Sequence[WorkerChannel] = ()) -> None:
-        """Sends a question of :mod:`mrcore.executors.questions`. It must be free. If that fails, it ends.
+        """Sends a request to this worker, which must be idle. If sending fails, shuts down the socket.
 
         Args:
-            payload: the question.
-            clones: channels for the workers that this one is to make of itself.
+            payload: an encoded question; see :mod:`mrcore.executors.questions`.
+            clones: one channel for each clone that the worker should create.
         """
         self.jobs += 1
         frame = memoryview(encode_frame(payload))
         try:
             sent = socket.send_fds(self.control, [frame], [fd for channel in clones for fd in channel.theirs])
             self.control.sendall(frame[sent:])
-        except OSError:  # it is dead, or the system has no room: who waits for an answer sees that it ends
+        except OSError:  # dead worker or no resources: after the shutdown, the worker exits and readers see EOF
             with contextlib.suppress(OSError):
                 self.control.shutdown(socket.SHUT_RDWR)
         for channel in clones:
             channel.hand_over()
 
     def is_alive(self) -> bool:
-        """Whether the process has not ended; reaps it if it has."""
+        """Whether the process is still running. Reaps it if it has exited."""
         if self._status is None:
             try:
                 pid, status = os.waitpid(self.pid, os.WNOHANG)
-            except ChildProcessError:  # we were started with SIGCHLD ignored, so the system has reaped it
+            except ChildProcessError:  # SIGCHLD is ignored in this process, so the kernel reaps children itself
                 pid, status = (0, 0) if os.path.exists(f"/proc/{self.pid}") else (self.pid, 0)
             if pid:
                 self._status = status
@@ -188,11 +188,11 @@ class WorkerProcess:
         return self.control.fileno() < 0
 
     def is_stopped(self) -> bool:
-        """Whether somebody has stopped the process (SIGSTOP), so that none of its threads runs."""
+        """Whether the process is suspended, for example by SIGSTOP."""
         return resources.process_state(self.pid) in ("T", "t")
 
     def how_it_ended(self) -> str:
-        """Describes how a process that has ended did so, and what the user can do."""
+        """Returns the exit status or fatal signal of the ended process, with advice for the user."""
         code = os.waitstatus_to_exitcode(self._status or 0)
         if code >= 0:
             return f"exit status {code}: see its message in the job's log"
@@ -203,23 +203,23 @@ class WorkerProcess:
         return f"killed by {name}: {hint}"
 
     def record(self) -> tuple[bytes, int] | None:
-        """Returns the record that a user's function was working on, as file and offset; None if there was none."""
+        """Returns the file and offset of the record that a user function was processing, or None."""
         return None if self._channel.page is None else RecordPage(self._channel.page).read()
 
     def has_children(self) -> bool:
-        """Whether users' functions have left processes below this one."""
+        """Whether user functions have left child processes of this worker."""
         return bool(resources.children(self.pid))
 
     def begin_kill(self) -> None:
-        """Kills the process and what it started, but does not wait for its end: :meth:`kill` is to follow, and does."""
+        """Kills the process and its descendants without reaping it. Call :meth:`kill` afterwards to wait for it."""
         if not self._is_killed and self.is_alive():
-            process_tree.kill([self.pid], signal.SIGSTOP)  # stopped, it starts nothing more and still adopts orphans
+            process_tree.kill([self.pid], signal.SIGSTOP)  # while stopped, it cannot fork but still adopts orphans
             process_tree.kill_below(self.pid)
             process_tree.kill([self.pid])
             self._is_killed = True
 
     def kill(self) -> None:
-        """Kills the process and those that users' functions started in it, and waits for its end.
+        """Kills the process and all subprocesses of its user functions, and waits for it to exit.
 
         A second call does nothing.
         """
@@ -227,19 +227,19 @@ class WorkerProcess:
             self.begin_kill()
             with contextlib.suppress(ChildProcessError):
                 self._status = os.waitpid(self.pid, 0)[1]
-        elif not self._is_killed:  # it died by itself, and what it started has other parents now
+        elif not self._is_killed:  # it exited by itself, so its descendants have been reparented
             _kill_marked(self._channel.mark)
 
     def kill_clone(self, channel: WorkerChannel) -> None:
-        """Kills the clone that this process made and had no time to tell of, if there is one.
+        """Kills any clone that this worker created but had not reported yet. The worker must already be dead.
 
         Args:
-            channel: the first one for a clone that this process has not told of. The process must have been killed.
+            channel: the channel of the first unreported clone.
         """
-        _kill_marked(self._channel.mark, channel.mark)  # a new clone has the mark of its maker
+        _kill_marked(self._channel.mark, channel.mark)  # a new clone still has its creator's mark
 
     def close(self) -> None:
-        """Kills the process if it lives, and closes our descriptors."""
+        """Kills the process if it is alive, and closes the parent's descriptors for it."""
         self.kill()
         self._channel.close()
         if self.pidfd >= 0:
@@ -248,16 +248,16 @@ class WorkerProcess:
 
 
 def _kill_marked(*marks: str) -> None:
-    """Kills all processes with one of the marks, and waits for the end of those that are our children."""
+    """Kills every process whose ``MARK_VARIABLE`` is one of ``marks``, and reaps those that are direct children."""
     for _ in range(_KILLS_MAX):
         try:
-            left = [pid for mark in marks for pid in resources.processes_with(f"{MARK_VARIABLE}={mark}")]
+            pids = [pid for mark in marks for pid in resources.processes_with(f"{MARK_VARIABLE}={mark}")]
         except OSError:
             break
-        if not left:
+        if not pids:
             break
-        process_tree.kill(left)
-        for pid in left:
+        process_tree.kill(pids)
+        for pid in pids:
             with contextlib.suppress(ChildProcessError):
                 os.waitpid(pid, 0)
         time.sleep(0.01)
@@ -270,16 +270,16 @@ def is_worker() -> bool:
 
 
 def check_not_worker() -> None:
-    """Refuses to start workers in a worker.
+    """Checks that this process is not a worker, since a worker must not start workers.
 
     Raises:
-        UsageError: this is a worker: a job's file starts a job as the worker loads it, or a function does. Programs
-            that users' functions start are no workers, and may start jobs.
+        UsageError: a job file started a job while a worker loaded it, or a user function started one. Subprocesses of
+            user functions are not workers, and may start jobs.
     """
     if is_worker():
         raise UsageError(
-            "a worker started a job while it loaded a job or ran its functions: start jobs under if __name__ == "
-            '"__main__":'
+            "cannot start a job inside a worker, from a job file or a user function: start jobs under if __name__ "
+            '== "__main__":'
         )
 
 
@@ -289,10 +289,10 @@ def start_error(error: OSError) -> MrcoreError:
 
 
 def environment() -> dict[str, str]:
-    """Returns the variables that a worker depends on: it can be used again only where they are the same.
+    """Returns the environment variables that must be unchanged for a worker to be reused.
 
-    pytest's variable with the name of the running test is left out, because otherwise each of a user's tests would
-    start processes of its own. So a worker that is used again has the name of the test in which it was started.
+    ``PYTEST_CURRENT_TEST`` is excluded, because otherwise each of a user's tests would start new workers. A reused
+    worker therefore sees the name of the test that started it.
     """
     return {name: value for name, value in os.environ.items() if name != "PYTEST_CURRENT_TEST"}
 
@@ -306,56 +306,59 @@ def shown_signal(number: int) -> str:
 
 
 def _memory_file() -> int:
-    """Returns a descriptor of a page of memory that two processes can share; -1 where the system has no such thing."""
+    """Creates a shareable memory file for the record page. Returns its descriptor, or -1 if memfd is unavailable."""
     try:
         fd = memfd_create("mrcore-record")
     except OSError:
         return -1
-    if fd < 3:  # a program may have closed the standard three
-        low = fd
+    if fd < 3:  # the program may have closed its standard descriptors
+        low_fd = fd
         fd = fcntl.fcntl(fd, fcntl.F_DUPFD_CLOEXEC, 3)
-        os.close(low)
+        os.close(low_fd)
     os.ftruncate(fd, RECORD_PAGE_BYTES)
     return fd
 
 
 def _above_standard(*peers: socket.socket) -> tuple[socket.socket, ...]:
-    """Returns the sockets under descriptors above 2, because the program may have closed its standard descriptors."""
-    made = []
+    """Returns the sockets, moving any that got descriptor 0, 1 or 2 because the program had closed it."""
+    sockets = []
     for peer in peers:
         if peer.fileno() > 2:
-            made.append(peer)
+            sockets.append(peer)
             continue
         with peer:
-            made.append(socket.socket(fileno=fcntl.fcntl(peer.fileno(), fcntl.F_DUPFD_CLOEXEC, 3)))
-    return tuple(made)
+            sockets.append(socket.socket(fileno=fcntl.fcntl(peer.fileno(), fcntl.F_DUPFD_CLOEXEC, 3)))
+    return tuple(sockets)
 
 
 def _standard_descriptors(has_stream: bool) -> list[tuple[int, ...] | tuple[int, int, str, int, int]]:
-    """Returns what to do with descriptors 0, 1 and 2 of a worker.
+    """Returns the ``posix_spawn`` file actions that set up a worker's stdin, stdout and stderr.
 
-    Without a stream, 0 is empty. Descriptor 1 leads to standard error, because what users' functions print is not
-    output.
+    Stdin is /dev/null unless ``has_stream`` is set. Stdout goes to stderr, because text printed by user functions is
+    not job output.
     """
     source = standard_input.descriptor()
     stdin = (os.POSIX_SPAWN_DUP2, source, 0) if has_stream else (os.POSIX_SPAWN_OPEN, 0, os.devnull, os.O_RDONLY, 0)
     try:
         os.fstat(2)
-    except OSError:  # it is closed
-        nothing = [(os.POSIX_SPAWN_OPEN, fd, os.devnull, os.O_WRONLY, 0) for fd in (1, 2)]
-        return [stdin, *nothing]
+    except OSError:  # stderr is closed
+        null_actions = [(os.POSIX_SPAWN_OPEN, fd, os.devnull, os.O_WRONLY, 0) for fd in (1, 2)]
+        return [stdin, *null_actions]
     return [stdin, (os.POSIX_SPAWN_DUP2, 2, 1)]
 
 
-def worker_variables(more: Mapping[str, str]) -> dict[str, str]:
-    """Returns our variables and some more, and adds the place of mrcore if it is not where every interpreter looks."""
-    variables = {**os.environ, **more}
-    variables.pop("MRCORE_TOKEN", None)  # a user's function may print its environment, and needs no token of a cluster
-    variables.setdefault("PYTHONHASHSEED", "0")  # the order of a user's sets is the same in every worker
-    for library in ("OMP", "OPENBLAS", "MKL"):  # each worker has a core, and NumPy would start a thread for all others
+def worker_variables(extra: Mapping[str, str]) -> dict[str, str]:
+    """Returns a worker's environment: this process's variables, ``extra``, and defaults for workers.
+
+    If mrcore is not an installed package, its location is prepended to PYTHONPATH.
+    """
+    variables = {**os.environ, **extra}
+    variables.pop("MRCORE_TOKEN", None)  # user functions need no cluster token, and might print it
+    variables.setdefault("PYTHONHASHSEED", "0")  # sets iterate in the same order in every worker
+    for library in ("OMP", "OPENBLAS", "MKL"):  # each worker has one core, but NumPy would start a thread per core
         variables.setdefault(f"{library}_NUM_THREADS", "1")
     root = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
     if os.path.basename(root) not in ("site-packages", "dist-packages"):
-        known = variables.get("PYTHONPATH")
-        variables["PYTHONPATH"] = f"{root}{os.pathsep}{known}" if known else root
+        python_path = variables.get("PYTHONPATH")
+        variables["PYTHONPATH"] = f"{root}{os.pathsep}{python_path}" if python_path else root
     return variables

@@ -1,4 +1,4 @@
-"""How a worker process ends: never without ending what users' functions have started in it."""
+"""Worker exit and cleanup of the subprocesses that user functions have started."""
 
 from __future__ import annotations
 
@@ -13,15 +13,17 @@ if TYPE_CHECKING:
     from typing import NoReturn
 
 CHILDREN_MAX = 1000
-"""When there are more children than this, dead ones included, the dead ones in the older half are reaped. This process
-adopts programs that others left behind, and nobody waits for them. The younger half stays, because a function may still
-wait for programs that it has started."""
+"""Zombies are reaped once the process has more children than this, counting zombies.
+
+A worker adopts orphans, which no code waits for. The newest ``CHILDREN_MAX // 2`` children are left alone, because a
+user function may still wait for its own subprocesses.
+"""
 
 
 def let_dead_go() -> None:
-    """Reaps dead children that nobody waits for, so that they do not fill the system's table of processes.
+    """Reaps the oldest zombie children if there are many, so that they do not fill the process table.
 
-    To be called now and then.
+    Call this periodically.
     """
     children = resources.children(os.getpid())
     for pid in children[: max(0, len(children) - CHILDREN_MAX // 2)] if len(children) > CHILDREN_MAX else ():
@@ -30,6 +32,6 @@ def let_dead_go() -> None:
 
 
 def depart(status: int) -> NoReturn:
-    """Ends everything that users' functions started, then this process; may be called in any thread."""
+    """Kills all subprocesses of user functions, then exits this process. May be called from any thread."""
     end_children()
     os._exit(status)

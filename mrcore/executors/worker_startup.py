@@ -1,4 +1,4 @@
-"""How a worker process begins: whoever started it handles requests to end, and it ends with them."""
+"""Worker start-up: leaves termination signals to the parent, and ties the worker's lifetime to the parent's."""
 
 from __future__ import annotations
 
@@ -10,16 +10,16 @@ from mrcore.kernels.system.process import adopt_orphans, end_with_parent
 
 
 def take_no_requests() -> None:
-    """Takes no notice of Ctrl-C and of requests to end. The parent had them blocked until now."""
+    """Installs no-op handlers for Ctrl-C and termination signals, and clears the signal mask set by the parent."""
     for number in ASKING:
-        if signal.getsignal(number) is not signal.SIG_IGN:  # programs that are started here inherit that
+        if signal.getsignal(number) is not signal.SIG_IGN:  # keep SIG_IGN, so that subprocesses inherit it
             signal.signal(number, take_no_notice)
             signal.siginterrupt(number, False)
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
 
 
 def bind_to(parent: int) -> bool:
-    """Makes this process end with its parent, and adopt orphans. Returns False if the parent has ended already."""
+    """Makes this process adopt orphans and exit with its parent. Returns False if the parent has already exited."""
     adopt_orphans()
     end_with_parent(parent)
     return os.getppid() == parent

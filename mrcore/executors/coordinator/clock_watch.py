@@ -1,4 +1,4 @@
-"""Names machines whose clocks are wrong in the log: once, and again if it was right in between, or after an hour."""
+"""Detects and logs clock skew between the coordinator and other machines."""
 
 from __future__ import annotations
 
@@ -11,37 +11,40 @@ LOOK_NS = 1_000_000_000
 
 
 def offset_text(ahead_ms: int) -> str:
-    """Returns by how much a clock is wrong, for people: ``2.5 s ahead``."""
+    """Formats a clock offset for display, such as ``2.5 s ahead``."""
     return f"{abs(ahead_ms) / 1000:,.1f} s {'ahead' if ahead_ms > 0 else 'behind'}"
 
 
 class ClockWatch:
-    """See the module.
+    """Logs a warning for each machine whose clock is skewed.
+
+    A warning is repeated after an hour, or sooner if the clock was correct in between.
 
     Args:
-        note: takes lines for the log.
+        note: writes a line to the log.
     """
 
     def __init__(self, note: Callable[[str], None]) -> None:
         self._note = note
         self._next_ns = 0
-        self._told_ns: dict[str, int] = {}  # by name, when the log has last said so
+        self._told_ns: dict[str, int] = {}  # the time of the last warning, by machine name
 
     def look(self, clocks: Iterable[tuple[str, int | None]], now_ns: int) -> None:
-        """Looks at clocks if the last look was a second ago.
+        """Warns about skewed clocks. Does nothing if the last check was less than a second ago.
 
         Args:
-            clocks: whose each is, and by how many milliseconds it is wrong; 0: it is right; None: one does not know.
-            now_ns: by a clock that does not jump.
+            clocks: each machine's name and its skew in milliseconds, which is 0 for a correct clock and None if
+                unknown.
+            now_ns: the current monotonic time.
         """
         if now_ns < self._next_ns:
             return
         self._next_ns = now_ns + LOOK_NS
-        self._told_ns = {name: told_ns for name, told_ns in self._told_ns.items() if now_ns < told_ns + AGAIN_NS}
-        for name, wrong_ms in clocks:
-            if wrong_ms and name not in self._told_ns:
+        self._told_ns = {name: warned_ns for name, warned_ns in self._told_ns.items() if now_ns < warned_ns + AGAIN_NS}
+        for name, skew_ms in clocks:
+            if skew_ms and name not in self._told_ns:
                 self._told_ns[name] = now_ns
-                how = "jobs are not affected, but log lines may be out of order: check time synchronization (NTP)"
-                self._note(f"the clock of {name} is {offset_text(wrong_ms)} of ours: {how}")
-            elif wrong_ms == 0:
+                advice = "jobs are not affected, but log lines may be out of order: check time synchronization (NTP)"
+                self._note(f"the clock of {name} is {offset_text(skew_ms)} of ours: {advice}")
+            elif skew_ms == 0:
                 self._told_ns.pop(name, None)

@@ -1,22 +1,23 @@
-"""The coordinator, without sockets, threads or a clock: it drives the scheduler, the journal and the connections.
+"""The coordinator, which drives the scheduler, the journal and worker sessions without sockets, threads or a clock.
 
-The caller owns the transport and the time, and makes its calls from one thread:
+The caller supplies the transport and the time, and makes all calls from one thread:
 
-1. ``Coordinator(...)`` goes on from what its log has. When it returns, it has carried out the first actions.
-2. The caller passes a new connection to ``accept``, its bytes to ``receive`` and its end to ``close``. It calls
+1. ``Coordinator(...)`` recovers from its log and executes the first actions before it returns.
+2. The caller reports a new connection with ``accept``, its bytes with ``receive`` and its end with ``close``. It calls
    ``tick`` every ``SchedulerConfig.tick_ns``, and ``submit`` and ``cancel`` for jobs.
-3. These calls send and publish nothing, except the answers of a handshake. Soon after them the caller calls ``flush``:
-   it appends all records, syncs them once, and only then carries out the other actions, in their order. A submitted job
-   is safe when ``flush`` has returned. Before that, ``hasten`` may start attempts that need no record.
-4. **Any error except UsageError ends this coordinator**, whether it comes from the journal, the disk or the outputs. An
-   action is carried out only when the records before it are durable, so a new coordinator on the same disk can go on
-   where this one ended. The caller need not close this one first, because it has promised nothing that is not synced.
-5. An error of a peer ends only its connection; the observer is told.
+3. These calls only queue actions: they send nothing except handshake replies. Soon afterwards the caller calls
+   ``flush``, which appends all records, syncs once, and only then executes the other actions in order. A submitted job
+   is durable when ``flush`` returns. Before that, ``hasten`` may start attempts that depend on no pending record.
+4. **Any error except UsageError is fatal to this coordinator**, whether it comes from the journal, the disk or the
+   outputs. An action runs only after the preceding records are durable, so a new coordinator on the same disk can
+   resume where this one stopped. The failed coordinator need not be closed first, because it has acknowledged nothing
+   that is not synced.
+5. A peer's error only closes that peer's connection, and is reported to the observer.
 
-A worker's name is the identity that its handshake proved. A connection has one registration at a time, the last, and a
-registration belongs to one connection: when the connection ends, nothing more counts that is said under its generation.
-If the connection broke, the worker may register on another one and go on with what it runs. The coordinator accepts
-messages of any generation on any connection of the worker, because the scheduler ignores those of old generations.
+A worker's name is the identity that its handshake authenticated. Only the latest registration on a connection is valid,
+and it belongs to that connection: once the connection ends, messages of that generation are ignored. After a broken
+connection, the worker may register on a new one and continue its attempts. The coordinator accepts messages of any
+generation on any of a worker's connections, because the scheduler ignores stale generations.
 """
 
 from __future__ import annotations
@@ -52,24 +53,24 @@ if TYPE_CHECKING:
 
 
 class Batch(NamedTuple):
-    """The actions since the last batch, and the records among them, which must be durable before the rest is done."""
+    """A group of actions with their journal records, which must be durable before the other actions run."""
 
     actions: list[actions.Action]
     records: list[Record]
 
 
 class Coordinator:
-    """One life of a coordinator.
+    """One incarnation of a coordinator, from recovery until it stops or crashes.
 
     Args:
-        log: has what coordinators before it have decided. It belongs to this one from now on.
-        settings: for this life; another life may have others.
-        jobs: gives the specs of tasks and takes their outputs.
-        now_ns: the time of a clock that never goes back while this coordinator lives.
-        observer: hears everything that this coordinator does.
+        log: the journal, with the decisions of earlier incarnations. The coordinator takes ownership of it.
+        settings: the settings, which may differ between incarnations.
+        jobs: supplies task specs and receives their outputs.
+        now_ns: the current time, on a clock that is monotonic during this incarnation.
+        observer: is notified of everything that the coordinator does.
 
     Raises:
-        MrcoreError: the log has failed.
+        MrcoreError: writing the log failed.
     """
 
     def __init__(
@@ -92,7 +93,7 @@ class Coordinator:
         return bool(self._actions)
 
     def accept(self, connection: Connection, now_ns: int) -> Session:
-        """Takes a new connection. If too many peers have not yet proved who they are, closes this one at once."""
+        """Returns a session for a new connection. The session is closed at once if too many are unauthenticated."""
         settings = self._settings
         deadline_ns = now_ns + TIMEOUT_NS
         handshake = Handshake(Role.COORDINATOR, settings.identity, settings.token, settings.nonce(), deadline_ns)
@@ -104,13 +105,13 @@ class Coordinator:
         return session
 
     def admit(self, connection: Connection, peer: Peer) -> Session:
-        """Takes a connection of a worker that has proved elsewhere who it is."""
+        """Returns a session for the connection of a worker that has already been authenticated."""
         session = Session(connection, self._settings.clock, peer=peer)
         self._dispatcher.sessions.setdefault(session.worker, {})[session] = None
         return session
 
     def receive(self, session: Session, data: bytes, now_ns: int) -> None:
-        """Takes bytes that have come, and handles the messages that they complete."""
+        """Feeds received bytes to a session and handles the complete messages. A peer error closes the session."""
         try:
             for message in session.receive(data, now_ns) if session.open else ():
                 self._take(session, message, now_ns)
@@ -126,39 +127,39 @@ class Coordinator:
             self._dispatcher.sessions.setdefault(session.worker, {})[session] = None
 
     def close(self, session: Session, now_ns: int, *, is_broken: bool = False) -> None:
-        """Ends a connection, and the generation that was registered on it. A second call does nothing.
+        """Closes a connection and ends the worker generation registered on it. A second call does nothing.
 
         Args:
-            session: of the connection.
-            now_ns: the time.
-            is_broken: the connection broke, so the worker may live, and its attempts go on for as long as its lease.
-                Otherwise its stream has ended in order, as that of a dead process does, and its attempts are over.
+            session: the connection's session.
+            now_ns: the current time.
+            is_broken: True if the connection failed: the worker may be alive, so its attempts continue until its lease
+                expires. False if it was closed normally, as when a process exits: the attempts end now.
         """
         if not session.open:
             return
         session.open = False
         session.connection.close()
         self._unauthenticated.pop(session, None)
-        out = self._dispatcher
-        siblings = out.sessions.get(session.worker, {})
+        dispatcher = self._dispatcher
+        siblings = dispatcher.sessions.get(session.worker, {})
         siblings.pop(session, None)
         if not siblings:
-            out.sessions.pop(session.worker, None)
+            dispatcher.sessions.pop(session.worker, None)
         if session.generation:
-            del out.granted[session.worker, session.generation]
+            del dispatcher.granted[session.worker, session.generation]
             cause = events.EndCause.BROKEN if is_broken else events.EndCause.DISCONNECTED
             self._handle(events.WorkerEnded(session.worker, session.generation, cause), now_ns)
 
     def process_ended(self, session: Session, text: str, record: bytes, now_ns: int) -> None:
-        """Ends the connection of a dead process. Its attempts count as failed; :meth:`close` only counts them as lost.
+        """Closes the connection of a dead worker process, and counts its attempts as failed.
 
-        This also holds if the connection broke before.
+        In contrast, :meth:`close` counts attempts only as lost. This method also works if the connection broke earlier.
 
         Args:
-            session: the session of its connection.
-            text: how the process ended.
-            record: the record that it was reading, as named by
-                :func:`mrcore.executors.coordinator.wire_adapter.record_name`; empty if that is not known.
+            session: the session of the process.
+            text: describes how the process ended.
+            record: the input record that it was processing, encoded by
+                :func:`mrcore.executors.coordinator.wire_adapter.record_name`; empty if unknown.
         """
         if session.generation:
             cause = events.EndCause.PROCESS_ENDED
@@ -166,45 +167,45 @@ class Coordinator:
         self.close(session, now_ns)
 
     def keep_alive(self, session: Session, running: Sequence[AttemptId], now_ns: int) -> None:
-        """Renews the lease of a worker that sends no heartbeats, because the system says that its process works."""
+        """Renews the lease of a worker that sends no heartbeats but whose process is known to be running."""
         if session.open and session.generation:
-            said = tuple([(attempt, 0) for attempt in running])
-            self._handle(events.HeartbeatReceived(session.worker, session.generation, said), now_ns)
+            progress = tuple([(attempt, 0) for attempt in running])
+            self._handle(events.HeartbeatReceived(session.worker, session.generation, progress), now_ns)
 
     def is_lost(self, worker: str) -> bool:
-        """Whether a worker's lease has run out and the worker has not come back."""
+        """Whether a worker's lease has expired and the worker has not registered again."""
         return self.scheduler.is_lost(worker)
 
     def report_lost(self, output: AttemptId, reason: LossReason, now_ns: int, *, is_sure: bool = False) -> None:
-        """Reports that a committed output cannot be read. Its task runs again if somebody needs the output."""
+        """Reports that a committed output cannot be read. Its task runs again if the output is still needed."""
         self._handle(events.FetchFailed("", 0, output, reason, is_sure), now_ns)
 
     def output(self, attempt: AttemptId) -> InputFile | None:
-        """Returns name, size, check and addresses of a committed output of a running job.
+        """Returns the name, size, checksum and addresses of a running job's committed output.
 
-        None: it is lost, or its holder has not said yet where it is.
+        Returns None if the output is lost, or if the worker that stores it has not registered its address yet.
         """
         output = self.scheduler.output(attempt)
         return None if output is None else self._dispatcher.file_of(output)
 
     def copies_of(self, attempt: AttemptId, holder: str) -> list[str]:
-        """Returns the workers that have a copy of an output, besides its holder."""
+        """Returns the workers other than ``holder`` that have a replica of an attempt's output."""
         return self._dispatcher.holdings.copies(str(attempt), holder)
 
     def key_of(self, job: str) -> JobKey | None:
-        """Returns the key with which outputs of a job can be fetched; None: all workers share a disk."""
+        """Returns the access key for fetching a job's outputs, or None if all workers share a disk and need no key."""
         return next(iter(self._dispatcher.holdings.keys([job])), None)
 
     def say(self, worker: str, message: wire.FromCoordinator) -> None:
-        """Sends a worker a message that changes nothing here, if it is registered."""
+        """Sends a message that does not affect scheduling to a worker, if the worker is registered."""
         self._dispatcher.say(worker, message)
 
     def published(self, attempt: AttemptId, now_ns: int) -> None:
-        """Notes that a committed output is where all who want it can have it, so that its holder may go away."""
+        """Records that a committed output has reached shared storage, and no longer depends on its worker."""
         self._handle(events.OutputPublished(attempt), now_ns)
 
     def tick(self, now_ns: int) -> None:
-        """Ends handshakes that take too long, and tells the scheduler the time."""
+        """Closes connections whose handshake has timed out, and runs the scheduler's periodic work."""
         for session in list(self._unauthenticated):
             try:
                 session.check_patience(now_ns)
@@ -222,7 +223,7 @@ class Coordinator:
         now_ns: int,
         finished: tuple[AttemptCommitted, ...] = (),
     ) -> None:
-        """Submits a job. A job that already runs does not begin again, but takes the new options.
+        """Submits a job. Resubmitting a running job only updates its options.
 
         Raises:
             UsageError: the job cannot be run.
@@ -231,7 +232,7 @@ class Coordinator:
         self._handle(events.JobSubmitted(job, stages, options, payload, finished), now_ns)
 
     def keep(self, record: Loose) -> None:
-        """Writes a record that the scheduler does not need; the observer hears when it is durable."""
+        """Queues a journal record that does not affect scheduling. The observer is notified once it is durable."""
         self._actions += self.scheduler.keep(record)
 
     def cancel(self, job: str, now_ns: int) -> None:
@@ -239,12 +240,13 @@ class Coordinator:
         self._handle(events.JobCancelled(job), now_ns)
 
     def flush(self, now_ns: int) -> None:
-        """Writes the records that wait, then carries out the actions: :meth:`take`, :meth:`write`, :meth:`carry_out`.
+        """Makes the pending records durable, then executes the pending actions.
 
-        Repeats this until no action is left, because carrying out one may lead to others.
+        Repeats :meth:`take`, :meth:`write` and :meth:`carry_out` until no action is left, since one action may lead to
+        others.
 
         Raises:
-            MrcoreError: the journal failed, which ends this coordinator.
+            MrcoreError: the journal failed, which is fatal to this coordinator.
         """
         while (batch := self.take()) is not None:
             self.write(batch)
@@ -252,15 +254,19 @@ class Coordinator:
 
     @property
     def can_linger(self) -> bool:
-        """Whether nothing waits but results of tasks beside which others still run. A worker can say them again."""
-        return all(isinstance(one, actions.PublishOutput) or self._is_early(one) for one in self._actions)
+        """Whether the next flush may be delayed in order to batch more records.
+
+        That is the case if only task results of unfinished stages are pending. Workers can resend those after a crash.
+        """
+        return all(isinstance(action, actions.PublishOutput) or self._is_early(action) for action in self._actions)
 
     def _is_early(self, action: actions.Action) -> bool:
+        """Whether an action journals a commit in a stage that still has unfinished tasks."""
         record = action.record if isinstance(action, actions.AppendJournal) else None
         return isinstance(record, AttemptCommitted) and not self.scheduler.is_done(record.id)
 
     def hasten(self, now_ns: int) -> None:
-        """Starts those of the attempts that wait for whose start no record has to be durable."""
+        """Starts the queued attempts that do not have to wait for the journal."""
         early, self._actions = self._early.pick(self._actions)
         for action in early:
             self._observer.on_action(action, now_ns)
@@ -268,7 +274,7 @@ class Coordinator:
         self._take_back(now_ns)
 
     def take(self) -> Batch | None:
-        """Returns the actions that wait, or None. Later actions belong to the next batch."""
+        """Removes and returns the pending actions as a batch, or returns None if there are none."""
         if not self._actions:
             return None
         batch = self._actions
@@ -277,15 +283,20 @@ class Coordinator:
         return Batch(batch, [action.record for action in batch if isinstance(action, actions.AppendJournal)])
 
     def write(self, batch: Batch) -> None:
-        """Makes the records of a batch durable. Any thread may do this, one batch at a time, while all else goes on.
+        """Makes a batch's records durable.
+
+        May run on any thread, concurrently with the other methods, but only for one batch at a time.
 
         Raises:
-            MrcoreError: the journal failed, which ends this coordinator.
+            MrcoreError: the journal failed, which is fatal to this coordinator.
         """
         self._log.append(map(encode_record, batch.records))
 
     def carry_out(self, batch: Batch, now_ns: int) -> None:
-        """Carries out the actions of a batch, whose records must be written. Errors are those of :meth:`write`."""
+        """Executes the actions of a batch whose records are durable, and compacts the journal if it has grown large.
+
+        Raises the same errors as :meth:`write`.
+        """
         self._early.go_on()
         for record in batch.records:
             self._observer.on_record_durable(record)
@@ -297,13 +308,13 @@ class Coordinator:
         if self._actions:
             return
         if self._log.size > max(self._settings.compact_bytes, 2 * self._snapshot_bytes):
-            snapshot = self.scheduler.snapshot()  # covers the records in the journal, and no others
+            snapshot = self.scheduler.snapshot()  # no actions are pending, so this matches the journal exactly
             self._snapshot_bytes = len(snapshot)
             if self._log.compact(snapshot):
                 self._observer.on_compacted(snapshot)
 
     def stop(self, now_ns: int) -> None:
-        """Ends this life in order: carries out the actions that wait, and closes all connections and the journal."""
+        """Shuts down cleanly: flushes the pending actions, then closes all connections and the journal."""
         try:
             self.flush(now_ns)
         finally:
@@ -316,12 +327,13 @@ class Coordinator:
             self._log.close()
 
     def abandon(self) -> None:
-        """Ends this life as a crash would, except that another coordinator may open the directory at once."""
+        """Stops as if it had crashed, except that another coordinator may open the journal directory at once."""
         self._log.abandon()
 
     # Messages from workers
 
     def _take(self, session: Session, message: wire.FromWorker, now_ns: int) -> None:
+        """Handles a worker's message: notifies the observer, updates the session and passes the scheduler its event."""
         event = event_of(message, session.worker)
         self._observer.on_message(session.worker, message, now_ns)
         if isinstance(message, wire.Register):
@@ -329,7 +341,7 @@ class Coordinator:
             self._register(session, message, event, now_ns)
             return
         if isinstance(message, wire.Aside):
-            return  # this is the observer's business
+            return  # only the observer handles these messages
         session.spoken = message.generation
         if isinstance(message, wire.Heartbeat) and message.files_added:
             self._actions += self._dispatcher.note_files(session.worker, message.files_added)
@@ -340,54 +352,59 @@ class Coordinator:
                 self._handle(event, now_ns)
             self.close(session, now_ns)
         elif event is not None:
-            made = self._handle(event, now_ns)
-            if isinstance(message, wire.Heartbeat) and self._settings.answers_heartbeats and not _is_refused(made):
+            new_actions = self._handle(event, now_ns)
+            if (
+                isinstance(message, wire.Heartbeat)
+                and self._settings.answers_heartbeats
+                and not _is_refused(new_actions)
+            ):
                 self._actions.append(AnswerHeartbeat(session.worker, message.generation, message.sequence))
 
     def _register(self, session: Session, message: wire.Register, event: events.Event, now_ns: int) -> None:
-        """Registers a worker. Its last generation on this connection is over, and its address may be new."""
+        """Registers a worker, replacing its previous generation on this connection and updating its address."""
         if self._is_late(session):
             self.close(session, now_ns, is_broken=True)
             return
         worker = session.worker
-        out = self._dispatcher
-        out.granted.pop((worker, session.generation), None)
+        dispatcher = self._dispatcher
+        dispatcher.granted.pop((worker, session.generation), None)
         session.generation = 0
         session.inputs_sent.clear()
-        out.holdings.begin_anew(worker)
+        dispatcher.holdings.begin_anew(worker)
         for action in self._handle(event, now_ns):
             if isinstance(action, actions.GrantLease) and action.worker == worker:
                 session.generation = action.generation
-                out.granted[worker, action.generation] = session
-        if out.move(message):
+                dispatcher.granted[worker, action.generation] = session
+        if dispatcher.move(message):
             self._actions.append(TellAddresses(worker))
 
     def _is_late(self, session: Session) -> bool:
-        """Whether a worker has registered on a newer connection than this one, and so has given this one up."""
+        """Whether the session's worker has abandoned it by registering on a newer connection."""
         siblings = list(self._dispatcher.sessions.get(session.worker, ()))
         newer = siblings[siblings.index(session) + 1 :] if session in siblings else ()
-        return any(one.generation for one in newer)
+        return any(sibling.generation for sibling in newer)
 
     def _take_back(self, now_ns: int) -> None:
         """Handles actions that failed: closes broken connections, and reports attempts that could not be started."""
-        out = self._dispatcher
-        broken = out.broken
-        out.broken = []
-        failed = out.failed
-        out.failed = []
-        for session in broken:
+        dispatcher = self._dispatcher
+        broken_sessions = dispatcher.broken
+        dispatcher.broken = []
+        failed_starts = dispatcher.failed
+        dispatcher.failed = []
+        for session in broken_sessions:
             self.close(session, now_ns, is_broken=True)
-        for event in failed:
+        for event in failed_starts:
             self._handle(event, now_ns)
 
     def _handle(self, event: events.Event, now_ns: int) -> Sequence[actions.Action]:
+        """Passes an event to the scheduler, queues the resulting actions and returns them."""
         self._observer.on_event(event, now_ns)
-        made = self.scheduler.handle(event, now_ns)
-        self._actions += made
-        self._observer.on_answered(event, made, now_ns)
-        return made
+        new_actions = self.scheduler.handle(event, now_ns)
+        self._actions += new_actions
+        self._observer.on_answered(event, new_actions, now_ns)
+        return new_actions
 
 
-def _is_refused(made: Sequence[actions.Action]) -> bool:
-    """Whether the scheduler has answered that a generation is over."""
-    return any(isinstance(action, actions.RevokeLease) for action in made)
+def _is_refused(new_actions: Sequence[actions.Action]) -> bool:
+    """Whether any of the actions revokes a worker's lease."""
+    return any(isinstance(action, actions.RevokeLease) for action in new_actions)

@@ -1,8 +1,8 @@
-"""Which worker is told to copy the outputs of which other one.
+"""Replica placement: chooses the workers that copy another worker's outputs.
 
-A job may want its outputs on several workers (:class:`mrcore.scheduler.spec.JobOptions`). The copies are made when an
-output is committed, and nothing waits for them. All outputs of a worker go to the same partners. So a reader can ask a
-partner for many of them in one request, and each worker has as many copies as others have of its own outputs.
+A job may request several replicas of its outputs (:class:`mrcore.scheduler.spec.JobOptions`). Replicas are created
+asynchronously after the commit. All outputs of a worker go to the same partners, so a reader can fetch many of them
+from one partner in a single request, and each worker stores about as many replicas as it hands out.
 """
 
 from __future__ import annotations
@@ -15,23 +15,24 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
 COPY_BYTES_MAX = 64 << 20
-"""Larger outputs are not copied. Their transfer takes so long that a late first byte does not matter."""
+"""Larger outputs are not replicated. Their transfer takes so long that latency to the first byte does not matter."""
 
 
 class Partners:
-    """Chooses who copies the outputs of a worker: workers of other hosts if there are any."""
+    """Chooses the workers that replicate each worker's outputs, preferring other hosts."""
 
     def __init__(self) -> None:
         self._partners: dict[str, tuple[str, ...]] = {}  # by worker
 
     def of(self, worker: str, count: int, hosts: Mapping[str, str], is_here: Callable[[str], bool]) -> tuple[str, ...]:
-        """Returns the partners of a worker, ``count`` of them or as many as there are.
+        """Returns up to ``count`` workers that should replicate the outputs of ``worker``.
 
-        They change only when one of them is gone. Cost: as many steps as there are workers, if they have changed.
+        The choice is cached until a partner disconnects or more partners are needed. A new choice takes time linear in
+        the number of workers.
 
         Args:
-            hosts: by name, where workers run.
-            is_here: whether a worker is there now.
+            hosts: the host of each worker.
+            is_here: returns whether a worker is currently connected.
         """
         known = self._partners.get(worker, ())
         if len(known) < count or not all(map(is_here, known)):
