@@ -108,7 +108,8 @@ class Worker:
             self._hand_over(question.main_module)
         received_fds = self._passed
         self._passed = []
-        for name in (PYARROW,) if question.is_asked else question.modules:
+        modules = (PYARROW,) if question.is_asked else question.modules
+        for name in modules:
             self._load(name)
         clone_channels = list(zip(question.clones, received_fds[::2], received_fds[1::2], strict=True))
         if not self._modules.is_prepared:  # a process that has run user functions is never cloned

@@ -248,13 +248,13 @@ class WorkerClient:
                     let_dead_go()
                 next_heartbeat = now + self._heartbeat_s
             data = b""
-            timeout_s = (
-                _INTERRUPT_AGAIN_S
-                if self._interrupt()
-                else max(0.0, next_heartbeat - now)
-                if self._generation
-                else None
-            )
+            timeout_s: float | None
+            if self._interrupt():
+                timeout_s = _INTERRUPT_AGAIN_S
+            elif self._generation:
+                timeout_s = max(0.0, next_heartbeat - now)
+            else:
+                timeout_s = None  # no heartbeats until the worker is registered
             if poll.poll(None if timeout_s is None else int(timeout_s * 1000)):
                 try:
                     data = self._peer.recv(_RECEIVE_BYTES)

@@ -26,7 +26,9 @@ def let_dead_go() -> None:
     Call this periodically.
     """
     children = resources.children(os.getpid())
-    for pid in children[: max(0, len(children) - CHILDREN_MAX // 2)] if len(children) > CHILDREN_MAX else ():
+    if len(children) <= CHILDREN_MAX:
+        return
+    for pid in children[: len(children) - CHILDREN_MAX // 2]:
         with contextlib.suppress(ChildProcessError):
             os.waitpid(pid, os.WNOHANG)
 

@@ -113,7 +113,8 @@ class Coordinator:
     def receive(self, session: Session, data: bytes, now_ns: int) -> None:
         """Feeds received bytes to a session and handles the complete messages. A peer error closes the session."""
         try:
-            for message in session.receive(data, now_ns) if session.open else ():
+            messages = session.receive(data, now_ns) if session.open else ()
+            for message in messages:
                 self._take(session, message, now_ns)
                 if not session.open:
                     return
@@ -318,10 +319,10 @@ class Coordinator:
         try:
             self.flush(now_ns)
         finally:
-            for session in [
-                *self._unauthenticated,
-                *(one for some in self._dispatcher.sessions.values() for one in some),
-            ]:
+            sessions = list(self._unauthenticated)
+            for worker_sessions in self._dispatcher.sessions.values():
+                sessions.extend(worker_sessions)
+            for session in sessions:
                 session.open = False
                 session.connection.close()
             self._log.close()

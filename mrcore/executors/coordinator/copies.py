@@ -34,11 +34,17 @@ class Partners:
             hosts: the host of each worker.
             is_here: returns whether a worker is currently connected.
         """
-        known = self._partners.get(worker, ())
-        if len(known) < count or not all(map(is_here, known)):
-            load = Counter(one for some in self._partners.values() for one in some if some is not known)
-            others = [one for one in hosts if one != worker and is_here(one)]
+        partners = self._partners.get(worker, ())
+        if len(partners) < count or not all(map(is_here, partners)):
+            # Count how many other workers already replicate to each worker.
+            load: Counter[str] = Counter()
+            for other_partners in self._partners.values():
+                if other_partners is not partners:
+                    load.update(other_partners)
+            candidates = [name for name in hosts if name != worker and is_here(name)]
             host = hosts.get(worker)
-            known = tuple(heapq.nsmallest(count, others, key=lambda one: (hosts[one] == host, load[one], one)))
-            self._partners[worker] = known
-        return known[:count]
+            # Prefer a different host, then the lowest load.
+            best = heapq.nsmallest(count, candidates, key=lambda name: (hosts[name] == host, load[name], name))
+            partners = tuple(best)
+            self._partners[worker] = partners
+        return partners[:count]
