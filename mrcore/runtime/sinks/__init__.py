@@ -1,1 +1,13 @@
-"""Sinks: each writes a result of a job to its place, completely or not at all."""
+"""Batch sinks: each publishes one result of a job, either completely or not at all.
+
+Start with ``base``, the interface, and ``group``, which commits all sinks of a job together.
+
+- Choosing a sink: ``names``, ``places``; ``separation`` rejects outputs that overlap with inputs.
+- Directories: ``directory``, ``publication``, ``part_names``.
+- Single files and descriptors: ``single``, ``replacing``, ``skipped_file``.
+- Object stores: ``store``, ``store_commit``, ``store_journal``, ``store_file``.
+- Other destinations: ``dataset`` (cluster workers), ``table`` (pyarrow), ``external`` (a stream sink).
+- ``spelling`` has the option names for error messages.
+
+The sinks of streams, which commit epoch by epoch, are in :mod:`mrcore.connectors`.
+"""

@@ -1,4 +1,4 @@
-"""Gathers a job's rows in a table of pyarrow, in the caller's memory; or in files, to be read batch by batch."""
+"""Sinks that collect a job's rows as an in-memory pyarrow table, or as files to be read batch by batch."""
 
 from __future__ import annotations
 
@@ -35,48 +35,61 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import FileId
     from mrcore.runtime.skipped import Skipped
 
-QUIET_OBJECT_ROWS_MAX = 1_000_000  # that may become a table of Python objects without a note; they take some seconds
+QUIET_OBJECT_ROWS_MAX = 1_000_000  # building a table from more Python rows than this takes seconds, and shows a note
 
 
 def table_end(rows: Node, columns: Sequence[Column], *, plain_types: bool) -> Write | None:
-    """Returns the end that writes rows for a :class:`TableSink`; None if pyarrow must find types for their objects.
+    """Returns the plan node that writes rows to a :class:`TableSink`.
 
-    The rows are those of :func:`mrcore.plan.typed_outputs.with_numbers`. Timestamps are plain, because a zone would
-    make other Python values of them.
+    Returns None if pyarrow has to infer the column types from Python objects instead.
+
+    ``rows`` is the result of :func:`mrcore.plan.typed_outputs.with_numbers`. Timestamps get no time zone, because a
+    zone would change the Python values that they convert to.
     """
-    objects = [column for column in columns if column.type not in PLAIN_TYPES or column.unseen or not column.name]
+    object_columns = [
+        column for column in columns if column.type not in PLAIN_TYPES or column.unseen or not column.name
+    ]
     schema = schema_of(rows) or NO_COLUMNS
-    untyped = [one for one in objects if schema.logical_type(one.name).unit != TIMEDELTA and not has_own_type(one)]
+    untyped = [
+        column
+        for column in object_columns
+        if schema.logical_type(column.name).unit != TIMEDELTA and not has_own_type(column)
+    ]
     are_inferred = any(column.type not in WIDE_TYPES for column in untyped)
-    if (plain_types and objects) or any(column.unseen or not column.name for column in untyped):
+    if (plain_types and object_columns) or any(column.unseen or not column.name for column in untyped):
         return None
-    named = Select(rows, tuple([(column.name, Col(column.name)) for column in columns]))
-    columns = [replace(one, arrow=PLAIN) if plain_types or one.type == "timestamp" else one for one in columns]
-    end = with_output_types(Write(named, "arrow", True, None, tuple(columns)))
+    projection = Select(rows, tuple([(column.name, Col(column.name)) for column in columns]))
+    columns = [
+        replace(column, arrow=PLAIN) if plain_types or column.type == "timestamp" else column for column in columns
+    ]
+    write = with_output_types(Write(projection, "arrow", True, None, tuple(columns)))
     if are_inferred:
-        end = replace(end, input=named, columns=tuple(map(_as_inferred, columns, end.columns)))
-    if any(one.type == "json" and not has_own_type(one) for one in end.columns):
+        write = replace(write, input=projection, columns=tuple(map(_as_inferred, columns, write.columns)))
+    if any(column.type == "json" and not has_own_type(column) for column in write.columns):
         return None
-    end = with_output_types(end)  # as the planner will, so that the sink expects the types that the tasks write
-    marked = [replace(column, arrow=column.arrow.replace(STORED, FOR_FRAME)) for column in end.columns]
-    return replace(end, columns=tuple(marked))
+    # The planner does this too, and the sink must expect the types that the tasks write.
+    write = with_output_types(write)
+    frame_columns = [replace(column, arrow=column.arrow.replace(STORED, FOR_FRAME)) for column in write.columns]
+    return replace(write, columns=tuple(frame_columns))
 
 
 def table_of_objects(rows: Sequence[Any], columns: Sequence[Column]) -> Any:
-    """Returns the table of rows for which :func:`table_end` has no end. A note says so if they are many."""
+    """Builds a pyarrow table from Python rows, for when :func:`table_end` returns None; warns if there are many."""
     if len(rows) > QUIET_OBJECT_ROWS_MAX:
         names = [column.name for column in columns if column.type not in PLAIN_TYPES or column.unseen]
         note(
-            f"the table was built of Python objects, which is many times slower, because only they tell the types of "
-            f"{', '.join(map(repr, names)) or 'its columns'}: leave these out, or write_parquet() and read that"
+            "the table was built of Python objects, which is many times slower, because only they reveal the types "
+            f"of {', '.join(map(repr, names)) or 'its columns'}: drop these columns, or call write_parquet() and "
+            "read the file"
         )
     return table_of(rows, columns)
 
 
 def _as_inferred(column: Column, typed: Column) -> Column:
-    """Returns a column with the type that pyarrow infers from its objects, given the column with its exact type.
+    """Returns ``column`` with the Arrow type that pyarrow would infer from its Python values.
 
-    A table has these types if a step has made one of its nested columns, or if JSON files have it.
+    ``typed`` is the same column with its exact type. A table uses inferred types if one of its nested columns was
+    computed by a step or read from JSON files.
     """
     if column.type != "json":
         return replace(column, arrow="" if column.type in WIDE_TYPES else PLAIN)
@@ -84,13 +97,14 @@ def _as_inferred(column: Column, typed: Column) -> Column:
 
 
 class TableSink(Unresumed):
-    """Takes parts that are Arrow files or record batches in memory, in their order.
+    """A sink that concatenates ordered parts, Arrow files or in-memory record batches, into a pyarrow table.
 
     Args:
-        columns: of the rows.
+        columns: the columns of the rows.
 
     Attributes:
-        memory_parts: what tasks of this process have made and :meth:`take` has yet to get; None: it needs files.
+        memory_parts: the record batches of tasks that ran in this process, until :meth:`take` collects them; None if
+            tasks must write files.
     """
 
     ordered = True
@@ -114,11 +128,11 @@ class TableSink(Unresumed):
         return {}
 
     def open(self, tmp: bytes) -> WorkDir:
-        """Makes a work directory; see :class:`mrcore.runtime.sinks.base.Sink`."""
+        """Returns a new work directory."""
         return temporary(tmp)
 
     def take(self, part: TaskResult) -> None:
-        """Reads a part into memory, unless it is there already."""
+        """Appends a part to the table, reading its Arrow file unless its batches are already in memory."""
         if self.memory_parts and part.output in self.memory_parts:
             self._parts.append(self._arrow.Table.from_batches(self.memory_parts.pop(part.output), self._schema))
             return
@@ -126,8 +140,8 @@ class TableSink(Unresumed):
             self._parts.append(self._arrow.ipc.open_file(file).read_all())
 
     def write(self, blocks: Iterable[bytes], records: int) -> int:
-        """Refuses text, which has no place here."""
-        raise AssertionError("a table takes rows from files, and no text")
+        """Raises AssertionError, because a table sink does not accept text."""
+        raise AssertionError("a table sink expects rows in Arrow parts, but got text")
 
     def commit(
         self, job: Mapping[str, object], identity: bytes | None = None, skipped: Skipped | None = None
@@ -136,7 +150,7 @@ class TableSink(Unresumed):
         return ()
 
     def abandon(self) -> None:
-        """Forgets the rows."""
+        """Discards the collected rows."""
         self._parts.clear()
         if self.memory_parts:
             self.memory_parts.clear()
@@ -148,13 +162,13 @@ class BatchSink(TableSink):
     _folder: OwnedFolder
 
     def open(self, tmp: bytes) -> WorkDir:
-        """Makes a work directory, and one for the parts."""
+        """Creates a directory for the parts that outlives the job, and returns a new work directory."""
         self.memory_parts = None  # the rows may exceed the memory
         self._folder = OwnedFolder(tmp)
         return super().open(tmp)
 
     def take(self, part: TaskResult) -> None:
-        """Keeps a part."""
+        """Saves a part for :meth:`batches`, by hard link or copy."""
         path = self._folder.file(f"part-{len(self._parts)}")
         try:
             os.link(part.output, path)
@@ -163,7 +177,7 @@ class BatchSink(TableSink):
         self._parts.append(path)
 
     def batches(self) -> Iterator[Any]:
-        """Yields the record batches of all parts, once."""
+        """Yields the record batches of all parts and deletes their files, so it can be called only once."""
         try:
             for path in self._parts:
                 with self._arrow.OSFile(os.fsdecode(path)) as file:

@@ -1,19 +1,19 @@
 """Aligns the splits of CSV files with row boundaries, and verifies the boundaries that tasks have guessed.
 
-Whether a line end is inside quotes depends on all bytes before it. A task guesses its first row
-(:mod:`mrcore.engine.scan.row_boundaries`) and reports it, with the offset at which its last row ends. By induction from
-the start of the file, all guesses are right if each range begins where the one before it ends.
+Whether a line break is inside quotes depends on all bytes before it. A task therefore guesses the offset of its first
+row (:mod:`mrcore.engine.scan.row_boundaries`) and reports it, together with the end offset of its last row. By
+induction from the start of the file, all guesses are right if each range starts where the previous range ends.
 
-Tasks that group rows do this while they read, and run again if a guess was wrong. All other tasks get spans that begin
-and end with rows. Workers find these in up to three ``scan`` steps, so no byte is scanned more than three times:
+Tasks that group rows guess while they read, and are rerun if a guess was wrong. All other tasks may call user functions
+and so must not guess: they get spans that are aligned with row boundaries. Workers find the boundaries in up to three
+``scan`` steps, so no byte is scanned more than three times:
 
-1. Each span is scanned from its guessed first row. For almost every file, that is all.
-2. A span with a wrong guess is scanned from the end of the range before it. That end is usually right even after a
+1. Each span is scanned from its guessed first row. This is enough for almost every file.
+2. A span with a wrong guess is rescanned from the end of the previous range. That end is usually right even after a
    wrong guess, because the scan resynchronizes at the next closing quote.
-3. One task for each file scans what remains, from the last verified row.
+3. One task per file scans the remainder sequentially, from the last verified row.
 
-Tasks that do not group rows may call users' functions, and so must not guess. Counting quotes would not work with
-escapes, comments, stray quotes or skipped rows.
+Simply counting quotes would not work with escapes, comments, stray quotes or skipped rows.
 """
 
 from __future__ import annotations
@@ -30,15 +30,15 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import RowRange, Span, TaskResult
     from mrcore.formats.row_form import RowForm
 
-DRIVER_BYTES = 4 << 20  # so few bytes are scanned by the driver, in less time than a step takes
+DRIVER_BYTES = 4 << 20  # the driver scans up to this many bytes itself, which is faster than running a step
 
 
 class SplitAligner:
-    """Aligns the spans of one stage, whose steps may read a file in several consecutive portions.
+    """Aligns one stage's CSV spans with row boundaries. Its steps may read a file in consecutive portions.
 
     Args:
         run: runs a step, and returns its results in task order.
-        memory: bytes that a task may hold.
+        memory: the memory budget of a task, in bytes.
     """
 
     def __init__(self, run: Callable[[Step], Sequence[TaskResult]], memory: int) -> None:
@@ -47,7 +47,7 @@ class SplitAligner:
         self._files: dict[tuple[RowForm, bytes], _Boundaries] = {}
 
     def aligned(self, specs: Sequence[TaskSpec]) -> list[TaskSpec]:
-        """Returns the specs with spans that begin and end with rows, so that no task has to guess.
+        """Returns the specs with their spans aligned to row boundaries, so that no task has to guess.
 
         Raises:
             MrcoreError: a file cannot be read, or has a row that is too long.
@@ -62,8 +62,10 @@ class SplitAligner:
         spans = [span for file in files for span in file.unverified()]
         is_small = sum(span.stop - span.start for span in spans) <= DRIVER_BYTES
         if not is_small:
+            # Scan all spans in parallel from guessed first rows, then rescan those whose guess was wrong.
             self._scan([(file, (span,)) for file in files for span in file.unverified()], guesses=True)
             self._scan([(file, (span,)) for file in files for span in file.verify()])
+        # Scan the spans that are still unverified sequentially, with one task per file.
         self._scan([(file, rest) for file in files if (rest := file.rest())], certain=True, in_driver=is_small)
         for file in files:
             file.verify()
@@ -91,6 +93,7 @@ class SplitAligner:
                 file.record(span.stop, rows)
 
     def _moved(self, spec: TaskSpec) -> TaskSpec:
+        """Returns the spec with its spans moved to the verified row boundaries."""
         from mrcore.engine.scan.row_boundaries import is_cut
 
         if (rows := spec.unaligned_rows) is None:
@@ -104,41 +107,50 @@ class SplitAligner:
 
 
 class _Boundaries:
-    """What is known about the first row at or behind each offset at which one file is split."""
+    """Tracks the offset of the first row at or after each split offset of one CSV file."""
 
     def __init__(self, form: RowForm) -> None:
         self.form = form
+        # Split offset -> offset of its first row: verified from the start of the file, or likely according to a scan.
         self._verified = {0: 0}
         self._likely: dict[int, int] = {}
-        self._ends: dict[tuple[int, int], int] = {}  # by the stop of a span, and the first row that a scan assumed
-        self._spans: dict[int, Span] = {}  # by their stop, while that is not verified
+        self._ends: dict[tuple[int, int], int] = {}  # (span stop, assumed first row) -> end of the span's last row
+        self._spans: dict[int, Span] = {}  # the spans whose end is not verified yet, by their stop
 
     def add(self, span: Span) -> None:
-        """Asks for the row behind a span. The span before it has been added, or will be."""
+        """Registers a span whose end must be aligned. The preceding span must be added too, in any order."""
         if span.stop < span.size and span.stop not in self._verified:
             self._spans[span.stop] = span
 
     def unverified(self) -> list[Span]:
-        """Returns the spans behind which no row is verified, in order and without overlaps."""
+        """Returns the spans whose end is not verified yet, in order and trimmed so that they do not overlap."""
         stops = sorted(self._spans)
         spans = [self._spans[stop] for stop in stops]
-        return [replace(span, start=max(span.start, last)) for span, last in zip(spans, [0, *stops], strict=False)]
+        return [
+            replace(span, start=max(span.start, previous_stop))
+            for span, previous_stop in zip(spans, [0, *stops], strict=False)
+        ]
 
     def record(self, stop: int, rows: RowRange) -> None:
-        """Takes the result of a scan."""
+        """Records the row range that a scan found in the span that ends at ``stop``."""
         self._ends[stop, rows.first] = rows.end
         self._likely[stop] = rows.end
 
     def verify(self) -> list[Span]:
-        """Chains the scanned ranges together; returns the spans that were not scanned from their likely first row."""
+        """Verifies boundaries by chaining the scanned ranges from the start of the file.
+
+        Returns:
+            The spans to rescan, because no scan of them has started at their likely first row.
+        """
         to_rescan = []
         for span in self.unverified():
-            first = self._verified.get(span.start, self._likely.get(span.start))
-            if first is None:
+            first_row = self._verified.get(span.start, self._likely.get(span.start))
+            if first_row is None:
                 continue
-            end = first if first >= span.stop else self._ends.get((span.stop, first))
+            # If a long row covers the whole span, the next span has the same first row.
+            end = first_row if first_row >= span.stop else self._ends.get((span.stop, first_row))
             if end is None:
-                to_rescan.append(replace(span, start=first))
+                to_rescan.append(replace(span, start=first_row))
             elif span.start in self._verified:
                 self._verified[span.stop] = end
                 del self._spans[span.stop]
@@ -147,35 +159,38 @@ class _Boundaries:
         return to_rescan
 
     def rest(self) -> tuple[Span, ...]:
-        """Returns the spans that the scans so far leave unverified; the first begins with a verified row."""
+        """Returns the spans that are still unverified, with the first adjusted to start at a verified row."""
         self.verify()
         spans = self.unverified()
         return (replace(spans[0], start=self._verified[spans[0].start]), *spans[1:]) if spans else ()
 
     def aligned(self, span: Span) -> Span:
-        """Returns a span with the same rows, which begins with the first and ends with the last of them."""
+        """Returns the span adjusted to start at its first row and to stop at the end of its last row."""
         stop = self._verified[span.stop] if span.stop < span.size else span.size
         return replace(span, start=self._verified[span.start], stop=stop)
 
 
 def count_verified(specs: Sequence[TaskSpec], results: Sequence[TaskResult]) -> int:
-    """Returns how many tasks, from the first on, have guessed their first rows right; at most one with a doubt."""
+    """Returns the number of leading tasks that guessed their first rows correctly.
+
+    The count ends with the first task that reports a ``doubt``: an error that a wrong guess may have caused.
+    """
     from mrcore.engine.scan.row_boundaries import is_cut
 
-    at = 0
+    next_row_offset = 0
     for index, (spec, result) in enumerate(zip(specs, results, strict=True)):
         for span, rows in zip(filter(is_cut, spec.spans), result.row_ranges, strict=False):
-            at = at if span.start else 0
-            if min(at, span.stop) != min(rows.first, span.stop):
+            next_row_offset = next_row_offset if span.start else 0
+            if min(next_row_offset, span.stop) != min(rows.first, span.stop):
                 return index
-            at = at if at >= span.stop else rows.end
+            next_row_offset = next_row_offset if next_row_offset >= span.stop else rows.end
         if result.doubt:
             return index + 1
     return len(specs)
 
 
 def confirmed(spec: TaskSpec, result: TaskResult) -> TaskSpec:
-    """Returns a task that begins at the verified guesses of its result, and so raises the error behind its doubt."""
+    """Returns a spec that reruns a task from its verified first rows, so that it raises the error it suspected."""
     from mrcore.engine.scan.row_boundaries import is_cut
 
     assert isinstance(spec.source, RowSource)
@@ -185,6 +200,7 @@ def confirmed(spec: TaskSpec, result: TaskResult) -> TaskSpec:
 
 
 def _run_here(specs: Sequence[TaskSpec]) -> list[TaskResult]:
+    """Runs row boundary scans in the driver's process, and returns their results."""
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.scan.boundary_task import run_find_rows
 

@@ -1,4 +1,4 @@
-"""Delivers the output of an end: text to its sink, or elements to the caller."""
+"""Delivers the output of a final stage: text to its sink, or elements to the caller."""
 
 from __future__ import annotations
 
@@ -22,21 +22,23 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.stage_steps import StageSteps
     from mrcore.storage.outputs.part_list import FolderPart
 
-LINES_A_BLOCK = 10_000  # of text that this process makes itself
+LINES_A_BLOCK = 10_000  # the block size for text that the driver writes itself
 
 
 class Delivery:
-    """Takes the output of one end, in its order, from the stage's :class:`mrcore.runtime.stages.joiner.PartJoiner`.
+    """Passes the output of one final stage to its sink, or collects it for the caller.
+
+    The stage's :class:`mrcore.runtime.stages.joiner.PartJoiner` supplies the parts in order.
 
     Args:
-        index: of the stage that makes the result.
-        sink: takes the text of the stage; None: the elements are kept here.
+        index: the index of the stage that produces the result.
+        sink: the destination of the result; None to collect the elements in memory.
 
     Attributes:
-        elements: the elements for the caller.
-        number: the result of a stage that computes one number.
-        records, bytes: how much was delivered.
-        types: column types of each part that the sink was given; empty unless functions have chosen them.
+        elements: the elements collected for the caller.
+        number: the result of a stage that computes a single number.
+        records, bytes: the totals delivered so far.
+        types: the column types of each part passed to the sink; empty unless user functions determined them.
     """
 
     def __init__(self, steps: StageSteps, index: int, sink: Sink | None) -> None:
@@ -50,10 +52,10 @@ class Delivery:
         self._lines = self._stage.lines
         self._disk = steps.execution.disk
         self._workers = steps.sizing.workers
-        self._head = b""  # what an ordered sink has still to get before anything else
-        self._file: SingleFile | None = None  # stands before the sink, if the parts cannot simply be appended
+        self._head = b""  # the header that an ordered sink must get first; empty once written
+        self._file: SingleFile | None = None  # assembles the file if the parts cannot simply be appended to the sink
         self._direct: FileSink | DescriptorSink | None = None  # the sink, if tasks may write into its file
-        self._placed: list[PartWrite] | None = None  # the targets of these tasks
+        self._placed: list[PartWrite] | None = None  # the targets of the tasks that write directly into the file
         if sink is not None and self._lines is not None:
             sink.ending = self._lines.ending
             self._head = _single_head(self._lines) if sink.ordered else b""
@@ -65,6 +67,7 @@ class Delivery:
             warn_of_large_parts(self.upload, sum(splits.text_bytes for splits in steps.sizing.splits.values()))
 
     def _prepare_file(self, steps: StageSteps, index: int, sink: Sink) -> None:
+        """Chooses how a single-file output is assembled, and whether tasks may write directly into it."""
         from mrcore.runtime.sinks.single import DescriptorSink, FileSink
 
         if not isinstance(sink, FileSink | DescriptorSink):
@@ -76,23 +79,24 @@ class Delivery:
 
             self._file = single_file(steps, index, sink)
         if is_plain and steps.options.cluster is None and not steps.execution.is_resumable:
-            self._direct = sink  # a resumed run has a new file, without what finished tasks wrote
+            # Not for resumable jobs: a resumed run's new file would lack the output of finished tasks.
+            self._direct = sink
 
     @property
     def is_ordered(self) -> bool:
-        """Whether the parts become one whole, in their order."""
+        """Whether the parts are concatenated in order into a single result."""
         return self.sink is None or self.sink.ordered
 
     @property
     def upload(self) -> str:
-        """The URL of the folder into which tasks upload the parts; empty: they write files."""
+        """The URL prefix to which tasks upload the parts; empty if they write local files."""
         return "" if (sink := resumable(self.sink)) is None else sink.upload
 
     def leave(self, fetch: Callable[[Iterable[bytes]], None]) -> bool:
-        """Whether the parts may stay on the machines that have made them, because nobody here opens their files.
+        """Returns whether the parts may stay on the workers, because the driver does not need to open them.
 
         Args:
-            fetch: brings them here, if the sink needs one after all.
+            fetch: downloads parts to the driver, in case the sink needs them after all.
         """
         emit = self._stage.emit
         if self.sink is None or self.sink.ordered or self._stage.ordered:  # this process may have to merge them
@@ -105,10 +109,10 @@ class Delivery:
         return self._direct is not None
 
     def place(self, target: PartWrite, sizes: Sequence[int]) -> list[PartWrite]:
-        """Returns the target of each task, if the tasks write the whole result in pieces of these sizes.
+        """Returns a target for each task of a step that writes the whole result in pieces of known sizes.
 
-        Where possible, each task writes directly at its offset in the output; otherwise all get ``target``. Further
-        calls return the same, because a step may be repeated.
+        Where possible, each task writes directly at its offset in the output file. Otherwise all tasks get ``target``.
+        Repeated calls return the same targets, because a step may be rerun.
         """
         if self._placed is None and self._direct is not None and isinstance(self._stage.emit, Lines):
             self._begin()
@@ -118,7 +122,7 @@ class Delivery:
         return [target] * len(sizes) if self._placed is None else self._placed
 
     def take(self, part: TaskResult) -> None:
-        """Delivers a part of text. Removes its file if the sink, or the caller, has a copy."""
+        """Delivers one part, and removes its file if the content was copied to the sink or the caller."""
         if part.uploaded is not None or (self._lines is not None and self._lines.folders):
             self._take_listed(part)
             return
@@ -129,7 +133,7 @@ class Delivery:
             self._file.take(part)
             return
         self.bytes += part.bytes_out
-        if self._placed is not None:  # the task has written it to its place
+        if self._placed is not None:  # the task has already written it into the output file
             return
         if self._lines is None:
             with open(part.output, "rb") as file:
@@ -140,7 +144,7 @@ class Delivery:
             remove_file(part.output, self._disk)
 
     def _take_listed(self, part: TaskResult) -> None:
-        """Delivers the parts that a task has listed: files for several folders, or objects that it has uploaded."""
+        """Delivers the parts listed in a task's output: one file per Hive partition, or uploaded objects."""
         from mrcore.engine.parts.folder_parts import check_folder_count
 
         assert self.sink is not None
@@ -163,7 +167,7 @@ class Delivery:
             check_folder_count(len(self.types))
 
     def take_lines(self, lines: Sequence[bytes]) -> None:
-        """Delivers lines that this process has chosen."""
+        """Delivers lines that the driver has in memory, such as the result of a top-N."""
         if self._lines is None:
             self.records += len(lines)
             self._keep_lines(lines)
@@ -185,7 +189,7 @@ class Delivery:
             self.write((b"%d\n" % number,), 1)
 
     def write(self, blocks: Iterable[bytes], records: int) -> None:
-        """Gives the sink text that this process makes."""
+        """Writes text produced by the driver to the sink."""
         assert self.sink is not None
         self._begin()
         if self._file is not None:
@@ -199,7 +203,7 @@ class Delivery:
         self.records += records
 
     def finish(self) -> None:
-        """Completes the result, which may have had no part, after all stages have run."""
+        """Completes the result after all stages have run. The header is written even if there were no parts."""
         self._begin()
         if self._file is not None:
             self.bytes += self._file.finish()
@@ -210,12 +214,13 @@ class Delivery:
             self.write((head,), 0)
 
     def _keep_lines(self, lines: Iterable[bytes]) -> None:
+        """Parses lines into elements for the caller, up to the stage's limit."""
         from mrcore.engine.functions.native_lines import parser_of, read_lines
 
         limit = self._stage.limit
-        wanted = None if limit is None else limit - len(self.elements)
+        remaining = None if limit is None else limit - len(self.elements)
         assert self._stage.parser is not None
-        self.elements += read_lines(parser_of(self._stage.parser), itertools.islice(lines, wanted))
+        self.elements += read_lines(parser_of(self._stage.parser), itertools.islice(lines, remaining))
 
 
 def listed_parts(result: TaskResult) -> list[tuple[bytes, FolderPart]]:
@@ -230,7 +235,7 @@ def listed_parts(result: TaskResult) -> list[tuple[bytes, FolderPart]]:
 
 
 def _single_head(lines: Lines) -> bytes:
-    """Returns what a result begins with that is one file."""
+    """Returns the header of a single-file result."""
     if lines.format not in ("csv", "tabs"):
         return lines.head
     from mrcore.formats.csv.csv_single_header import single_header

@@ -1,7 +1,7 @@
-"""Divides the elements of a stage, in their order, into parts with equal numbers of elements.
+"""Divides a stage's elements, in order, into parts with equal element counts.
 
-That is how a sort in Python gets several part files. The key ranges of its reduce tasks cannot be these files, because
-they depend on the workers.
+A sort of Python objects uses this to write several part files. The key ranges of its reduce tasks cannot serve as the
+part files, because they depend on the number of workers.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 def leave_even_parts(steps: StageSteps, index: int, results: Sequence[TaskResult], count: int) -> None:
-    """Leaves a file of ``count`` partitions as the output of a stage, in place of those that its tasks have written."""
+    """Replaces a stage's task outputs with one run file of ``count`` equally sized partitions."""
     paths = [result.output for result in results]
     total = sum(result.records_out for result in results)
     counts = tuple([total * (number + 1) // count - total * number // count for number in range(count)])
@@ -32,7 +32,8 @@ def leave_even_parts(steps: StageSteps, index: int, results: Sequence[TaskResult
         0, source, (DivideElements(counts),), PartWrite("elements"), steps.grant.memory, steps.grant.survives
     )
     part = LeftPart(steps.execution.work.file(f"lines-{index}-0"), 0, sum(result.payload for result in results), count)
-    # Up to 0.11.0 this was no step, so its input may be gone in a resumed job whose readers are done.
+    # Up to mrcore 0.11.0 this copy was not a step, so a resumed job whose readers have finished may no longer have its
+    # input.
     if index in steps.read or steps.numbers.is_next_done(index):
         (divided,), _ = steps.run(index, Step("copy", [spec], stays=True))
         part = part._replace(path=divided.output, size=divided.bytes_out)

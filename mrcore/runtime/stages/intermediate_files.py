@@ -1,7 +1,8 @@
-"""Lets a stage scan the files of an earlier one as if they were input; see :mod:`mrcore.plan.physical.subplans`.
+"""Lets a stage scan an earlier stage's files as if they were input; see :mod:`mrcore.plan.physical.subplans`.
 
-Their sizes are known only then, so that is when their splits are planned. A split names a file by a path that is the
-same in every run, because that seeds samples and has the Hive partitions, and the task finds it in the job's folder.
+The splits are planned just before the stage runs, when the file sizes are known. A split names its file by a virtual
+path that is the same in every run, because the path seeds sampling and carries the Hive partition values. The task
+resolves it to a file in the work directory.
 """
 
 from __future__ import annotations
@@ -35,8 +36,8 @@ def provide_files(steps: StageSteps, index: int) -> None:
         files = steps.left.read_by(index, source.files_of)
         if steps.graph.stages[source.files_of].lines is not None:
             files = [_one_file(steps, index, number, files)]
-        folder = os.fsencode(source.read.paths[0])
-        by_path = {folder + os.fsencode(file.name): file for file in files}
+        virtual_directory = os.fsencode(source.read.paths[0])
+        by_path = {virtual_directory + os.fsencode(file.name): file for file in files}
         inputs = [Input(path, file.size, raw=True) for path, file in by_path.items()]
         sizing = size_intermediate(steps.graph, steps.options, steps.sizing, index, number, inputs)
         splits = sizing.splits[index, number]
@@ -44,13 +45,13 @@ def provide_files(steps: StageSteps, index: int) -> None:
             tuple([replace(span, left=os.path.basename(by_path[span.path].path)) for span in spans])
             for spans in splits.tasks
         ]
-        places = {path: file.path for path, file in by_path.items()}
-        splits = splits._replace(tasks=tasks, places=places)
+        real_paths = {path: file.path for path, file in by_path.items()}
+        splits = splits._replace(tasks=tasks, places=real_paths)
         steps.sizing = sizing._replace(splits=sizing.splits | {(index, number): splits})
 
 
 def _one_file(steps: StageSteps, index: int, number: int, parts: Sequence[LeftPart]) -> LeftPart:
-    """Returns a file with the elements of all parts, in order. Documents are known by their positions in it."""
+    """Concatenates the parts of a source into one file, because documents are identified by position in it."""
     source = steps.graph.stages[index].sources[number]
     assert source.files_of is not None and isinstance(source.read, Files) and source.read.form is not None
     lines = steps.graph.stages[source.files_of].lines
@@ -67,7 +68,10 @@ def _one_file(steps: StageSteps, index: int, number: int, parts: Sequence[LeftPa
 def concatenate(
     steps: StageSteps, index: int, files: Sequence[Sequence[Span]], target: PartWrite | None = None
 ) -> list[TaskResult]:
-    """Runs a step with a task for each file, which joins pieces in the job's folder. Without files there is no step."""
+    """Runs a step that builds each of ``files`` by concatenating its spans, and returns the task results.
+
+    The spans refer to files in the work directory. No step runs if ``files`` is empty.
+    """
     if not files:
         return []
     grant = steps.grant

@@ -1,8 +1,8 @@
-"""Joins the pieces that several tasks wrote into part files, with the bytes that a single task would have written.
+"""Concatenates the pieces written by several tasks into part files, identical to a single task's output.
 
-Pieces are plain text. A task for each part concatenates them, and adds the head, the escapes and the compression.
-Compression is much slower than copying, so a step of its own compresses ranges of the text on all slots first. The
-ranges begin at multiples of the compressor's block size, which keeps the bytes independent of them.
+Pieces are plain text. One task per part concatenates them, adds the header, and applies escaping and compression.
+Because compression is much slower than copying, a separate step first compresses ranges of the text on all slots. The
+ranges start at multiples of the compressor's block size, so the output bytes do not depend on the ranges.
 """
 
 from __future__ import annotations
@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import TaskResult
     from mrcore.runtime.stages.stage_steps import StageSteps
 
-COMPRESSED_BYTES = 8 << 20  # of text that a task compresses: a fifth of a second of gzip
+COMPRESSED_BYTES = 8 << 20  # the minimum text per compression task: about 0.2 seconds of gzip
+# The ranges grow so that the text needs at most about this many compression tasks.
 TASKS_MAX = 1024
 
 
@@ -34,7 +35,10 @@ def join_parts(
     target: PartWrite,
     take: Callable[[TaskResult], None] | None,
 ) -> list[TaskResult]:
-    """See :meth:`mrcore.runtime.stages.stage_steps.StageSteps.join`."""
+    """Runs tasks that concatenate each part's pieces into a part file, and returns a result for each part.
+
+    See :meth:`mrcore.runtime.stages.stage_steps.StageSteps.join` for the arguments.
+    """
     operators = [_operator_of(pieces) for pieces in parts]
     if _is_compressed_in_ranges(parts, target, operators, steps.sizing.slots):
         parts = _compress(steps, stage, parts, target)
@@ -52,6 +56,7 @@ def join_parts(
 
 
 def _operator_of(pieces: Sequence[TaskResult]) -> CopyText:
+    """Returns the operator that concatenates a part's pieces. Their types are unified if no text has to change."""
     types = tuple([piece.types for piece in pieces if piece.types])
     if len(set(types)) > 1:
         from mrcore.engine.python.column_types import differ, merged_types
@@ -67,7 +72,10 @@ def _operator_of(pieces: Sequence[TaskResult]) -> CopyText:
 def _is_compressed_in_ranges(
     parts: Sequence[Sequence[TaskResult]], target: PartWrite, operators: Sequence[CopyText], slots: int
 ) -> bool:
-    """Whether that is faster, and possible: escapes and changes of types would move the boundaries of blocks."""
+    """Whether compressing ranges in parallel is both possible and faster than one task per part.
+
+    It is impossible with formula escaping or type conversions, which would shift the block boundaries.
+    """
     if target.text is None or not target.text.compression or target.text.formulas:
         return False
     if any(len(set(operator.types)) > 1 for operator in operators):
@@ -79,43 +87,43 @@ def _is_compressed_in_ranges(
 def _compress(
     steps: StageSteps, stage: int, parts: Sequence[Sequence[TaskResult]], target: PartWrite
 ) -> list[list[TaskResult]]:
-    """Compresses the text of all parts in ranges; returns the files of each part."""
+    """Compresses the text of all parts in parallel ranges, and returns the compressed pieces of each part."""
     assert target.text is not None
     total = sum(piece.bytes_out for pieces in parts for piece in pieces)
-    size = compressed_range_bytes(total + len(target.head), target.text.compression, len(target.head))
+    range_bytes = compressed_range_bytes(total + len(target.head), target.text.compression, len(target.head))
     specs: list[TaskSpec] = []
     counts: list[int] = []
     for pieces in parts:
-        ranges = compression_specs(pieces, target, size, len(specs), steps.grant.memory)
+        ranges = compression_specs(pieces, target, range_bytes, len(specs), steps.grant.memory)
         counts.append(len(ranges))
         specs += ranges
-    done = iter(steps.run(stage, Step("compress", specs, is_interim=True))[0])
-    return [list(itertools.islice(done, count)) for count in counts]
+    results = iter(steps.run(stage, Step("compress", specs, is_interim=True))[0])
+    return [list(itertools.islice(results, count)) for count in counts]
 
 
 def compression_specs(
     pieces: Sequence[TaskResult], target: PartWrite, size: int, first_task: int, memory: int
 ) -> list[TaskSpec]:
-    """Returns tasks that each compress ``size`` bytes of one file. Their outputs, concatenated, are that file."""
+    """Returns specs that each compress ``size`` bytes of a file; their concatenated outputs form the file."""
     ranges = list(ranges_of(spans_of_pieces(pieces), size, len(target.head))) or [()]
     specs = []
     for number, spans in enumerate(ranges):
-        to = PartWrite(head=b"" if number else target.head, text=target.text)
+        range_target = PartWrite(head=b"" if number else target.head, text=target.text)
         operator = CopyText(is_last=number == len(ranges) - 1)
-        specs.append(TaskSpec(first_task + number, TextSource(spans), (operator,), to, memory, sync=False))
+        specs.append(TaskSpec(first_task + number, TextSource(spans), (operator,), range_target, memory, sync=False))
     return specs
 
 
-def compressed_range_bytes(total: int, compression: str, least: int = 0) -> int:
-    """Returns how many of ``total`` bytes a task compresses: whole blocks, and more than ``least``."""
+def compressed_range_bytes(total: int, compression: str, header_bytes: int = 0) -> int:
+    """Returns the text size per compression task: whole compressor blocks, and more than ``header_bytes``."""
     from mrcore.formats.codecs.compression import block_bytes
 
     block = block_bytes(compression)
-    return max(COMPRESSED_BYTES, total // TASKS_MAX + block, least + block) // block * block
+    return max(COMPRESSED_BYTES, total // TASKS_MAX + block, header_bytes + block) // block * block
 
 
 def spans_of_pieces(pieces: Iterable[TaskResult]) -> tuple[Span, ...]:
-    """Returns a span for each of some whole files in the job's folder."""
+    """Returns a whole-file span for each task output in the work directory."""
     return tuple(
         [
             Span(os.path.basename(piece.output), 0, piece.bytes_out, piece.bytes_out, NO_DOCUMENT, raw=True)

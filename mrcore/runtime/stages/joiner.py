@@ -1,21 +1,21 @@
-"""The one way to end a stage: :class:`PartJoiner` makes its output of the parts that its tasks have written.
+"""Builds a stage's output from the parts that its tasks wrote. Every stage ends through :class:`PartJoiner`.
 
-What happens depends on what the stage emits and on the kind of its parts, and never on the code that wrote them:
+The handling depends only on what the stage emits and on the kind of its parts, not on the code that wrote them:
 
 ==========================  ===========================================  =========================================
-parts                       of an end (:mod:`.delivery`)                 for later stages (:mod:`.left_parts`)
+parts                       in a final stage (:mod:`.delivery`)          for later stages (:mod:`.left_parts`)
 ==========================  ===========================================  =========================================
-run files of a shuffle                                                   kept
-of a number                 added up
-of a top                    the best lines of all                        the best lines of all, in one file
+shuffle run files                                                        kept
+partial counts              summed
+top-N candidates            the overall top lines                        the overall top lines, in one file
 to be merged by key         merged (:mod:`.merged_parts`)                merged into one file
-of a limit                  delivered until the caller has enough        kept up to the limit; the last one is cut
-of a slice                                                               cut (:mod:`.row_slices`)
-of a sort for part files                                                 divided evenly (:mod:`.even_parts`)
-all others                  delivered in order, with one type a column   kept
+with a limit                delivered up to the limit                    kept; the last needed part is truncated
+with a row slice                                                         trimmed (:mod:`.row_slices`)
+sorted, for part files                                                   divided evenly (:mod:`.even_parts`)
+all others                  delivered in order, one type per column      kept
 ==========================  ===========================================  =========================================
 
-Before that, several tasks may have written the pieces of one part; see :mod:`.joined_parts`.
+A part may itself have been concatenated from the pieces of several tasks; see :mod:`.joined_parts`.
 """
 
 from __future__ import annotations
@@ -38,11 +38,13 @@ if TYPE_CHECKING:
 
 
 class PartJoiner:
-    """Takes the parts of one stage. The runner may give each to :meth:`take`, and must give all to :meth:`finish`.
+    """Builds one stage's output from the parts that its tasks wrote.
+
+    The runner may pass each part to :meth:`take` as it completes, and must pass all parts to :meth:`finish`.
 
     Args:
-        index: of the stage.
-        target: that of a task that writes a whole part.
+        index: the index of the stage.
+        target: the target of a task that writes a whole part.
     """
 
     def __init__(self, steps: StageSteps, index: int, target: Target) -> None:
@@ -53,18 +55,18 @@ class PartJoiner:
         self._kind = target.kind if isinstance(target, PartWrite) else ""
         self._delivery = steps.deliveries.get(index)
         self._delivers_early = self._kind != "run" and not isinstance(self._stage.emit, Top | Number)
-        self._delivered = 0  # parts that take() has passed on
+        self._delivered = 0  # the number of parts that take() has delivered
 
     def take(self, part: TaskResult) -> None:
-        """Takes the next part while tasks still run, and delivers it if that needs none of the later ones."""
-        if part.types:  # functions have chosen them, and another part may disagree
+        """Delivers the next part while other tasks still run, unless its delivery depends on later parts."""
+        if part.types:  # user functions determined the types, and a later part may have different ones
             self._delivers_early = False
         if self._delivery is not None and self._delivers_early:
             self._delivery.take(part)
             self._delivered += 1
 
     def finish(self, parts: Sequence[TaskResult]) -> int:
-        """Takes all parts in their order, and makes the stage's output; returns how many parts that has.
+        """Builds the stage's output from all of its parts, given in order, and returns the output's part count.
 
         Raises:
             UserCodeError: the parts have lines of different types.
@@ -101,7 +103,7 @@ class PartJoiner:
         return len(parts)
 
     def _must_merge(self, parts: Sequence[TaskResult]) -> bool:
-        """Whether the output is wanted in key order, and is in run files of several partitions."""
+        """Whether the output must be in key order but is spread over the run files of several partitions."""
         if self._kind != "run" or self._stage.exchange is None or not self._stage.ordered:
             return False
         # The key ranges of one partition are in order already.
@@ -121,6 +123,7 @@ class PartJoiner:
             self._delivery.take_number(sum(part.records_out for part in parts))
 
     def _join_top(self, parts: Sequence[TaskResult], count: int) -> None:
+        """Combines the tasks' top-N lines into the overall top ``count``, and delivers or materializes them."""
         paths = [part.output for part in parts]
         if self._delivery is not None:
             self._delivery.take_lines(_best_lines(paths, count))
@@ -131,18 +134,19 @@ class PartJoiner:
         text = b"".join(_best_lines(paths, count if limit is None else min(count, limit)))
         self._steps.executor.remove(paths)
         columns = lines.columns if lines is not None and lines.format == "rows" else None
-        with self._open_part(PartWrite(columns=columns, measures_text=True)) as best:
+        with self._open_part(PartWrite(columns=columns, measures_text=True)) as output:
             if columns is None:
-                best.write(text)
+                output.write(text)
             else:
                 from mrcore.engine.parts.key_rows import write_rows
 
-                write_rows(best, [text])
-        self._steps.left.put(self._index, [_left_of(best)])
+                write_rows(output, [text])
+        self._steps.left.put(self._index, [_left_of(output)])
 
-    # ---- for an end ---------------------------------------------------------------------------
+    # ---- for a final stage--------------------------------------------------------------------
 
     def _deliver(self, delivery: Delivery, parts: Sequence[TaskResult], *, by_key: bool) -> None:
+        """Delivers the parts of a final stage, merging them by key or unifying their column types if needed."""
         if self._kind == "run" and isinstance(self._stage.emit, Elements):
             delivery.take_elements(self._merger().elements(parts, by_key=by_key))
         elif by_key:
@@ -154,7 +158,7 @@ class PartJoiner:
                 delivery.take(part)
 
     def _deliver_typed(self, delivery: Delivery, parts: Sequence[TaskResult]) -> None:
-        """Delivers lines whose columns each task has given types. In one file, all must have the same."""
+        """Delivers parts whose column types were chosen per task. For a single file, converts them to common types."""
         from mrcore.engine.python.column_types import Retyped, differ, merged_types
 
         types = merged_types([part.types for part in parts])
@@ -170,8 +174,8 @@ class PartJoiner:
     # ---- for later stages ---------------------------------------------------------------------
 
     def _leave_merged(self, parts: Sequence[TaskResult]) -> None:
-        """Keeps one file in key order, and also the parts if a reader needs no order."""
-        left = self._steps.left
+        """Merges the parts into one key-ordered file for later stages; keeps them too if a reader needs no order."""
+        stage_outputs = self._steps.left
         limit = self._stage.limit
         columns = self._stage.left_columns
         paths = [part.output for part in parts]
@@ -182,36 +186,37 @@ class PartJoiner:
             if isinstance(self._stage.emit, RowSlice):
                 self._leave_slice([_left_of(rows)], self._stage.emit)
             else:
-                left.put(self._index, [_left_of(rows)])
-            left.drop(self._index, paths)
+                stage_outputs.put(self._index, [_left_of(rows)])
+            stage_outputs.drop(self._index, paths)
             return
         merged = self._merger().write_merged(parts, self._new_path(), limit)
-        left.put(self._index, [self._left(part) for part in parts] if limit is None else [merged], merged)
-        if limit is not None or left.readers_in_order(self._index) == self._steps.graph.readers[self._index]:
-            left.drop(self._index, paths)  # nobody reads them
+        stage_outputs.put(self._index, [self._left(part) for part in parts] if limit is None else [merged], merged)
+        if limit is not None or stage_outputs.readers_in_order(self._index) == self._steps.graph.readers[self._index]:
+            stage_outputs.drop(self._index, paths)  # no stage reads the unmerged parts
 
-    def _leave_slice(self, parts: Sequence[LeftPart], wanted: RowSlice) -> None:
+    def _leave_slice(self, parts: Sequence[LeftPart], row_slice: RowSlice) -> None:
         from mrcore.runtime.stages.row_slices import leave_slice
 
-        leave_slice(self._steps, self._index, parts, wanted)
+        leave_slice(self._steps, self._index, parts, row_slice)
 
     def _leave_first(self, parts: Sequence[TaskResult], limit: int) -> None:
-        """Keeps the parts that hold the first elements. That is at least one, even if no element is wanted."""
-        kept: list[LeftPart] = []
-        unread: list[bytes] = []
+        """Keeps the first ``limit`` elements for later stages. At least one part is kept, even if ``limit`` is 0."""
+        needed_parts: list[LeftPart] = []
+        unused_paths: list[bytes] = []
         for part in parts:
-            is_needed = limit > 0 or not kept
+            is_needed = limit > 0 or not needed_parts
             if is_needed and part.records_out <= limit:
-                kept.append(left_part(part)._replace(payload=part.raw_bytes or part.payload or part.bytes_out))
+                needed_parts.append(left_part(part)._replace(payload=part.raw_bytes or part.payload or part.bytes_out))
             else:
-                unread.append(part.output)
+                unused_paths.append(part.output)
                 if is_needed:
-                    kept.append(self._shortened(part, limit))
+                    needed_parts.append(self._shortened(part, limit))
             limit -= part.records_out
-        self._steps.left.put(self._index, kept)
-        self._steps.left.drop(self._index, unread)
+        self._steps.left.put(self._index, needed_parts)
+        self._steps.left.drop(self._index, unused_paths)
 
     def _shortened(self, part: TaskResult, count: int) -> LeftPart:
+        """Copies the first ``count`` elements of a part to a new file, and returns it."""
         if (columns := self._stage.left_columns) is not None:
             from mrcore.runtime.stages.row_slices import copy_rows
 
@@ -219,12 +224,15 @@ class PartJoiner:
         self._steps.executor.fetch([part.output])
         if self._kind == "run":
             return self._merger().write_first(part, self._new_path(), count)
-        with self._open_part(PartWrite()) as first:
-            first.append_first(part.output, count)
-        return _left_of(first)
+        with self._open_part(PartWrite()) as output:
+            output.append_first(part.output, count)
+        return _left_of(output)
 
     def _left(self, part: TaskResult) -> LeftPart:
-        """Returns a part with the payload by which its readers choose their partitions, and so their part files."""
+        """Describes a task's output for later stages, with the payload size that sets their partition count.
+
+        That count also determines their part files.
+        """
         assert isinstance(self._target, PartWrite)
         payload = part.payload
         if self._kind == "text":
@@ -244,11 +252,12 @@ class PartJoiner:
 
 
 def _left_of(part: Part) -> LeftPart:
+    """Describes a file that the driver has written, for the stages that read it."""
     return LeftPart(part.path, part.size, part.payload, raw_bytes=part.raw_bytes, rows=part.rows)
 
 
 def _best_lines(paths: Sequence[bytes], count: int) -> list[bytes]:
-    """Returns the ``key TAB count LF`` lines with the largest counts. Each file has its best lines in this order."""
+    """Returns the top ``count`` lines of files whose ``key TAB count LF`` lines are sorted by descending count."""
     import heapq
 
     best: list[tuple[int, bytes]] = []
@@ -259,5 +268,6 @@ def _best_lines(paths: Sequence[bytes], count: int) -> list[bytes]:
 
 
 def _ranked(line: bytes) -> tuple[int, bytes]:
+    """Returns the sort key of a ``key TAB count`` line: the negated count, then the key."""
     key, _, count = line.rpartition(b"\t")
     return -int(count), key

@@ -13,39 +13,39 @@ if TYPE_CHECKING:
 
 
 def key_type_of(runs: Sequence[LeftPart], maps: Sequence[TaskResult]) -> str:
-    """Returns the type of the keys that map tasks and an earlier stage made; empty if they made none.
+    """Returns the common type of the keys in earlier run files and in map outputs; empty if there are no keys.
 
     Raises:
-        UserCodeError: the keys have types that do not mix.
+        UserCodeError: the key types are incompatible.
     """
-    places: dict[str, str] = {}  # where each type is first
+    origins: dict[str, str] = {}  # key type -> where it first occurs, for the error message
     for run in runs:
-        places.setdefault(run.key_type, "an earlier stage")
+        origins.setdefault(run.key_type, "an earlier stage")
     for result in maps:
-        places.setdefault(result.key_type, f"map task {result.task}")
-    places.pop("", None)
-    if len(places) < 2:
-        return next(iter(places), "")
+        origins.setdefault(result.key_type, f"map task {result.task}")
+    origins.pop("", None)
+    if len(origins) < 2:
+        return next(iter(origins), "")
     from mrcore.kernels.python.key_types import KeyTypeError, common_kinds, show_kinds
 
     common = ""
-    for key_type, place in places.items():
+    for key_type, origin in origins.items():
         try:
             common = common_kinds(common, key_type)
         except KeyTypeError as remedy:
-            before = places.get(common, "the tasks before it")
+            earlier = origins.get(common, "the tasks before it")
             raise UserCodeError(
-                f"keys of two types: {show_kinds(common)} in {before}, {show_kinds(key_type)} in {place}: {remedy}"
+                f"keys of two types: {show_kinds(common)} in {earlier}, {show_kinds(key_type)} in {origin}: {remedy}"
             ) from None
     return common
 
 
 def guess_key_type(runs: Sequence[LeftPart], maps: Sequence[TaskResult]) -> str:
-    """Returns the probable type of all keys, given some map tasks; empty if these do not tell.
+    """Guesses the type of all keys from the map tasks finished so far; empty if they allow no guess.
 
-    A resumed job may get the results in another order, and must not take a wrong guess of its first run for the right
-    one. So each guess is the type of a single task, without unknown or optional parts: either all of them are right, or
-    none is.
+    A resumed job may get the results in a different order, and must not mistake a wrong guess of its first run for the
+    right one. So a guess is always the type of a single task, without unknown or optional components. Then either every
+    possible guess is right, or none is.
     """
     key_types = [*[run.key_type for run in runs], *[result.key_type for result in maps]]
     return next((key_type for key_type in key_types if key_type and "n" not in key_type and "|" not in key_type), "")

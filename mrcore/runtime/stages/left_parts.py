@@ -1,4 +1,4 @@
-"""Keeps what stages leave for later stages, and removes it when no stage needs it any more."""
+"""Tracks the materialized outputs of stages, and removes them when no later stage needs them."""
 
 from __future__ import annotations
 
@@ -26,22 +26,22 @@ if TYPE_CHECKING:
 
 
 class LeftPart(NamedTuple):
-    """What a stage left in a file: text, a column file, or a run file.
+    """One file of a stage's materialized output: text, a column file or a run file.
 
     Attributes:
-        payload: bytes of its elements; their sum over the parts of a stage is the same for any splits.
-        partitions: how many a run file has.
-        key_type: type of the keys in it, as in :mod:`mrcore.kernels.python.codec`, if they are shuffled pairs.
-        pairs: how many of these it has.
-        raw_bytes: of the pairs before they were compressed, or as
-            :class:`mrcore.storage.intermediate.column_file.ColumnWriter` has.
-        is_cached: the file is that of a cached dataset, and not in the job's folder.
-        samples: of the keys in a run file, if it has indexes.
-        rows: of a column file.
-        sizes: the rows of each of its partitions, if it is partitioned.
-        first_row: how many rows the parts before it have, if a stage numbers them; else -1.
-        name: of an intermediate file, below the made-up folder in which its readers scan it.
-        is_reversed: the rows of a column file count from its last to its first.
+        payload: the size of its elements in bytes. The sum over a stage's parts does not depend on the splits.
+        partitions: the number of partitions in a run file.
+        key_type: the key type of shuffled pairs, in the notation of :mod:`mrcore.kernels.python.codec`.
+        pairs: the number of shuffled pairs.
+        raw_bytes: the uncompressed size of the pairs, or of the values as counted by
+            :class:`mrcore.storage.intermediate.column_file.ColumnWriter`.
+        is_cached: the file belongs to a cached dataset, and is outside the work directory.
+        samples: the key samples of a run file that has indexes.
+        rows: the number of rows in a column file.
+        sizes: the number of rows in each partition of a partitioned column file.
+        first_row: the number of rows in the preceding parts if a reader numbers the rows, and otherwise -1.
+        name: the name of an intermediate file within the virtual directory that its readers scan.
+        is_reversed: the rows of the column file are read from last to first.
     """
 
     path: bytes
@@ -61,7 +61,7 @@ class LeftPart(NamedTuple):
 
 
 def left_part(result: TaskResult) -> LeftPart:
-    """Returns the column file or the elements that a task left."""
+    """Describes the column file or element file that a task wrote, for the stages that read it."""
     return LeftPart(
         result.output,
         result.bytes_out,
@@ -82,15 +82,15 @@ def run_parts(results: Sequence[TaskResult], partitions: int = 1) -> list[LeftPa
 
 
 class LeftParts:
-    """The output of all stages of a job, as long as a stage will read it.
+    """The materialized outputs of a job's stages, each kept until its last reader has finished.
 
     Args:
-        is_resumable: whether a later run may resume the job. It looks for all files that tasks of a stage have written,
-            also those that no stage reads.
+        is_resumable: whether a later run may resume the job. That run expects all files that a stage's tasks wrote,
+            including those that no stage reads.
 
     Attributes:
-        executor: removes files.
-        tables: of the planned broadcast joins, by stage and source.
+        executor: used to remove files.
+        tables: the hash tables of the planned broadcast joins, by stage and source index.
     """
 
     def __init__(self, graph: StageGraph, *, is_resumable: bool = False) -> None:
@@ -106,31 +106,31 @@ class LeftParts:
         self.tables: dict[tuple[int, int], Sequence[Table]] = {}
 
     def put(self, stage: int, parts: Sequence[LeftPart], merged: LeftPart | None = None) -> None:
-        """Keeps the output of a stage that is done.
+        """Registers the output of a finished stage.
 
         Args:
-            merged: the same elements in one file, in the order of their keys.
+            merged: a single file with the same elements in key order, if there is one.
         """
         reads = [source.read for reader in self._graph.readers[stage] for source in self._graph.stages[reader].sources]
         if any(ROW_NUMBER in getattr(read, "columns", ())[-1:] for read in reads):
-            firsts = itertools.accumulate([part.rows for part in parts], initial=0)
-            parts = [part._replace(first_row=first) for part, first in zip(parts, firsts, strict=False)]
+            first_rows = itertools.accumulate([part.rows for part in parts], initial=0)
+            parts = [part._replace(first_row=first_row) for part, first_row in zip(parts, first_rows, strict=False)]
         self._parts[stage] = parts
         if merged is not None:
             self._merged[stage] = merged
 
     def defer(self, stage: int, rows: Pipeline) -> None:
-        """Leaves the work of a stage to its readers. It needs its inputs until they are finished."""
+        """Registers a stage as a pipeline that its readers will run. Its inputs are kept until they finish."""
         self._deferred[stage] = rows
 
     def deferred(self, stage: int) -> Pipeline | None:
-        """Returns what the readers of a stage have to run to get its rows; None: it has left them in files."""
+        """Returns the pipeline that computes a deferred stage's rows, or None if the rows are materialized."""
         return self._deferred.get(stage)
 
     def inputs_of(self, stage: int) -> list[int]:
-        """Returns the stages whose files the tasks of a stage may read, also through those that are deferred."""
+        """Returns the stages whose files a stage's tasks may read, directly or through deferred stages."""
         inputs = [*self._graph.stages[stage].reads]
-        for read in inputs:  # which grows
+        for read in inputs:  # the list grows during the loop
             inputs += self._graph.stages[read].reads if read in self._deferred else ()
         return inputs
 
@@ -139,28 +139,31 @@ class LeftParts:
         self._held.setdefault(stage, []).extend(paths)
 
     def sides(self, stage: int, source: int) -> tuple[RowSource, ...]:
-        """Returns where the tasks of a source find the tables of its planned broadcast joins."""
+        """Returns the sources of the broadcast join tables that the tasks of one stage source probe."""
         return tuple([table.source for table in self.tables.get((stage, source), ())])
 
     def has(self, stage: int) -> bool:
-        """Whether a stage is done."""
+        """Whether a stage's materialized output is available."""
         return stage in self._parts
 
     def drop(self, stage: int, paths: Sequence[bytes]) -> None:
-        """Removes files that tasks of a stage have written and that nobody reads: now, or with what is read."""
+        """Removes task outputs that no stage reads: now, or in a resumable job together with the stage's output."""
         if self._is_resumable:
             self._spare.setdefault(stage, []).extend(paths)
         else:
             self.executor.remove(paths)
 
     def read_by(self, reader: int, stage: int) -> Sequence[LeftPart]:
-        """Returns what the stage ``reader`` reads of an earlier stage."""
+        """Returns the files of the earlier ``stage`` that the stage ``reader`` should read."""
         if stage in self._merged and reader in self.readers_in_order(stage):
             return (self._merged[stage],)
         return self._parts[stage]
 
     def readers_in_order(self, stage: int) -> list[int]:
-        """Returns the stages that read its elements in key order; all readers if it is cached, as later jobs do so."""
+        """Returns the readers that need a stage's output in key order.
+
+        For a cached stage these are all readers, because later jobs read the cache in key order too.
+        """
         stages = self._graph.stages
         if stages[stage].cell is not None:
             return self._graph.readers[stage]
@@ -175,30 +178,33 @@ class LeftParts:
         """Returns the output of a stage: the merged file if there is one, else all parts."""
         return (self._merged[stage],) if stage in self._merged else self._parts[stage]
 
-    def let_go(self, done: int) -> None:
-        """Removes the output of a stage that is done, and of those that it read, if no later stage reads it."""
-        finished = [] if done in self._deferred else [done]
-        for index in finished:  # which grows
+    def let_go(self, finished_stage: int) -> None:
+        """Marks a stage as finished, and removes its output and its inputs unless an unfinished stage reads them.
+
+        A deferred stage counts as finished only when all of its readers are, which may release its inputs in turn.
+        """
+        finished = [] if finished_stage in self._deferred else [finished_stage]
+        for index in finished:  # the list grows during the loop
             self._finished.add(index)
-            if held := self._held.pop(index, None):
-                self.drop(index, held)
+            if scratch_paths := self._held.pop(index, None):
+                self.drop(index, scratch_paths)
             for stage in dict.fromkeys((index, *self._graph.stages[index].reads)):
                 if self._graph.stages[stage].kept or not self._finished.issuperset(self._graph.readers[stage]):
                     continue
                 if self._deferred.pop(stage, None) is not None:
                     finished.append(stage)
                 merged = self._merged.pop(stage, None)
-                read = [part.path for part in (*self._parts.pop(stage, ()), *([merged] if merged else []))]
-                self.executor.remove([*read, *self._spare.pop(stage, ())])
+                paths = [part.path for part in (*self._parts.pop(stage, ()), *([merged] if merged else []))]
+                self.executor.remove([*paths, *self._spare.pop(stage, ())])
 
 
 def spans_of(parts: Sequence[LeftPart]) -> tuple[Span, ...]:
-    """Returns those of some column files that have rows."""
+    """Returns a whole-file span for each column file that has rows."""
     return tuple([span_of(part) for part in parts if part.rows])
 
 
 def span_of(part: LeftPart) -> Span:
-    """Returns the file that a stage left, or that a cache has."""
+    """Returns a span that covers a whole materialized or cached file."""
     name = part.path if part.is_cached else os.path.basename(part.path)
     return Span(name, 0, part.size, part.size, NO_DOCUMENT, raw=True, rows=part.first_row, backward=part.is_reversed)
 
@@ -214,17 +220,17 @@ def remove_file(path: bytes, disk: DiskBudget) -> None:
 def ranges_of(files: Iterable[Span], size: int, before: int = 0) -> Iterator[tuple[Span, ...]]:
     """Divides the concatenated files into ranges of ``size`` bytes; the first is ``before`` bytes shorter."""
     spans: list[Span] = []
-    room = size - before
+    remaining = size - before
     for file in files:
         start = 0
         while start < file.size:
-            stop = min(file.size, start + room)
+            stop = min(file.size, start + remaining)
             spans.append(replace(file, start=start, stop=stop))
-            room = room - (stop - start)
+            remaining = remaining - (stop - start)
             start = stop
-            if not room:
+            if not remaining:
                 yield tuple(spans)
                 spans = []
-                room = size
+                remaining = size
     if spans:
         yield tuple(spans)

@@ -1,4 +1,4 @@
-"""Divides the output of an earlier stage among map tasks, unless a result could show where their inputs end."""
+"""Splits an earlier stage's output among map tasks, unless the task boundaries could affect a result."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ if TYPE_CHECKING:
 
 
 def split_left(files: Sequence[Span], graph: StageGraph, index: int, source: Source, slots: int) -> list[Span]:
-    """Returns a span for each map task of a source, in order.
+    """Splits materialized text files into one span per map task, in order.
 
     Args:
-        files: whole files of lines.
-        index: of the stage that reads them.
+        files: the whole-file spans.
+        index: the index of the stage that reads them.
     """
     total = sum(file.size for file in files)
     count = min(slots, equal_count(total, slots, is_native=is_read_natively(graph.stages[index], source)))
@@ -48,10 +48,10 @@ def split_rows(
 
 
 def equal_splits(files: Sequence[Span], work_bytes: int, slots: int, *, is_native: bool) -> list[tuple[Span, ...]]:
-    """Returns consecutive ranges of whole column files, with equal sizes. Small files share a task.
+    """Splits column files into consecutive ranges of equal size, one per task. Small files share a task.
 
     Args:
-        work_bytes: the measure of the work, which is more than the size of the files.
+        work_bytes: the estimated work that determines the task count; larger than the size of the files.
     """
     count = min(max(slots, len(files)), equal_count(work_bytes, slots, is_native=is_native))
     return list(ranges_of(files, -(-sum(file.size for file in files) // count)))
@@ -60,34 +60,37 @@ def equal_splits(files: Sequence[Span], work_bytes: int, slots: int, *, is_nativ
 def even_ranges(
     files: Sequence[tuple[Span, int]], count: int, *, narrows_bytes: bool = False
 ) -> list[tuple[Span, ...]]:
-    """Returns the spans of ``count`` ranges with equally many rows. Each span has the rows before its file.
+    """Divides files into ``count`` ranges with equal row counts, and returns the spans of each range.
+
+    The ``rows`` field of each span is the number of rows in the preceding files.
 
     Args:
         files: the span of each whole file, and its number of rows.
-        narrows_bytes: a span gets its share of the file's bytes. For Parquet, these are only the measure of progress.
+        narrows_bytes: also give each span its proportional share of the file's bytes. For Parquet, these bytes only
+            measure progress.
     """
     total = sum(rows for _, rows in files)
-    bounds = [total * number // count for number in range(count + 1)]
+    bounds = [total * range_index // count for range_index in range(count + 1)]
     ranges: list[list[Span]] = [[] for _ in range(count)]
-    number = 0
+    range_index = 0
     rows_before = 0
     for file, rows in files:
         start = 0
         while start < rows:
-            while bounds[number + 1] <= rows_before + start:
-                number += 1
-            stop = min(bounds[number + 1] - rows_before, rows)
+            while bounds[range_index + 1] <= rows_before + start:
+                range_index += 1
+            stop = min(bounds[range_index + 1] - rows_before, rows)
             span = replace(file, rows=rows_before, row_range=(start, stop))
             if narrows_bytes:
                 span = replace(span, start=file.size * start // rows, stop=file.size * stop // rows)
-            ranges[number].append(span)
+            ranges[range_index].append(span)
             start = stop
         rows_before += rows
     return [tuple(spans) for spans in ranges]
 
 
 def may_divide(graph: StageGraph, index: int, source: Source) -> bool:
-    """Whether no result shows how the input of a source is divided into files and tasks."""
+    """Whether a source's input can be split freely, because no result depends on its file or task boundaries."""
     kind = graph.stages[index].kind
     has_clock = any(isinstance(operator, Clock) for operator in source.operators)
     is_in_order = source.is_in_order or (has_clock and kind.steps_run_in_scan)

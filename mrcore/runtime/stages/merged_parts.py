@@ -1,7 +1,7 @@
-"""Merges the parts of a shuffle into one whole, in the order of their keys.
+"""Merges the parts of a shuffle into a single sequence in key order.
 
-Tasks merge a large text, each a range of keys. This process merges the rest, block by block: small results, elements,
-and the results of clusters and of resumable jobs.
+Large text outputs are merged by tasks, each taking a key range. The driver merges everything else, block by block:
+small results, Python elements, and the results of cluster jobs and resumable jobs.
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.delivery import Delivery
     from mrcore.runtime.stages.stage_steps import StageSteps
 
-OPEN_RUNS = 256  # most files that the last merge opens
-SLICE_BYTES = 32 * config.MIB  # about as much as a task of the next stage reads
+OPEN_RUNS = 256  # the maximum number of files open in the driver's final merge
+SLICE_BYTES = 32 * config.MIB  # the approximate input size of one task of the next stage
 
 
 def sampled_for_merge(steps: StageSteps, index: int, specs: Sequence[TaskSpec]) -> Sequence[TaskSpec]:
-    """Returns the specs of a stage's reduce tasks, which sample their keys if tasks may merge their parts."""
+    """Returns the reduce specs, with key sampling enabled if their outputs may be merged by parallel tasks."""
     target = specs[0].target
     slots = steps.sizing.slots
     if not isinstance(target, PartWrite) or target.form != "keyed lines" or slots < 2:
@@ -63,7 +63,10 @@ class PartMerger:
         self._disk = steps.execution.disk
 
     def merge_in_tasks(self, parts: Sequence[TaskResult]) -> tuple[PartWrite, list[TaskResult]] | None:
-        """Returns the keyed lines of all parts as consecutive pieces, and their target; None if tasks cannot do that.
+        """Merges the keyed lines of all parts in parallel tasks, one per key range.
+
+        Returns:
+            The tasks' target and their outputs in key order, or None if the driver has to merge the parts itself.
 
         Raises:
             UserCodeError: the parts have lines of different types.
@@ -104,7 +107,7 @@ class PartMerger:
                 yield from elements_of(chunk, loads)
 
     def deliver_lines(self, parts: Sequence[TaskResult], delivery: Delivery) -> None:
-        """Delivers keyed lines as one text, in which each column has one type, and removes the parts."""
+        """Merges keyed lines into one text with a common type per column, delivers it, and removes the parts."""
         from mrcore.engine.python.column_types import differ, merged_types
 
         types = merged_types([part.types for part in parts])
@@ -116,16 +119,16 @@ class PartMerger:
             remove_file(part.output, self._disk)
 
     def write_lines(self, parts: Sequence[TaskResult], output: Part) -> None:
-        """Writes keyed lines into one part, without their keys."""
+        """Merges keyed lines into ``output``, without their keys."""
         with self._merging(parts) as merging:
             for chunk in merging.final("records", None):
                 output.write(lines_of(chunk))
 
     def write_merged(self, parts: Sequence[TaskResult], path: bytes, limit: int | None) -> LeftPart:
-        """Writes the elements of all parts into one run file, in slices that several tasks can read.
+        """Merges the elements of all parts into one run file, in slices that separate tasks can read.
 
         Args:
-            limit: write only so many elements, the first ones; None: all.
+            limit: the maximum number of elements to write; None for all.
         """
         slices = 1 + sum(part.bytes_out for part in parts) // SLICE_BYTES
         payload = sum(part.payload for part in parts)
@@ -135,7 +138,7 @@ class PartMerger:
             return self._write(path, slices, blocks if limit is None else _first(merge, limit))
 
     def write_first(self, part: TaskResult, path: bytes, count: int) -> LeftPart:
-        """Copies the first elements of a part, which need not have keys."""
+        """Copies the first ``count`` elements of a part to a new run file. They need not have keys."""
         return self._write(path, 1, _first(_blocks_of(part), count))
 
     def _merging(self, parts: Sequence[TaskResult]) -> Merging:
@@ -146,7 +149,7 @@ class PartMerger:
         return Merging(runs, limits, self._work.file("final"), kind="values", disk=self._disk)
 
     def _retyped(self, part: TaskResult, types: Types) -> TaskResult:
-        """Replaces a run of keyed lines by one whose columns have these types."""
+        """Rewrites a run of keyed lines with its columns converted to ``types``, and removes the original."""
         from mrcore.engine.python.python_output import PythonOutput
         from mrcore.formats.typed_text import parse_line
 
@@ -159,27 +162,32 @@ class PartMerger:
         return replace(part, output=run.path, types=types)
 
     def _write(self, path: bytes, slices: int, blocks: Iterable[tuple[Buffer, int, int]]) -> LeftPart:
-        """Writes blocks, each with the numbers of records, and bytes of elements, that there are up to its end."""
-        number = 0
-        size = 0
-        told = 0
+        """Writes blocks to a run file, starting a new partition about every ``SLICE_BYTES``.
+
+        Args:
+            slices: the maximum number of partitions.
+            blocks: each block with the cumulative record count and payload bytes at its end.
+        """
+        slice_index = 0
+        slice_bytes = 0
+        records_before_slice = 0
         records = 0
-        written = 0
+        total_payload = 0
         with RunWriter(path, slices, kind="values", sync=False, disk=self._disk) as file:
             file.begin()
-            for block, up_to, payload in blocks:
-                if size >= SLICE_BYTES and number + 1 < slices:
-                    file.end(number, records - told)
+            for block, cumulative_records, payload in blocks:
+                if slice_bytes >= SLICE_BYTES and slice_index + 1 < slices:
+                    file.end(slice_index, records - records_before_slice)
                     file.begin()
-                    number = number + 1
-                    size = 0
-                    told = records
+                    slice_index = slice_index + 1
+                    slice_bytes = 0
+                    records_before_slice = records
                 file.block(memoryview(block))
-                size += len(memoryview(block))
-                records = up_to
-                written = payload
-            file.end(number, records - told)
-        return LeftPart(path, file.size, written, number + 1)
+                slice_bytes += len(memoryview(block))
+                records = cumulative_records
+                total_payload = payload
+            file.end(slice_index, records - records_before_slice)
+        return LeftPart(path, file.size, total_payload, slice_index + 1)
 
 
 def _blocks_of(part: TaskResult) -> Iterator[Buffer]:
@@ -189,14 +197,14 @@ def _blocks_of(part: TaskResult) -> Iterator[Buffer]:
 
 
 def _first(blocks: Iterable[Buffer], limit: int) -> Iterator[tuple[Buffer, int, int]]:
-    """Yields what :meth:`PartMerger._write` takes, up to so many elements."""
+    """Yields the blocks with the first ``limit`` elements, each with the cumulative record count and payload."""
     records = 0
     payload = 0
     for block in blocks if limit else ():
-        first, count, more_records, more_payload = first_elements(block, limit)
-        records = records + more_records
-        payload = payload + more_payload
+        prefix, count, block_records, block_payload = first_elements(block, limit)
+        records = records + block_records
+        payload = payload + block_payload
         limit = limit - count
-        yield first, records, payload
+        yield prefix, records, payload
         if not limit:
             return
