@@ -131,7 +131,8 @@ class LeftParts:
         """Returns the stages whose files a stage's tasks may read, directly or through deferred stages."""
         inputs = [*self._graph.stages[stage].reads]
         for read in inputs:  # the list grows during the loop
-            inputs += self._graph.stages[read].reads if read in self._deferred else ()
+            if read in self._deferred:
+                inputs += self._graph.stages[read].reads
         return inputs
 
     def hold(self, stage: int, paths: Sequence[bytes]) -> None:
@@ -194,7 +195,9 @@ class LeftParts:
                 if self._deferred.pop(stage, None) is not None:
                     finished.append(stage)
                 merged = self._merged.pop(stage, None)
-                paths = [part.path for part in (*self._parts.pop(stage, ()), *([merged] if merged else []))]
+                paths = [part.path for part in self._parts.pop(stage, ())]
+                if merged:
+                    paths.append(merged.path)
                 self.executor.remove([*paths, *self._spare.pop(stage, ())])
 
 
