@@ -130,8 +130,9 @@ def _give_up(core: Core, attempt: Attempt, answers: dict[bytes, dict[str, int]],
             failures.pardon(core, worker)
     worker_names = ", ".join(dict.fromkeys([worker_name for workers in answers.values() for worker_name in workers]))
     evicted_note = f", and {', '.join(evicted)} had differed before" if evicted else ""
+    # The driver puts the task's name in front of this text.
     text = (
-        f"the task gives a different result each time: {worker_names} do not agree{evicted_note}: make its function "
+        f"gives a different result each time: {worker_names} do not agree{evicted_note}: make its function "
         "deterministic, or run the job without --verify-tasks; if it is already deterministic, more workers are "
         f"faulty than --verify-tasks {job.ledger.options.verify_tasks} tolerates"
     )

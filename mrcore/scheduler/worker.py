@@ -67,22 +67,22 @@ class Worker:
 
     Attributes:
         name: the worker's name, which is stable across generations.
-    generation: increases with each registration of any worker; 0 for a worker that is known from the journal but has
-    not registered yet.
-    resumed: the last generation that the worker knew of when it registered, or 0.
-    host: the host that it runs on. Tasks prefer hosts that store their input.
-    build: identifies its software, such as the versions of mrcore and Python.
-    keeps_outputs: whether outputs are stored on its local disk, and are therefore lost with it.
-    slots, memory_bytes, cpu_milli: its total capacity.
-    free_slots, free_memory_bytes, free_cpu_milli: the capacity available to new attempts.
-    attempts: the attempts that occupy a slot.
-    expires_ns: when its lease expires.
-    idle_ns: when it last ended a task whose inputs were complete, and either local or without a preferred host. Delay
-    scheduling measures the wait from this time.
-    state: the current state in ``TABLE``.
-    failures: the task of each attempt that has failed since the last successful one.
-    avoidances: how many times it has been avoided since it registered.
-    avoided_until_ns: when an avoided worker gets tasks again.
+        generation: increases with each registration of any worker; 0 for a worker that is known from the journal but
+            has not registered yet.
+        resumed: the last generation that the worker knew of when it registered, or 0.
+        host: the host that it runs on. Tasks prefer hosts that store their input.
+        build: identifies its software, such as the versions of mrcore and Python.
+        keeps_outputs: whether outputs are stored on its local disk, and are therefore lost with it.
+        slots, memory_bytes, cpu_milli: its total capacity.
+        free_slots, free_memory_bytes, free_cpu_milli: the capacity available to new attempts.
+        attempts: the attempts that occupy a slot.
+        expires_ns: when its lease expires.
+        idle_ns: when it last ended a task whose inputs were complete, and either local or without a preferred host.
+            Delay scheduling measures the wait from this time.
+        state: the current state in ``TABLE``.
+        failures: the task of each attempt that has failed since the last successful one.
+        avoidances: how many times it has been avoided since it registered.
+        avoided_until_ns: when an avoided worker gets tasks again.
     """
 
     __slots__ = (
