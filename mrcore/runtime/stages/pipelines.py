@@ -1,4 +1,4 @@
-"""Rows that are not computed yet: a scan and the native steps on it, which a later stage runs in its own tasks."""
+"""Deferred rows: a scan followed by native steps, which a later stage runs inside its own tasks."""
 
 from __future__ import annotations
 
@@ -24,20 +24,20 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.left_parts import LeftPart
     from mrcore.runtime.stages.table_steps import Table
 
-VALUE_BYTES = 8  # assumed of each value, as in LeftPart.raw_bytes
+VALUE_BYTES = 8  # the assumed size of one value, as in ``LeftPart.raw_bytes``
 
 
 class Pipeline(NamedTuple):
-    """See the module.
+    """A scan and its native steps that have not run yet, with size estimates for planning joins.
 
     Attributes:
-        scan: what each task reads and does, without spans.
-        splits: the spans of each task in input files; of column files, each whole file.
-        rows: how many come out; an estimate, unless the pipeline :attr:`is_plain`.
-        raw_bytes: of the values that are read from column files.
-        fraction: an estimate of the share of the input files' rows that conditions and joins keep.
-        origin: the stage whose column files it reads; None: it reads others.
-        table_bytes: of the tables of its joins.
+        scan: the row source of every task, without its spans.
+        splits: the spans of each task for input files, or one whole-file span per column file.
+        rows: the number of output rows; an estimate unless :attr:`is_plain` is true.
+        raw_bytes: the uncompressed size of the values read from column files.
+        fraction: the estimated fraction of the input files' rows that pass the filters and joins.
+        origin: the stage whose column files are read; None if the files come from elsewhere.
+        table_bytes: the total size of the hash tables of its joins.
     """
 
     scan: RowSource
@@ -50,68 +50,73 @@ class Pipeline(NamedTuple):
 
     @property
     def columns(self) -> tuple[Column, ...]:
-        """The columns that come out."""
+        """The pipeline's output columns."""
         return columns_after(self.scan.columns, self.scan.steps)
 
     @property
     def reads_input(self) -> bool:
-        """Whether it reads the job's input."""
+        """Whether the pipeline reads the job's input rather than intermediate files."""
         return not self.reads_columns and not any(span.left for spans in self.splits for span in spans)
 
     @property
     def reads_columns(self) -> bool:
-        """Whether it reads column files."""
+        """Whether the pipeline reads column files."""
         return isinstance(self.scan.form, ColumnFiles)
 
     @property
     def is_plain(self) -> bool:
-        """Whether its rows are in column files as they are."""
+        """Whether the pipeline only reads column files, without any steps."""
         return self.reads_columns and not self.scan.steps
 
     def then(
         self, steps: Sequence[RowStep], tables: Sequence[Table] = (), statistics: TableStatistics | None = None
     ) -> Pipeline:
-        """Returns the pipeline with further steps, whose lookups have these tables by the numbers of their sides.
+        """Returns the pipeline extended by ``steps``, with updated size estimates.
 
         Args:
-            statistics: of the files, if the steps directly follow their scan.
+            tables: the hash tables of the lookups among ``steps``, indexed by their ``side``.
+            statistics: the statistics of the scanned files, if the steps directly follow the scan.
         """
-        scanned = {column.name: column for column in self.scan.columns}  # those that no step has replaced
+        # The scanned columns that no step has overwritten.
+        scanned = {column.name: column for column in self.scan.columns}
 
         def bounds_of(name: str) -> Bounds | None:
             return statistics.bounds(scanned[name]) if statistics is not None and name in scanned else None
 
-        first = len(self.scan.sides)
-        kept = 1.0
+        side_offset = len(self.scan.sides)
+        pass_fraction = 1.0
         all_steps = [*self.scan.steps]
         for step in steps:
             if isinstance(step, Where):
                 guess = selectivity(step.condition)
                 estimate = guess if statistics is None else selectivity(step.condition, bounds_of)
-                kept *= guess**0.5 if estimate == guess else estimate  # a guess must not outweigh known sizes
+                # Dampen a guess without statistics, so that it does not outweigh known sizes.
+                pass_fraction *= guess**0.5 if estimate == guess else estimate
             elif isinstance(step, Select):
                 for name, value in step.columns:
                     if value != Col(name):
                         scanned.pop(name, None)
             elif isinstance(step, Lookup):
-                kept *= 1.0 if step.how in ("left", "anti") else tables[step.side].fraction
-                step = replace(step, side=first + step.side)
+                pass_fraction *= 1.0 if step.how in ("left", "anti") else tables[step.side].fraction
+                step = replace(step, side=side_offset + step.side)
             all_steps.append(step)
         scan = replace(self.scan, steps=tuple(all_steps), sides=(*self.scan.sides, *[table.source for table in tables]))
         table_bytes = self.table_bytes + sum(table.size for table in tables)
-        return self._replace(scan=scan, rows=self.rows * kept, fraction=self.fraction * kept, table_bytes=table_bytes)
+        return self._replace(
+            scan=scan, rows=self.rows * pass_fraction, fraction=self.fraction * pass_fraction, table_bytes=table_bytes
+        )
 
     def sources(self, slots: int) -> list[RowSource]:
-        """Returns what each task reads and does, in the order of the rows. There is at least one task."""
+        """Returns the row source of each task, in row order. There is at least one task."""
         splits = self.splits
-        if self.reads_columns:  # a large table means cache misses, or many partners
+        if self.reads_columns:  # count the join tables as work: a large table means cache misses or many matches
             files = [span for (span,) in splits]
             splits = tuple(equal_splits(files, self.raw_bytes + self.table_bytes, slots, is_native=True))
         return [replace(self.scan, spans=spans) for spans in splits or ((),)]
 
 
 def stored_rows(parts: Sequence[LeftPart], columns: tuple[Column, ...], origin: int | None = None) -> Pipeline:
-    """Returns the pipeline that reads some columns of column files."""
+    """Returns a pipeline that reads the given columns from materialized column files."""
     splits = tuple([(span,) for span in spans_of(parts)])
     rows = sum(part.rows for part in parts)
     raw_bytes = sum(part.raw_bytes for part in parts)

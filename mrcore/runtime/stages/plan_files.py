@@ -1,4 +1,4 @@
-"""Writes the files that the tasks of stages that are not fused read: their plans, and the objects of the program."""
+"""Writes the files that the tasks of non-fused stages read: task plans, and items passed in by the program."""
 
 from __future__ import annotations
 
@@ -24,19 +24,21 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.stages import StageGraph
     from mrcore.runtime.stages.stage_steps import StageSteps
 
-ITEM_TASKS = 16  # most tasks among which the items of a source are divided
+ITEM_TASKS = 16  # the maximum number of tasks for the in-memory items of one source
 
 
 class PlanFiles:
-    """The files of one job. Whatever has to be pickled is written at once, so that it fails before any task runs.
+    """The plan files and item files of one job.
+
+    Everything is pickled in the constructor, so that a pickling error is raised before any task runs.
 
     Attributes:
-        items: by stage and source, what each task reads of the program's objects.
-        item_bytes: by stage, the size of their files.
-        places: where workers find the modules of the user's; None if the job has no object of the user's.
+        items: the segment of the item file that each task reads, by stage and source index.
+        item_bytes: the total size of the item files, by stage.
+        places: the paths from which workers import the user's modules; None if the job has no user objects.
 
     Raises:
-        SerializationError: something cannot be pickled; the error names it.
+        SerializationError: an object cannot be pickled; the error names it.
     """
 
     def __init__(self, steps: StageSteps) -> None:
@@ -46,7 +48,8 @@ class PlanFiles:
         self.places: tuple[bytes, ...] | None = None
         self._pickler: ProgramPickler | None = None
         self._libraries: tuple[Library, ...] = ()
-        # By the digests of plans, because the rounds of a loop have the same. A digest is valid while its plan lives.
+        # Keyed by plan digest, because the iterations of a loop have equal plans. The plan is stored too, since its
+        # digest is valid only while it is alive.
         self._written: dict[bytes, tuple[TaskPlan, Code]] = {}
         self._named: dict[str, Any] = {}  # the classes and functions of __main__ that items use
         for index, stage in enumerate(steps.graph.stages):
@@ -58,6 +61,7 @@ class PlanFiles:
         steps.execution.control.meter.expect(expected_input_bytes(steps.sizing))
 
     def _pickle_user_objects(self) -> None:
+        """Writes the plan files of all stages, and finds the modules and libraries that workers need for them."""
         from mrcore.engine.udf.pickling import ProgramPickler
 
         graph = self._steps.graph
@@ -74,7 +78,7 @@ class PlanFiles:
             self.places = self.code_of(plan).places
 
     def code_of(self, plan: TaskPlan) -> Code:
-        """Returns the file of a plan, which it writes unless an equal plan has one."""
+        """Returns the reference to a plan's file, writing the file unless an equal plan already has one."""
         digest = digest_of([plan])
         if digest not in self._written:
             path = self._steps.fresh_file(f"program-{len(self._written)}")
@@ -89,19 +93,20 @@ class PlanFiles:
         return self._written[digest][1]
 
     def _write_items(self, index: int, number: int, read: Objects) -> None:
+        """Writes the in-memory items of source ``number`` of stage ``index`` to a run file, one partition per task."""
         from mrcore.kernels.shuffle.merge import encode_bytes_record
         from mrcore.storage.intermediate.runfile import RunWriter
 
         items = read.items
         dumps = self._pickler_of(read)
         path = self._steps.fresh_file(f"items-{len(self.items)}")
-        chunk = max(1, -(-len(items) // ITEM_TASKS))
-        starts = range(0, len(items), chunk)
+        items_per_task = max(1, -(-len(items) // ITEM_TASKS))
+        starts = range(0, len(items), items_per_task)
         with RunWriter(path, max(1, len(starts)), kind="values", sync=False, disk=self._steps.execution.disk) as file:
             for partition, start in enumerate(starts):
                 file.begin()
                 records = 0
-                for block in _encoded(items[start : start + chunk], dumps):
+                for block in _encoded(items[start : start + items_per_task], dumps):
                     file.block(encode_bytes_record(b"", block))
                     records += 1
                 file.end(partition, records)
@@ -120,7 +125,7 @@ class PlanFiles:
 
 
 def has_user_objects(graph: StageGraph) -> bool:
-    """Whether tasks get functions of the user's, or elements that may be of the user's classes."""
+    """Whether tasks receive user functions, or elements that may be instances of the user's classes."""
     reads = [source.read for stage in graph.stages for source in stage.sources]
     has_items = any(isinstance(read, Objects) and not read.is_plain_row for read in reads)
     has_cached_objects = any(isinstance(read, Stored) and not read.columns for read in reads)
@@ -128,7 +133,7 @@ def has_user_objects(graph: StageGraph) -> bool:
 
 
 def _encoded(items: tuple[Any, ...], dumps: Callable[[Any], bytes]) -> Iterator[bytes]:
-    """Yields the encoded items, in pieces of about a block. ``dumps`` pickles what has no native encoding."""
+    """Yields the encoded items in chunks of about one block. ``dumps`` pickles values without a native encoding."""
     from mrcore.kernels.python.codec import encode_values
     from mrcore.storage.intermediate.runfile import BLOCK_SIZE
 

@@ -1,25 +1,27 @@
 """Divides the partitions of a shuffle into key ranges, so that the reduce phase has a task for every slot.
 
 Map tasks sample the keys of their sorted runs. The driver chooses splitters from the samples, and each reduce task
-merges one range of one partition. The ranges of a partition, in order, give the same records as the partition, so the
-splitters decide only the balance. A part file is joined from the pieces that its tasks wrote.
+merges one range of one partition. A partition's ranges, in order, contain the same records as the partition, so the
+splitters affect only the load balance. Each part file is then concatenated from the pieces that its tasks wrote.
 
-The number of tasks has to be known before the map tasks run, and follows from the input size. If the shuffled data
-turns out to be small or to have few keys, the last tasks are idle.
+The number of reduce tasks must be fixed before the map tasks run, so it is derived from the input size. If the shuffled
+data turns out to be small or to have few keys, the surplus tasks are idle.
 
-Samples depend on the spills of a map task, so a repeated attempt may report others. A resumable job therefore stores
-the ranges in its work directory, as ``ranges-STAGE``, before a reduce task begins.
+Samples depend on when a map task spills, so a repeated attempt may report different samples. A resumable job therefore
+stores the ranges in its work directory, as ``ranges-STAGE``, before any reduce task starts.
 
-The samples come from the map output, so this also works behind Python functions and earlier stages. A partition keeps
-one task:
+Because the samples come from the map output, this also works after Python functions and earlier stages. A partition is
+not divided:
 
-- if its pieces could not be joined: in Parquet and Arrow parts, with ``partition_by``, and under ``--tmp-limit``;
-- if a result could show the tasks (:mod:`mrcore.stages.operators.task_bounds`);
-- before a limit behind a Python shuffle, where every range would compute the whole limit.
+- if its pieces could not be concatenated: for Parquet and Arrow parts, with ``partition_by``, and under
+  ``--tmp-limit``;
+- if the task boundaries could affect a result (:mod:`mrcore.stages.operators.task_bounds`);
+- if a limit follows a Python shuffle, because every range would compute the whole limit.
 
 On a cluster, a task fetches only its range. With result verification it fetches its whole partition, because only
-partitions have digests. The driver joins the pieces of plain part files as it fetches them. Tasks join them for
-compressed output, stores, datasets and very large inputs, which sends the output over the network once more.
+partitions have digests. The driver concatenates the pieces of plain part files as it fetches them. For compressed
+output, object stores, datasets and very large inputs, tasks concatenate them, which sends the output over the network
+once more.
 """
 
 from __future__ import annotations
@@ -51,13 +53,13 @@ if TYPE_CHECKING:
 
     Take = Callable[[TaskResult], None]
 
-INPUT_BYTES_MIN = 4 * config.MIB  # of a stage's input, for each reduce task
-RANGE_BYTES_MIN = 512 * config.KIB  # of records in a range: a task also has to open every run file
-SHUFFLE_BYTES_MIN = 4 * config.MIB  # of all records: with fewer, joining pieces costs more than dividing saves
-SAMPLES_MIN = 32  # the fewest keys that are sampled from a run file, unless there are thousands of files
-RANGE_SAMPLES = 128  # for each range, of all run files together
-ALL_SAMPLES_MIN = 1 << 16  # of all run files together: a number that is never too large
-SAMPLES_MAX = 1024  # the most keys that are sampled from a run file
+INPUT_BYTES_MIN = 4 * config.MIB  # the minimum stage input per reduce task
+RANGE_BYTES_MIN = 512 * config.KIB  # the minimum size of a range, since every task has to open every run file
+SHUFFLE_BYTES_MIN = 4 * config.MIB  # in a smaller shuffle, concatenating pieces costs more than dividing saves
+SAMPLES_MIN = 32  # the minimum samples per run file, unless there are thousands of files
+RANGE_SAMPLES = 128  # the driver's sample budget per range, across all run files
+ALL_SAMPLES_MIN = 1 << 16  # the lower bound of the total sample budget: always affordable
+SAMPLES_MAX = 1024  # the maximum samples per run file
 ALL_COLUMNS = -1
 
 
@@ -65,9 +67,10 @@ class Reduced(NamedTuple):
     """The results of a step with reduce tasks.
 
     Attributes:
-        maps: of its map tasks, if it has any.
-        tasks: of the reduce tasks that were not idle, for the counters.
-        parts: the stage's output, in order: one for each partition, or the pieces if nobody can tell the difference.
+        maps: the results of its map tasks, if any.
+        tasks: the results of the reduce tasks that were not idle, for the counters.
+        parts: the stage's output in order: one part per partition, or the separate pieces if no result depends on the
+            part boundaries.
     """
 
     maps: list[TaskResult]
@@ -76,11 +79,12 @@ class Reduced(NamedTuple):
 
 
 class KeyGroups(NamedTuple):
-    """Which different keys must not be divided among tasks.
+    """Specifies which distinct keys must go to the same reduce task.
 
     Attributes:
-        columns: keys of rows that agree in so many leading columns; ``ALL_COLUMNS``: only equal keys stay together.
-        order: of a secondary sort, whose groups stay together.
+        columns: keys that are equal in this many leading columns stay together. With ``ALL_COLUMNS``, only equal keys
+            do.
+        order: the key order of a secondary sort, whose groups stay together.
     """
 
     columns: int = ALL_COLUMNS
@@ -96,11 +100,11 @@ def run_reduce_step(
     runs: Sequence[LeftPart] = (),
     may_guess: bool = False,
 ) -> Reduced:
-    """Runs a step whose last half has a reduce task for each partition, with more tasks if there are more slots.
+    """Runs a step that ends with one reduce task per partition, dividing the partitions if slots are spare.
 
     Args:
-        target: of the reduce tasks.
-        take: gets each of the parts, in order.
+        target: the target of the reduce tasks.
+        take: called with each output part, in order.
         runs: the run files of earlier stages that the reduce tasks read.
         may_guess: see :meth:`mrcore.runtime.stages.stage_steps.StageSteps.run`.
 
@@ -110,6 +114,7 @@ def run_reduce_step(
     steps = stage_tasks.steps
     index = stage_tasks.index
     partitions = len(step.tasks) if step.merge is None else step.merge.tasks
+    # Round the desired task count up to a multiple of the partition count.
     tasks = partitions * -(-_tasks_wanted(steps, _input_bytes(steps, index)) // partitions)
     if tasks > partitions and all(run.samples is not None for run in runs):
         is_joined = isinstance(target, PartWrite) and (target.is_result or has_visible_parts(steps.graph, index))
@@ -117,26 +122,27 @@ def run_reduce_step(
         if groups is not None and _can_divide(steps, target, is_joined=is_joined):
             ranges = _Ranges(steps, index, partitions, tasks, runs, target, groups, is_joined=is_joined)
             return ranges.run(step, take, may_guess=may_guess)
-    first, second = steps.run(index, step, take, may_guess=may_guess)
-    return Reduced([], first, first) if step.merge is None else Reduced(first, second, second)
+    first_half, second_half = steps.run(index, step, take, may_guess=may_guess)
+    return Reduced([], first_half, first_half) if step.merge is None else Reduced(first_half, second_half, second_half)
 
 
 def with_samples(steps: StageSteps, specs: Sequence[TaskSpec]) -> list[TaskSpec]:
-    """Returns the specs, which sample the keys of their run files if a later stage may divide the partitions."""
+    """Returns the map specs, with key sampling enabled if a later stage may divide the partitions into ranges."""
     tasks = _tasks_wanted(steps, _job_bytes(steps))
     return _sampled(specs, tasks) if tasks > 1 else list(specs)
 
 
 def samples_for(ranges: int, files: int) -> int:
-    """Returns how many keys to sample in each of some run files that may be divided into ranges."""
+    """Returns the number of keys to sample in each of ``files`` run files, to choose ``ranges`` key ranges."""
     # The error of a splitter grows with the square root of the number of files. This keeps it near 4 % of a range.
-    wanted = min(SAMPLES_MAX, max(SAMPLES_MIN, 8 * ranges // math.isqrt(files or 1)))
+    ideal_count = min(SAMPLES_MAX, max(SAMPLES_MIN, 8 * ranges // math.isqrt(files or 1)))
     # The driver holds all samples. With thousands of files, it accepts an error of 7 % to hold fewer.
-    affordable = max(ALL_SAMPLES_MIN, RANGE_SAMPLES * ranges) // (files or 1)
-    return min(wanted, max(2, affordable))
+    max_count = max(ALL_SAMPLES_MIN, RANGE_SAMPLES * ranges) // (files or 1)
+    return min(ideal_count, max(2, max_count))
 
 
 def _sampled(specs: Sequence[TaskSpec], tasks: int) -> list[TaskSpec]:
+    """Returns the specs with enough key sampling on their shuffle outputs to choose ranges for ``tasks`` tasks."""
     samples = samples_for(tasks, len(specs))
     return [
         replace(spec, target=replace(spec.target, samples=samples)) if isinstance(spec.target, ShuffleWrite) else spec
@@ -145,19 +151,21 @@ def _sampled(specs: Sequence[TaskSpec], tasks: int) -> list[TaskSpec]:
 
 
 def _can_divide(steps: StageSteps, target: Target, *, is_joined: bool) -> bool:
+    """Whether several tasks may share the work of a partition that is written to ``target``."""
     if not isinstance(target, PartWrite):
         return True
     return steps.can_join(target) if is_joined else target.limit is None
 
 
 def _tasks_wanted(steps: StageSteps, input_bytes: int | None) -> int:
-    """Returns how many reduce tasks an input of this size justifies; None is the size of a stream."""
-    if input_bytes is None:  # such a job is never resumed, so it may depend on the workers
+    """Returns the number of reduce tasks that an input of this size justifies. The size of a pipe is None."""
+    if input_bytes is None:  # a job on a pipe is never resumed, so its task count may depend on the workers
         return steps.sizing.slots if steps.executor.workers else 1
     return max(1, min(steps.sizing.slots, input_bytes // INPUT_BYTES_MIN))
 
 
 def _job_bytes(steps: StageSteps) -> int | None:
+    """Returns the total size of the job's input files and cached datasets, or None if it reads a pipe."""
     if steps.sizing.has_streams:
         return None
     reads = [source.read for stage in steps.graph.stages for source in stage.sources]
@@ -188,13 +196,16 @@ def _input_bytes(steps: StageSteps, index: int) -> int | None:
 class _StoredRanges(msgspec.Struct, frozen=True, omit_defaults=True):
     """The content of ``ranges-STAGE``. A stage with other code can use the ranges if ``scheme`` is the same."""
 
-    scheme: tuple[int, int, int]  # partitions, most tasks, columns of a group's key
+    scheme: tuple[int, int, int]  # (partitions, maximum tasks, key columns that define a group)
     ranges: tuple[KeyRange, ...]
-    code: str = ""  # of a secondary sort, the stage's digest: the splitters of other keys might cut its groups
+    code: str = ""  # the stage digest of a secondary sort: splitters chosen for other code might cut its groups
 
 
 class _Ranges:
-    """One step whose partitions may be divided among at most ``tasks`` tasks."""
+    """Runs one reduce step with its partitions divided into key ranges, for at most ``tasks`` tasks.
+
+    With ``is_joined``, the pieces of each partition are concatenated into one part afterwards.
+    """
 
     def __init__(
         self,
@@ -226,6 +237,7 @@ class _Ranges:
         self._chosen = self._stored() if steps.execution.is_resumed else None
 
     def run(self, step: Step, take: Take | None, *, may_guess: bool) -> Reduced:
+        """Runs the step with one reduce task per key range, then concatenates each partition's pieces if required."""
         steps = self._steps
         merge = step.merge
         target = self._target
@@ -240,8 +252,8 @@ class _Ranges:
 
         steps.executor.grow(min(steps.sizing.workers, self._tasks))
         step = step._replace(is_interim=self._is_joined)
-        first, second = steps.run(self._index, step, take_piece, may_guess=may_guess, pieces_of=target)
-        maps, pieces = ([], first) if merge is None else (first, second)
+        first_half, second_half = steps.run(self._index, step, take_piece, may_guess=may_guess, pieces_of=target)
+        maps, pieces = ([], first_half) if merge is None else (first_half, second_half)
         pieces = [piece for piece in pieces if piece.keys != NO_KEYS]
         parts = self._by_partition(pieces)
         if not self._is_joined or pieces[0].doubt:
@@ -249,6 +261,7 @@ class _Ranges:
         if self._writes_pieces(len(pieces)):
             assert isinstance(target, PartWrite)
             return Reduced(maps, pieces, steps.join(self._index, parts, target, take))
+        # No partition was divided, so the pieces are already whole parts.
         steps.keep_interim()
         if take is not None:
             for part in pieces:
@@ -256,13 +269,16 @@ class _Ranges:
         return Reduced(maps, pieces, pieces)
 
     def _divided(self, merge: Merge) -> Merge:
-        whole = tuple(map(KeyRange, range(self._partitions)))
+        """Returns a reduce half with one task per key range, padded with idle tasks to the fixed task count."""
+        whole_partitions = tuple(map(KeyRange, range(self._partitions)))
         idle = (NO_KEYS,) * self._tasks
 
         def specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:
             undivided = merge.specs(maps)
             is_void = undivided[0].target != self._target  # the map tasks have to run again
-            return self._specs(undivided, (*(whole if is_void else self._choose(maps)), *idle)[: self._tasks])
+            return self._specs(
+                undivided, (*(whole_partitions if is_void else self._choose(maps)), *idle)[: self._tasks]
+            )
 
         def guess(maps: Sequence[TaskResult]) -> list[TaskSpec] | None:
             undivided = merge.guess(maps)
@@ -271,11 +287,11 @@ class _Ranges:
         cluster = self._steps.options.cluster
         if self._chosen is None and not getattr(cluster, "detaches", False):
             return Merge(merge.name, self._tasks, specs)
-        self._choose(())  # a driver that detaches submits the reduce tasks before there are samples: it divides nothing
+        self._choose(())  # a detaching driver submits the reduce tasks before any samples exist, so it divides nothing
         return Merge(merge.name, self._tasks, specs, merge.is_known, guess)
 
     def _specs(self, specs: Sequence[TaskSpec], ranges: Sequence[KeyRange]) -> list[TaskSpec]:
-        """Returns a spec for each range, from those of the partitions."""
+        """Returns a spec for each key range, derived from the spec of the range's partition."""
         are_pieces = self._writes_pieces(sum(keys != NO_KEYS for keys in ranges))
         divided = []
         for task, keys in enumerate(ranges):
@@ -288,14 +304,17 @@ class _Ranges:
         return divided
 
     def _writes_pieces(self, ranges: int) -> bool:
-        """Whether a join follows. On a cluster it always does, because the step's outputs stay with the workers."""
+        """Whether tasks write pieces that a later step concatenates.
+
+        On a cluster that step is needed even for undivided partitions, because the outputs stay on the workers.
+        """
         return self._is_joined and (ranges > self._partitions or self._steps.options.cluster is not None)
 
     def _choose(self, maps: Sequence[TaskResult]) -> tuple[KeyRange, ...]:
-        """Returns the ranges, which are the same whenever the step is repeated or resumed."""
+        """Chooses the key ranges on the first call, and returns the same ranges if the step is rerun or resumed."""
         if self._chosen is None:
-            files = [run.samples for run in self._runs] + [result.samples for result in maps]
-            samples = [sample for some in files for sample in some or ()]
+            samples_by_file = [run.samples for run in self._runs] + [result.samples for result in maps]
+            samples = [sample for file_samples in samples_by_file for sample in file_samples or ()]
             if self._order.grouping_fields:
                 from mrcore.engine.python.secondary_sort import group_samples
                 from mrcore.runtime.stages.key_types import key_type_of
@@ -309,7 +328,7 @@ class _Ranges:
         return self._chosen
 
     def _stored(self) -> tuple[KeyRange, ...] | None:
-        """Returns the ranges that the interrupted run has chosen, if it has."""
+        """Returns the ranges stored by the interrupted run, or None if there are none that fit this step."""
         from mrcore.storage.filesystem.sealed import read_sealed
 
         data = read_sealed(self._path)
@@ -339,48 +358,57 @@ def choose_ranges(samples: Sequence[KeySample], partitions: int, tasks: int, col
     """Returns at most ``tasks`` ranges of similar size that cover all partitions, in order.
 
     Args:
-        columns: keys that share so many leading columns stay in one range; ``ALL_COLUMNS``: equal keys do.
+        columns: keys that are equal in this many leading columns stay in one range. With ``ALL_COLUMNS``, only equal
+            keys do.
     """
     import heapq
 
     from mrcore.kernels.shuffle.merge import first_columns
 
+    # Sum the sampled bytes by partition and key group.
     weights: list[dict[bytes, int]] = [{} for _ in range(partitions)]
     for partition, key, weight in samples:
         group = key if columns == ALL_COLUMNS else first_columns(key, columns)
         key_weights = weights[partition if partitions > 1 else 0]  # a single task may merge all partitions of the files
         key_weights[group] = key_weights.get(group, 0) + weight
     sizes = [sum(key_weights.values()) for key_weights in weights]
-    counts = [1] * partitions
-    # Each further task goes to the partition whose ranges are the largest.
-    largest = sorted([(-size, at) for at, size in enumerate(sizes)]) if sum(sizes) >= SHUFFLE_BYTES_MIN else []
-    spare = tasks - partitions
-    while spare and largest:
-        _, at = heapq.heappop(largest)
-        if counts[at] < min(len(weights[at]), sizes[at] // RANGE_BYTES_MIN):
-            counts[at] = counts[at] + 1
-            spare = spare - 1
-            heapq.heappush(largest, (-sizes[at] // counts[at], at))
+    range_counts = [1] * partitions
+    # Give each spare task to the partition with the largest ranges, using a heap of negated range sizes. A partition
+    # leaves the heap when it has too few sampled keys or bytes for another range.
+    heap = sorted([(-size, index) for index, size in enumerate(sizes)]) if sum(sizes) >= SHUFFLE_BYTES_MIN else []
+    spare_tasks = tasks - partitions
+    while spare_tasks and heap:
+        _, index = heapq.heappop(heap)
+        if range_counts[index] < min(len(weights[index]), sizes[index] // RANGE_BYTES_MIN):
+            range_counts[index] = range_counts[index] + 1
+            spare_tasks = spare_tasks - 1
+            heapq.heappush(heap, (-sizes[index] // range_counts[index], index))
     return tuple(
         [
-            KeyRange(at, start or b"", stop)
-            for at in range(partitions)
-            for start, stop in itertools.pairwise([None, *_splitters(weights[at], counts[at]), None])
+            KeyRange(index, start or b"", stop)
+            for index in range(partitions)
+            for start, stop in itertools.pairwise([None, *_splitters(weights[index], range_counts[index]), None])
         ]
     )
 
 
 def _splitters(weights: dict[bytes, int], ranges: int) -> list[bytes]:
-    """Returns the first key of each range but the first. A heavy key gets a range, and the others share the rest."""
+    """Returns the keys that divide weighted samples into at most ``ranges`` ranges of similar weight.
+
+    Keys are added to the current range in order. A new range starts when the next key would move the range's weight
+    further from the mean of the remaining ranges, or when each remaining range needs one of the remaining keys. So a
+    heavy key gets its own range, and the other ranges share the rest evenly.
+    """
     splitters: list[bytes] = []
-    left = sum(weights.values())  # the weight of this range and the later ones
-    size = 0  # the weight of this range so far
-    for number, (key, weight) in enumerate(sorted(weights.items())):
-        later = ranges - 1 - len(splitters)
-        is_full = (2 * size + weight) * (later + 1) > 2 * left  # this key would take it further from the mean
-        if size and later and (is_full or len(weights) - number <= later):
+    remaining_weight = sum(weights.values())  # the weight of this range and the later ones
+    range_weight = 0  # the weight of this range so far
+    for key_index, (key, weight) in enumerate(sorted(weights.items())):
+        later_ranges = ranges - 1 - len(splitters)
+        # The key's midpoint lies past the mean weight of the remaining ranges.
+        is_full = (2 * range_weight + weight) * (later_ranges + 1) > 2 * remaining_weight
+        if range_weight and later_ranges and (is_full or len(weights) - key_index <= later_ranges):
             splitters.append(key)
-            left = left - size
-            size = 0
-        size += weight
+            remaining_weight = remaining_weight - range_weight
+            range_weight = 0
+        range_weight += weight
     return splitters

@@ -1,7 +1,7 @@
-"""The stage runner. It runs every stage in the same way: map tasks, then reduce tasks, then the parts go on.
+"""Runs every stage in the same way: map tasks, then reduce tasks, then the assembly of the output.
 
-What the tasks of a stage are depends on its kind, whose ``driver.py`` has a subclass of :class:`StageTasks` (see
-:mod:`mrcore.stages`). That class may also know a faster way than the planned one, such as a broadcast join.
+The tasks depend on the stage's kind, whose ``driver.py`` has a subclass of :class:`StageTasks` (see
+:mod:`mrcore.stages`). That subclass may also replace the planned execution with a faster one, such as a broadcast join.
 """
 
 from __future__ import annotations
@@ -26,18 +26,18 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.reduce_ranges import Reduced
     from mrcore.runtime.stages.stage_steps import StageSteps
 
-QUIET_PYTHON_ROWS_MAX = 1_000_000  # that may fall back to Python in a stage without a note; they take some seconds
+QUIET_PYTHON_ROWS_MAX = 1_000_000  # if more rows of a stage fall back to Python, which takes seconds, a note is shown
 
 
 class StageRunner:
     """Runs the stages of one job.
 
     Attributes:
-        plan_files: what the tasks read that run operators or functions of the user's; None if the job has none.
-        deferred_steps: by stage, the last step of the window before it, whose work its own tasks have to do.
+        plan_files: the files for tasks that run operators or user functions; None if the job has no such tasks.
+        deferred_steps: maps a stage to the last step of the preceding window stage, whose work its own tasks must do.
 
     Raises:
-        SerializationError: something of the user's cannot be pickled; the error names it.
+        SerializationError: a user object cannot be pickled; the error names it.
     """
 
     def __init__(self, steps: StageSteps) -> None:
@@ -51,7 +51,7 @@ class StageRunner:
             self.plan_files = plan_files.PlanFiles(steps)
 
     def close(self) -> None:
-        """Breaks the cycle with its tasks, which would keep the plan and its cached files until the next collection."""
+        """Breaks a reference cycle that would keep the plan and its cached files alive until garbage collection."""
         self._tasks.clear()
 
     def tasks(self, index: int) -> StageTasks:
@@ -83,6 +83,7 @@ class StageRunner:
         return parts
 
     def _note_fallback(self, index: int, python_rows: int) -> None:
+        """Shows a note with the cause and the remedy if many rows of a stage fell back to Python."""
         if python_rows <= QUIET_PYTHON_ROWS_MAX:
             return
         from mrcore.plan.physical.python_causes import fallback_cause
@@ -95,7 +96,7 @@ class StageRunner:
         tasks = self.tasks(index)
         if tasks.stage.exchange is None:
             parts = tasks.run_without_shuffle()
-        elif isinstance(tasks.stage.emit, Runs):  # the reduce tasks of later stages read them
+        elif isinstance(tasks.stage.emit, Runs):  # the reduce tasks of later stages read the run files
             parts = tasks.run_maps_alone()
             tasks.count_maps(parts)
         else:
@@ -107,11 +108,11 @@ class StageRunner:
 
 
 class StageTasks:
-    """Makes the specs of one stage's tasks. The methods that run steps have defaults for an ordinary shuffle.
+    """Builds the task specs of one stage. The methods that run steps default to an ordinary shuffle.
 
     Attributes:
-        last_phase: the name under which the time behind its last map task is reported.
-        is_native: its tasks have the counters of the kernels, and a part is final as soon as its task is done.
+        last_phase: the phase name under which the time after the last map task is reported.
+        is_native: the tasks report kernel counters, and a part is final as soon as its task finishes.
     """
 
     last_phase = "reduce"
@@ -124,18 +125,18 @@ class StageTasks:
         self.index = index
         self.stage = self.graph.stages[index]
         self.sources = list(self.stage.sources)
-        self.delivery = runner.steps.deliveries.get(index)  # None unless the stage makes a result
+        self.delivery = runner.steps.deliveries.get(index)  # None unless this is a final stage
 
-    # ---- what the tasks are
+    # ---- task specs
 
     @property
     def reads_input(self) -> bool:
-        """Whether map tasks read the job's input, so that their bytes are its progress."""
+        """Whether the map tasks read the job's input, so that their bytes count towards its progress."""
         return any(not isinstance(source.read, Earlier) and source.files_of is None for source in self.sources)
 
     @property
     def counts_input(self) -> bool:
-        """Whether ``records_in`` and ``bytes_in`` count what map tasks read: input, or intermediate files."""
+        """Whether the map tasks scan input or intermediate files, which ``records_in`` and ``bytes_in`` count."""
         return not all(isinstance(source.read, Earlier) for source in self.sources)
 
     @property
@@ -145,7 +146,7 @@ class StageTasks:
 
     @property
     def earlier_runs(self) -> Sequence[LeftPart]:
-        """The run files that an earlier stage has made of one of the sources."""
+        """The run files of a source that an earlier stage has already shuffled; empty if there is none."""
         for source in self.stage.sources:
             if isinstance(source.read, Shuffled):
                 return self.steps.left.read_by(self.index, source.read.stage)
@@ -153,21 +154,21 @@ class StageTasks:
 
     @property
     def writes_files(self) -> bool:
-        """Whether tasks write the part files of a result, which nothing has to join or copy."""
+        """Whether tasks write the final part files directly, with no later concatenation or copy."""
         return self.delivery is not None and isinstance(self.stage.emit, Lines) and not self.stage.ordered
 
     @property
     def target(self) -> Target:
-        """What the last tasks of the stage write."""
+        """The output target of the stage's last tasks."""
         raise NotImplementedError
 
     @functools.cached_property
     def joiner(self) -> PartJoiner:
-        """Makes the stage's output of its parts."""
+        """The joiner that builds the stage's output from its parts."""
         return PartJoiner(self.steps, self.index, self.target)
 
     def tasks_most(self) -> int:
-        """Returns how many tasks of a job's only stage can run at a time."""
+        """Returns the maximum number of tasks that can run concurrently, if this is the job's only stage."""
         sizing = self.steps.sizing
         return max([1, *[len(splits.tasks) for splits in sizing.splits.values()], *sizing.partitions.values()])
 
@@ -176,7 +177,7 @@ class StageTasks:
         raise NotImplementedError
 
     def reduce_specs(self, runs: Sequence[LeftPart]) -> list[TaskSpec]:
-        """Returns a spec for each partition. The tasks read ``runs``, and what the map tasks of their step write."""
+        """Returns a reduce spec for each partition. The tasks read ``runs`` and the map outputs of their step."""
         raise NotImplementedError
 
     def reduce_half(self, specs: list[TaskSpec]) -> Merge:
@@ -184,21 +185,21 @@ class StageTasks:
         return Merge("reduce", len(specs), lambda maps: specs, is_known=True)
 
     def key_groups(self) -> KeyGroups | None:
-        """Returns which keys one reduce task must get together; None: a task must get its whole partition."""
+        """Returns which keys must go to the same reduce task, or None if partitions must not be divided."""
         return KeyGroups()
 
     def count_maps(self, maps: Sequence[TaskResult]) -> None:
         """Adds the results of map tasks to the job's counters."""
         self.steps.counters.add_maps(maps, native=self.is_native, reads_input=self.counts_input)
 
-    # ---- how they run
+    # ---- execution
 
     def run_instead(self) -> int | None:
-        """Does the whole work of the stage in another way, if there is one; returns its number of parts, else None."""
+        """Runs the whole stage with an alternative strategy and returns its part count; None if none applies."""
         return None
 
     def run_without_shuffle(self) -> list[TaskResult]:
-        """Runs and counts map tasks that write the output; returns the parts in the order of what the tasks read."""
+        """Runs map tasks that write the output directly, adds their counters, and returns the parts in input order."""
         raise NotImplementedError
 
     def run_special_shuffle(self) -> Reduced | None:
@@ -212,7 +213,7 @@ class StageTasks:
         return maps
 
     def run_shuffle(self) -> Reduced:
-        """Runs the reduce tasks, behind the map tasks if the stage has any."""
+        """Runs the stage's map tasks, if it has any, and then its reduce tasks."""
         runs = self.earlier_runs
         specs = self.reduce_specs(runs)
         step = Step("reduce", specs)

@@ -1,4 +1,4 @@
-"""Turns the scan of a stage's source into what each of its map tasks reads."""
+"""Converts the scan of a stage's source into the input of each map task."""
 
 from __future__ import annotations
 
@@ -25,11 +25,11 @@ if TYPE_CHECKING:
 def task_sources(
     steps: StageSteps, index: int, number: int
 ) -> Sequence[TextSource] | Sequence[RowSource] | Sequence[ElementSource]:
-    """Returns what each map task of a source reads, in order; nothing for objects of the program or for run files.
+    """Returns the input of each map task of a source, in order; empty for in-memory items and shuffled runs.
 
     Args:
-        index: of the stage.
-        number: of the source in it.
+        index: the index of the stage.
+        number: the index of the source within the stage.
     """
     source = steps.graph.stages[index].sources[number]
     read = source.read
@@ -47,7 +47,7 @@ def task_sources(
 
 
 def text_sources(splits: Sequence[tuple[Span, ...]], read: Text, skips: int) -> list[TextSource]:
-    """Returns the text of each split: of files, or of a column in their rows."""
+    """Returns a text source for each split, which reads either the files' text or one column of their rows."""
     if read.column is None:
         return [TextSource(spans, read.keys) for spans in splits]
     assert read.form is not None
@@ -56,12 +56,13 @@ def text_sources(splits: Sequence[tuple[Span, ...]], read: Text, skips: int) -> 
 
 
 def row_sources(steps: StageSteps, index: int, number: int) -> list[RowSource]:
-    """Does what :func:`task_sources` does, for a source of rows."""
+    """Returns the row source of each map task for source ``number`` of stage ``index``, in order."""
     stage = steps.graph.stages[index]
     source = stage.sources[number]
     read = source.read
     assert isinstance(read, Rows | MaterializedRows)
-    # The reader runs the steps of an aggregation, and those before a function of batches. A plan has all others.
+    # The reader runs the steps of an aggregation, and the steps before a batch function. All other steps are in the
+    # task plan.
     has_plan = not stage.kind.steps_run_in_scan
     has_steps = not has_plan or source.row_batches is not None
     rows = RowSource((), read.form, read.columns, steps=source.leading_steps if has_steps else ())
@@ -88,7 +89,7 @@ def row_sources(steps: StageSteps, index: int, number: int) -> list[RowSource]:
 
 
 def _writes_no_rows(steps: StageSteps, index: int) -> bool:
-    """Whether a stage writes the rows of earlier stages without a shuffle, and these have left none."""
+    """Whether a stage writes the rows of earlier stages without a shuffle, and those stages produced no rows."""
     stage = steps.graph.stages[index]
     if stage.exchange is not None or stage.lines is None:
         return False
@@ -99,21 +100,21 @@ def _writes_no_rows(steps: StageSteps, index: int) -> bool:
 
 
 def _with_scanned_columns(rows: RowSource, steps: StageSteps, index: int, source: Source) -> RowSource:
-    """Returns a reader that gives only what the operators of a source need."""
+    """Returns the row source restricted to the columns that the source's operators need."""
     from mrcore.plan.physical.fusion import feeding, native_map, scanned
 
     columns, is_whole = scanned(source)
     if not isinstance(source.read, Rows):
         return replace(rows, columns=columns)
     is_native = native_map(steps.graph.stages[index], source) is not None
-    first = None if is_native else feeding(source)
+    row_feeding = None if is_native else feeding(source)
     as_batches = source.row_batches is not None
     if isinstance(rows.form, Columnar) and not as_batches:
-        is_whole = not is_native and first is None  # so that Python gets the values with their own types
+        is_whole = not is_native and row_feeding is None  # so that Python gets the values with their own types
     elif isinstance(rows.form, JsonLines) and rows.form.is_closed:
         is_whole = False
-    if first is not None:
-        columns = (*columns, *first.hidden)
+    if row_feeding is not None:
+        columns = (*columns, *row_feeding.hidden)
     return replace(rows, columns=columns, whole=is_whole, as_batches=as_batches)
 
 
@@ -125,7 +126,7 @@ def _element_sources(
     *,
     is_text: bool,
 ) -> list[TextSource] | list[ElementSource]:
-    """Returns what each task reads of the named files of a stage: lines, or a partition of a run file."""
+    """Returns each task's input from materialized files: a span of lines, or one partition of a run file."""
     if not is_text:
         return [
             ElementSource((Elements(name, partition),)) for name, part in parts for partition in range(part.partitions)

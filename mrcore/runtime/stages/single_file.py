@@ -1,18 +1,18 @@
-"""Makes one file of the ordered parts of a result, where the driver does not simply append them.
+"""Assembles a result's ordered parts into a single file, when the driver does not simply append them.
 
-Where one part ends and the next begins depends on workers and splits. The bytes of the file must not, so text is
-compressed in blocks at fixed offsets of the whole, and rows of Parquet and Arrow are put into batches anew.
+Part boundaries depend on the workers and the splits, but the bytes of the file must not. Text is therefore compressed
+in blocks at fixed offsets of the whole output, and Parquet and Arrow rows are regrouped into new batches.
 
-There is a class for each encoding. Each passes its bytes on to the next, and the last one gives them to the sink::
+Each encoding has a class that passes its bytes to the next class, and the last writes to the sink::
 
     parts ─▶ _EscapedFile ─▶ _CompressedFile ─▶ PlainFile ─▶ sink          the first two only if they are wanted
     parts ─▶ _TableFile ──────────────────────▶ PlainFile ─▶ sink
 
-Tasks write their ranges of a plain file themselves (:mod:`mrcore.engine.parts.range_writer`). That includes standard
-output if it is at the end of a regular file, and neither in append mode nor shared with standard error. A failed job
-truncates the unfinished ranges; ``kill -9`` may leave them filled with zeros. The driver appends the parts for a pipe,
-a cluster, ``--tmp-limit`` or a small result. It also appends the oldest ones when those that wait exceed the memory
-budget or half of the free disk space.
+Tasks copy ranges of a plain file into place in parallel (:mod:`mrcore.engine.parts.range_writer`). This includes
+standard output if it is at the end of a regular file, and neither in append mode nor shared with standard error. A
+failed job truncates the unfinished ranges; ``kill -9`` may leave them filled with zeros. The driver appends the parts
+itself for a pipe, a cluster, ``--tmp-limit`` or a small result. It also appends the oldest pending parts when they
+exceed the memory budget or half of the free disk space.
 """
 
 from __future__ import annotations
@@ -44,18 +44,18 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.single import DescriptorSink, FileSink
     from mrcore.runtime.stages.stage_steps import StageSteps
 
-COPIED_BYTES = 16 << 20  # the least that a task copies: a step takes about as long
+COPIED_BYTES = 16 << 20  # the minimum per copy task: copying this much takes about as long as a step's overhead
 
 
 class SingleFile(Protocol):
-    """Takes the pieces of a result in their order, and gives the bytes of one file to a sink."""
+    """Receives the pieces of a result in order, and writes them to a sink as one file."""
 
     def take(self, part: TaskResult) -> None:
-        """Takes the part that a task wrote, and removes its file when it is not needed any more."""
+        """Appends a task's part, and removes its file once it is no longer needed."""
         ...
 
     def write(self, blocks: Iterable[bytes]) -> None:
-        """Takes whole lines that are in no file."""
+        """Appends whole lines from memory."""
         ...
 
     def finish(self) -> int:
@@ -64,7 +64,7 @@ class SingleFile(Protocol):
 
 
 def single_file(steps: StageSteps, stage: int, sink: FileSink | DescriptorSink) -> SingleFile:
-    """Returns what makes the file of an end."""
+    """Returns the chain of writers that assembles a final stage's output into one file."""
     lines = steps.graph.stages[stage].lines
     file: SingleFile = PlainFile(steps, stage, sink)
     if lines is not None and lines.table is not None:
@@ -76,10 +76,10 @@ def single_file(steps: StageSteps, stage: int, sink: FileSink | DescriptorSink) 
 
 
 class PlainFile:
-    """Keeps the pieces until all offsets are known, and then has tasks copy them into the file in parallel.
+    """Queues the pieces until all offsets are known, and then has tasks copy them into the file in parallel.
 
-    This process appends the pieces instead if they are small, if tasks cannot write the file, or if keeping more of
-    them would fill the disk or push them out of the page cache. Without ``holds``, it always does.
+    The driver appends the pieces itself if they are small, if tasks cannot write to the file, or if queuing more would
+    fill the disk or evict them from the page cache. If ``holds`` is false, it always does.
     """
 
     def __init__(self, steps: StageSteps, stage: int, sink: FileSink | DescriptorSink, *, holds: bool = True) -> None:
@@ -92,44 +92,44 @@ class PlainFile:
         self._can_hold = holds and steps.can_copy_into(sink)
 
     def take(self, part: TaskResult) -> None:
-        """See :meth:`SingleFile.take`."""
+        """Queues a part, and appends the oldest parts if the queue exceeds the memory budget or half the free disk."""
         self._held.append(part)
         self._held_bytes += part.bytes_out
         self._size += part.bytes_out
-        most = 0
+        max_bytes = 0
         if self._can_hold:
             with reading(part.output):
                 disk = os.statvfs(part.output)
-            most = min(self._steps.sizing.memory, disk.f_bavail * disk.f_frsize // 2)
-        self._append_beyond(most)
+            max_bytes = min(self._steps.sizing.memory, disk.f_bavail * disk.f_frsize // 2)
+        self._append_beyond(max_bytes)
 
     def write(self, blocks: Iterable[bytes]) -> None:
-        """See :meth:`SingleFile.write`."""
+        """Appends all queued parts, and then the given lines."""
         self._append_beyond(0)
         self._size += self._sink.write(blocks, 0)
 
     def finish(self) -> int:
-        """See :meth:`SingleFile.finish`."""
+        """Copies the queued parts into the file, in parallel if possible, and returns the size of the file."""
         steps = self._steps
-        size = max(COPIED_BYTES, -(-self._held_bytes // steps.sizing.slots))
-        ranges = list(ranges_of(spans_of_pieces(self._held), size))
+        task_bytes = max(COPIED_BYTES, -(-self._held_bytes // steps.sizing.slots))
+        ranges = list(ranges_of(spans_of_pieces(self._held), task_bytes))
         sizes = [sum(span.stop - span.start for span in spans) for spans in ranges]
-        places = self._sink.reserve(sizes) if len(ranges) > 1 and steps.executor.workers else None
-        if places is None:
+        file_ranges = self._sink.reserve(sizes) if len(ranges) > 1 and steps.executor.workers else None
+        if file_ranges is None:
             self._append_beyond(0)
             return self._size
         specs = [
             TaskSpec(task, TextSource(spans), (CopyText(),), PartWrite(into=into), steps.grant.memory)
-            for task, (spans, into) in enumerate(zip(ranges, places, strict=True))
+            for task, (spans, into) in enumerate(zip(ranges, file_ranges, strict=True))
         ]
         steps.executor.grow(min(steps.sizing.workers, len(specs)))
         steps.run(self._stage, Step("copy", specs), is_resumed=False)
         steps.executor.remove([part.output for part in self._held])
         return self._size
 
-    def _append_beyond(self, most: int) -> None:
-        """Appends the oldest pieces until no more than ``most`` bytes are held."""
-        while self._held and (self._held_bytes > most or not most):
+    def _append_beyond(self, max_bytes: int) -> None:
+        """Appends the oldest queued parts to the sink until at most ``max_bytes`` remain queued."""
+        while self._held and (self._held_bytes > max_bytes or not max_bytes):
             part = self._held.popleft()
             self._sink.take(part)
             self._held_bytes -= part.bytes_out
@@ -174,6 +174,7 @@ class _CompressedFile:
         self.take(_write_piece(self._steps, f"lines-{self._stage}-{len(self._pieces)}", PartWrite(), blocks))
 
     def finish(self) -> int:
+        """Compresses the text, in the driver if it is small or there are no workers, and returns the file's size."""
         steps = self._steps
         total = sum(piece.bytes_out for piece in self._pieces)
         size = compressed_range_bytes(total, self._compression)
@@ -184,13 +185,14 @@ class _CompressedFile:
             target = PartWrite(text=TextOptions(compression=self._compression))
             specs = compression_specs(self._pieces, target, size, 0, steps.grant.memory)
             steps.executor.grow(min(steps.sizing.workers, len(specs)))
-            # Functions that a resumed run calls again may make other text, to which old ranges would not fit.
+            # Never reuse this step: in a resumed run, user functions may produce different text, which the old ranges
+            # would not match.
             steps.run(self._stage, Step("compress", specs), self._output.take, is_resumed=False)
         return self._output.finish()
 
 
 class _TableFile:
-    """Writes one file of Parquet or Arrow as its row groups become complete. The parts are files of Arrow.
+    """Combines Arrow part files into one Parquet or Arrow file, writing each row group once it is complete.
 
     Raises:
         UsageError: pyarrow is missing.
@@ -221,13 +223,14 @@ class _TableFile:
 
     def finish(self) -> int:
         with self._writing() as writer:
-            for fixed in self._batches.flush():
-                writer.add_batch(fixed)
+            for batch in self._batches.flush():
+                writer.add_batch(batch)
             writer.close()
         return self._output.finish()
 
     @contextlib.contextmanager
     def _writing(self) -> Iterator[TableWriter]:
+        """Yields the table writer, created on first use, and connects it to the output for the duration."""
         self._gate.output = self._output
         try:
             self._writer = self._writer or FORMATS[self._table.form].create(self._gate.pass_on, self._table.columns)
@@ -237,18 +240,22 @@ class _TableFile:
 
 
 class _Gate:
-    """Passes the bytes of a writer on. It has an output only while in use: a cycle through pyarrow is never freed."""
+    """Forwards a table writer's bytes to an output.
+
+    The output is attached only during writes, because a reference cycle through pyarrow is never collected.
+    """
 
     def __init__(self) -> None:
         self.output: SingleFile | None = None
 
     def pass_on(self, data: memoryview) -> None:
-        if self.output is not None:  # else the job has failed, and pyarrow ends the file as its writer is collected
+        # Otherwise the job has failed, and pyarrow is closing the file during garbage collection.
+        if self.output is not None:
             self.output.write((bytes(data),))
 
 
 def _write_piece(steps: StageSteps, name: str, target: PartWrite, blocks: Iterable[bytes]) -> TaskResult:
-    """Writes lines into a file of the job's folder, as a task would have."""
+    """Writes lines to a file in the work directory, and returns a result as if a task had written it."""
     with steps.open_part(name, target) as piece:
         for block in blocks:
             piece.write(block)

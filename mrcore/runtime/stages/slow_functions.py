@@ -1,8 +1,8 @@
-"""What the driver does for stages whose functions may be slow: it sizes their progress, and advises on idle workers.
+"""Driver support for slow user functions: input size estimates for progress, and advice on idle workers.
 
-Nobody knows beforehand how long a function takes. Giving every small file to all workers would make the usual, quick
-job start processes in vain, and would move task boundaries that some functions can see. So the splits stay, and a task
-that turns out to be slow says so (:mod:`mrcore.engine.python.record_progress`).
+A function's speed is not known in advance. Splitting every small file among all workers would make typical fast jobs
+start processes needlessly, and would move task boundaries that some functions can observe. So the splits are not
+changed, and a task reports when it turns out to be slow (:mod:`mrcore.engine.python.record_progress`).
 """
 
 from __future__ import annotations
@@ -23,8 +23,9 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.inputs import Input
     from mrcore.plan.physical.sizing import Sizing
 
-SPLITS_A_WORKER = 2  # so that workers end at about the same time
-SAMPLE_BYTES = config.MIB  # of a compressed file; more than a block of bzip2
+SPLITS_A_WORKER = 2  # the advised number of splits per worker, so that workers finish at about the same time
+SAMPLE_BYTES = config.MIB  # the sample of a compressed file; larger than one bzip2 block
+# Decompression of the sample stops after this much text.
 SAMPLE_TEXT_BYTES_MAX = 64 * config.MIB
 
 
@@ -38,17 +39,17 @@ def split_advice(specs: Sequence[TaskSpec], slots: int) -> str:
     if any(span.is_stream or span.packing == STREAM for span in spans):
         return f"{problem}: save the input as a file, and pass a small --split, or split= in Python"
     size = max(1, sum([span.stop - span.start for span in spans]) // (SPLITS_A_WORKER * slots))
-    shown = config.show_size(size)
-    advice = f"{problem}: pass --split {shown}, or in Python split={shown!r} to run() or a write method"
+    size_text = config.show_size(size)
+    advice = f"{problem}: pass --split {size_text}, or in Python split={size_text!r} to run() or a write method"
     if any(isinstance(getattr(spec.source, "form", None), Columnar) for spec in specs):
         return f"{advice}. A split has whole row groups, so write smaller ones if there are few"
     return advice
 
 
 def expected_input_bytes(sizing: Sizing) -> int:
-    """Returns the bytes that the map tasks of a job will report in all.
+    """Returns the total input bytes that the job's map tasks are expected to report.
 
-    Those of a large compressed file report the real size of its text, which a sample tells better than the plan does.
+    Tasks on a large compressed file report its decompressed size, which a sample predicts better than the plan does.
     """
     total = sizing.input_bytes
     for splits in sizing.splits.values():
@@ -60,25 +61,26 @@ def expected_input_bytes(sizing: Sizing) -> int:
 
 
 def _sampled_text_bytes(source: Input) -> int:
-    """Returns about how many bytes of text a compressed file has, from how much its beginning expands."""
+    """Estimates a file's decompressed size from the compression ratio of its beginning."""
     from mrcore.formats.codecs.decompression import Decompressor
 
     assert source.size is not None
-    packed = b""
-    packed_bytes = 0
+    compressed = b""
+    consumed_bytes = 0
     text_bytes = 0
 
     def read(view: memoryview) -> int:
-        nonlocal packed_bytes
-        count = min(len(view), 16 * config.KIB, len(packed) - packed_bytes)  # little, so that little is read ahead
-        view[:count] = packed[packed_bytes : packed_bytes + count]
-        packed_bytes += count
+        nonlocal consumed_bytes
+        # Small reads limit the decompressor's read-ahead.
+        count = min(len(view), 16 * config.KIB, len(compressed) - consumed_bytes)
+        view[:count] = compressed[consumed_bytes : consumed_bytes + count]
+        consumed_bytes += count
         return count
 
     with suppress_unless_outage(InputError, BudgetError):  # the task that reads the file reports it
-        packed = sample(source.path, 0, SAMPLE_BYTES)
-        text = Decompressor(read, source.packing, source.path, may_grow=True)
+        compressed = sample(source.path, 0, SAMPLE_BYTES)
+        decompressor = Decompressor(read, source.packing, source.path, may_grow=True)
         buffer = memoryview(bytearray(config.MIB))
-        while text_bytes < SAMPLE_TEXT_BYTES_MAX and (count := text.readinto(buffer)):
+        while text_bytes < SAMPLE_TEXT_BYTES_MAX and (count := decompressor.readinto(buffer)):
             text_bytes += count
-    return source.size * text_bytes // packed_bytes if text_bytes else source.bytes
+    return source.size * text_bytes // consumed_bytes if text_bytes else source.bytes
