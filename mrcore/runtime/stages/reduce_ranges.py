@@ -275,10 +275,9 @@ class _Ranges:
 
         def specs(maps: Sequence[TaskResult]) -> list[TaskSpec]:
             undivided = merge.specs(maps)
-            is_void = undivided[0].target != self._target  # the map tasks have to run again
-            return self._specs(
-                undivided, (*(whole_partitions if is_void else self._choose(maps)), *idle)[: self._tasks]
-            )
+            must_rerun_maps = undivided[0].target != self._target
+            ranges = whole_partitions if must_rerun_maps else self._choose(maps)
+            return self._specs(undivided, (*ranges, *idle)[: self._tasks])
 
         def guess(maps: Sequence[TaskResult]) -> list[TaskSpec] | None:
             undivided = merge.guess(maps)
@@ -383,13 +382,12 @@ def choose_ranges(samples: Sequence[KeySample], partitions: int, tasks: int, col
             range_counts[index] = range_counts[index] + 1
             spare_tasks = spare_tasks - 1
             heapq.heappush(heap, (-sizes[index] // range_counts[index], index))
-    return tuple(
-        [
-            KeyRange(index, start or b"", stop)
-            for index in range(partitions)
-            for start, stop in itertools.pairwise([None, *_splitters(weights[index], range_counts[index]), None])
-        ]
-    )
+    ranges: list[KeyRange] = []
+    for index in range(partitions):
+        splitters = _splitters(weights[index], range_counts[index])
+        for start, stop in itertools.pairwise([None, *splitters, None]):
+            ranges.append(KeyRange(index, start or b"", stop))
+    return tuple(ranges)
 
 
 def _splitters(weights: dict[bytes, int], ranges: int) -> list[bytes]:
