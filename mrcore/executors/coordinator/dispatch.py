@@ -1,10 +1,10 @@
-"""Carries out what the scheduler wants: sends messages to workers, and publishes or discards outputs.
+"""Executes the scheduler's actions: sends messages to workers, and publishes or discards outputs.
 
-This is the second half of :mod:`mrcore.executors.coordinator.coordinator`, which decides when. The dispatcher drops an
-action for a worker whose connection or generation has ended.
+:mod:`mrcore.executors.coordinator.coordinator` decides when an action may run. The dispatcher drops any action for a
+worker whose connection or generation has ended.
 
-A worker says where it serves its outputs when it registers. After a recovery that address may not be known yet: the
-dispatcher tells readers of an output when its holder registers, and again when the holder has moved.
+When a worker registers, it reports the addresses at which it serves its outputs. After recovery these may not be known
+yet, so the dispatcher notifies the readers of an output when its worker registers, and again if the addresses change.
 """
 
 from __future__ import annotations
@@ -37,52 +37,52 @@ if TYPE_CHECKING:
     from mrcore.wire.cluster_fields import HeldFile, JobKey
 
 WORKERS_MAX = 1 << 16
-"""Most workers whose addresses are kept. If there are more, those that moved longest ago are forgotten first."""
+"""The maximum number of workers whose addresses are kept. The least recently updated entry is dropped first."""
 
 
 class Jobs(Protocol):
-    """What a coordinator asks about jobs, and what it reports about them."""
+    """The callbacks through which a coordinator gets task specs and reports outputs and job outcomes."""
 
     def spec(self, job: str, stage: int, task: int) -> bytes:
-        """Returns the spec of a task for a worker: the same bytes for all attempts.
+        """Returns the encoded spec of a task, which is the same for all its attempts.
 
         Raises:
-            ProtocolError: there is none that could be sent, so the attempt fails.
+            ProtocolError: no valid spec can be sent, so the attempt fails.
         """
 
     def publish_output(self, attempt: AttemptId) -> None:
-        """Gives an attempt's file its final name, durably. It may have that already: a recovery repeats actions.
+        """Durably renames an attempt's file to its final name. Must be idempotent, since recovery repeats actions.
 
-        If a worker holds the file (:meth:`mrcore.executors.coordinator.coordinator.Coordinator.output` says where),
-        whoever wants it fetches it, and then calls
+        If the file is on a worker's disk (:meth:`mrcore.executors.coordinator.coordinator.Coordinator.output` returns
+        its address), its consumer fetches it and then calls
         :meth:`mrcore.executors.coordinator.coordinator.Coordinator.published`.
         """
 
     def discard_output(self, attempt: AttemptId) -> None:
-        """Removes an attempt's file from the disk that all share. A missing file is no error."""
+        """Removes an attempt's file from shared storage, if it exists."""
 
     def end_job(self, job: str, outcome: str, error: str, attempt: AttemptId | None) -> None:
-        """Reports that a job has ended. This is durable, and the outputs of a job that succeeded are published.
+        """Reports that a job has ended. The outcome is durable, and a successful job's outputs are published.
 
         Args:
-            job: its name.
-            outcome: a final state of jobs.
-            error: why it failed, if it did.
-            attempt: the attempt that ended the job, if one did.
+            job: the job's name.
+            outcome: ``succeeded``, ``failed`` or ``cancelled``.
+            error: the error message if the job failed.
+            attempt: the attempt that caused the failure, if any.
         """
 
     def interrupt_job(self, job: str, error: str, attempt: AttemptId) -> None:
-        """Reports that no worker can go on with a job now. It rests with its outputs until it is submitted again."""
+        """Reports that no worker can run a job at present. It pauses and keeps its outputs until resubmitted."""
 
 
 class TellAddresses(actions.Action, frozen=True):
-    """Tell attempts that read outputs of a worker where it is now."""
+    """Send a worker's current addresses to the attempts that read its outputs."""
 
     worker: str
 
 
 class AnswerHeartbeat(actions.Action, frozen=True):
-    """Tell a worker that it was heard. The records that follow from what it said before are durable then."""
+    """Acknowledge a heartbeat. This confirms that the records caused by the worker's earlier messages are durable."""
 
     worker: str
     generation: int
@@ -90,7 +90,7 @@ class AnswerHeartbeat(actions.Action, frozen=True):
 
 
 class AnswerFiles(actions.Action, frozen=True):
-    """Answer a worker that holds files: give it the keys of running jobs, and have it forget the others."""
+    """Reply to a worker's file list: send the access keys of ``running`` jobs, and have it delete ``others``."""
 
     worker: str
     running: tuple[str, ...]
@@ -98,26 +98,26 @@ class AnswerFiles(actions.Action, frozen=True):
 
 
 class TellCopies(actions.Action, frozen=True):
-    """Tell attempts that read some outputs that a worker has copies of them."""
+    """Notify the attempts that read the named outputs that a worker has replicas of them."""
 
     worker: str
     names: tuple[str, ...]
 
 
 class Dispatcher:
-    """Carries out actions.
+    """Executes the scheduler's actions by sending messages to workers and calling ``jobs``.
 
     Args:
-        scheduler: is asked which outputs an attempt reads.
-        jobs: is asked for specs, and told of outputs and of jobs that have ended.
-        secret: keys of jobs are made from it; empty: there are none.
+        scheduler: provides the committed outputs that each attempt reads.
+        jobs: provides task specs, and is notified of outputs and ended jobs.
+        secret: the secret from which job access keys are derived; empty if no keys are used.
 
     Attributes:
-        sessions: by worker, the sessions that have proved who they are, in the order in which they came.
-        granted: by worker and generation, the session that registered under it last.
-        broken: sessions on which nothing can be sent any more; the caller closes them.
-        failed: events of attempts that could not be started; the caller passes them to the scheduler.
-        holdings: which workers hold files of which jobs.
+        sessions: the authenticated sessions of each worker, oldest first.
+        granted: the session that most recently registered each (worker, generation).
+        broken: sessions on which a send has failed. The caller closes them.
+        failed: failure events for attempts that could not be started. The caller passes them to the scheduler.
+        holdings: which workers store files of which jobs.
     """
 
     def __init__(self, scheduler: Scheduler, jobs: Jobs, secret: bytes = b"") -> None:
@@ -129,55 +129,60 @@ class Dispatcher:
         self.failed: list[events.AttemptFailed] = []
         self.holdings = Holdings(secret)
         self._addresses: dict[str, tuple[str, ...]] = {}  # by worker
-        self._hosts: dict[str, str] = {}  # of the same workers
+        self._hosts: dict[str, str] = {}  # has the same keys as _addresses
         self._partners = Partners()
 
-    def move(self, said: wire.Register) -> bool:
-        """Notes where a worker runs and serves its outputs; returns whether the address is new."""
-        worker = said.worker
-        addresses = said.addresses
+    def move(self, registration: wire.Register) -> bool:
+        """Records a registering worker's host and data addresses. Returns whether the addresses have changed."""
+        worker = registration.worker
+        addresses = registration.addresses
         if self._addresses.get(worker, ()) == addresses:
             return False
         self._addresses.pop(worker, None)
         self._addresses[worker] = addresses
-        self._hosts[worker] = said.host
+        self._hosts[worker] = registration.host
         if len(self._addresses) > WORKERS_MAX:
-            gone = next(iter(self._addresses))
-            del self._addresses[gone], self._hosts[gone]
+            oldest = next(iter(self._addresses))
+            del self._addresses[oldest], self._hosts[oldest]
         return True
 
     def note_files(self, worker: str, files: Sequence[HeldFile]) -> list[actions.Action]:
-        """Notes files that a worker holds; returns what has to be done when all records so far are durable.
+        """Records the files that a worker reports. Returns actions to execute once all records so far are durable.
 
-        A worker may say anything. So it gets only the keys of jobs of which it holds an output as far as we know, and
-        of copies, only those of present outputs are noted.
+        The report is untrusted. The worker only gets the access keys of jobs for which the ledger lists it as storing
+        an output, and only replicas of currently committed outputs are recorded.
         """
         names = [file.name for file in files]
-        named = self.holdings.add(worker, names)
+        reported_jobs = self.holdings.add(worker, names)
         jobs = self._scheduler.ledger.jobs
-        running = [job for job in named if job in jobs and not jobs[job].outcome]
-        others = [job for job in named if job not in running]
-        own = [job for job in running if self._scheduler.ledger.is_holder(worker, job)]
-        found: list[actions.Action] = [AnswerFiles(worker, tuple(own), tuple(others))] if own or others else []
-        copied = tuple([name for name in names if self._replicas(name.partition(".")[0]) > 1 and self._is_there(name)])
-        if copied:
-            self.holdings.note_copies(worker, copied)
-            found.append(TellCopies(worker, copied))
-        return found
+        running_jobs = [job for job in reported_jobs if job in jobs and not jobs[job].outcome]
+        stale_jobs = [job for job in reported_jobs if job not in running_jobs]
+        authorized_jobs = [job for job in running_jobs if self._scheduler.ledger.is_holder(worker, job)]
+        replies: list[actions.Action] = (
+            [AnswerFiles(worker, tuple(authorized_jobs), tuple(stale_jobs))] if authorized_jobs or stale_jobs else []
+        )
+        replicated = tuple(
+            [name for name in names if self._replicas(name.partition(".")[0]) > 1 and self._is_there(name)]
+        )
+        if replicated:
+            self.holdings.note_copies(worker, replicated)
+            replies.append(TellCopies(worker, replicated))
+        return replies
 
     def _is_there(self, name: str) -> bool:
         """Whether this is the name of a committed output."""
         try:
             return self._scheduler.output(parse_output_name(name)) is not None
-        except ProtocolError:  # a part of an output, which no attempt reads by its name
+        except ProtocolError:  # a part file of an output, which attempts never read by name
             return False
 
     def _replicas(self, job: str) -> int:
-        known = self._scheduler.ledger.jobs.get(job)
-        return 1 if known is None or known.outcome else known.options.replicas
+        """Returns a job's replication factor, or 1 if the job is not running."""
+        job_ledger = self._scheduler.ledger.jobs.get(job)
+        return 1 if job_ledger is None or job_ledger.outcome else job_ledger.options.replicas
 
     def carry_out(self, action: actions.Action) -> None:
-        """Carries out an action. The records before it must be durable.
+        """Executes one action. All journal records before it must be durable.
 
         Raises:
             Exception: whatever ``jobs`` raises.
@@ -187,7 +192,8 @@ class Dispatcher:
                 registered = wire.Registered(action.generation, action.lease_ns, action.heartbeat_ns)
                 self._say(self.granted.get((action.worker, action.generation)), [registered])
             case actions.RevokeLease():
-                for session in list(self.sessions.get(action.worker, ())):  # a zombie may speak on any of them
+                # A fenced worker may use any of its sessions.
+                for session in list(self.sessions.get(action.worker, ())):
                     if action.generation in (session.generation, session.spoken):
                         self._say(session, [wire.LeaseLost(action.generation)])
             case AnswerHeartbeat(worker, generation, sequence):
@@ -218,9 +224,10 @@ class Dispatcher:
             case TellCopies():
                 self._tell_copies(action)
             case _:
-                raise AssertionError(f"nobody knows how to {action}")
+                raise AssertionError(f"the dispatcher has no handler for action {action}")
 
     def _start(self, action: actions.StartAttempt) -> None:
+        """Sends a worker the spec and inputs of an attempt, or adds to ``failed`` if the message is invalid."""
         session = self.granted.get((action.worker, action.generation))
         if session is None:
             return
@@ -241,7 +248,7 @@ class Dispatcher:
                     has_digests=options.has_digests,
                 ),
             )
-        except ProtocolError as error:  # in our message, so another attempt would fail, too
+        except ProtocolError as error:  # the coordinator's own message is invalid, so a retry would fail too
             text = clipped(f"attempt {attempt} cannot be started: {error}", TEXT_MAX)
             failure = FailureClass.DEFECT
             self.failed.append(events.AttemptFailed(action.worker, action.generation, attempt, failure, text))
@@ -250,6 +257,7 @@ class Dispatcher:
                 session.inputs_sent[attempt] = action.inputs
 
     def _resume(self, action: actions.ResumeAttempt) -> None:
+        """Resends the available inputs of an attempt that continues after its worker reconnected."""
         session = self.granted.get((action.worker, action.generation))
         if session is not None and action.inputs_total:
             session.inputs_sent[action.attempt] = action.inputs
@@ -257,6 +265,7 @@ class Dispatcher:
             self._say(session, input_messages(action.attempt, action.generation, inputs))
 
     def _add_inputs(self, action: actions.AddInputs) -> None:
+        """Sends newly committed inputs to a running attempt."""
         session = self.granted.get((action.worker, action.generation))
         if session is not None and action.attempt in session.inputs_sent:
             session.inputs_sent[action.attempt] = _joined(session.inputs_sent[action.attempt], action.inputs)
@@ -270,6 +279,7 @@ class Dispatcher:
             self._say(session, [cancel_message(action.attempt, action.generation, action.reason)])
 
     def _discard(self, action: actions.DiscardOutput) -> None:
+        """Removes an output from shared storage, or asks the worker that stores it to remove it."""
         if not action.holder:
             self._jobs.discard_output(action.attempt)
             return
@@ -278,30 +288,36 @@ class Dispatcher:
             self._say(session, [cancel_message(action.attempt, session.generation, reason)])
 
     def _have_copied(self, attempt: AttemptId) -> None:
-        """Has others copy an output, if its job wants that."""
-        further = self._replicas(attempt.job) - 1
-        output = self._scheduler.output(attempt) if further else None
+        """Asks other workers to copy a committed output, if its job requests replicas."""
+        extra_replicas = self._replicas(attempt.job) - 1
+        output = self._scheduler.output(attempt) if extra_replicas else None
         if output is None or not output.holder or output.size_bytes > COPY_BYTES_MAX:
             return
         file = self.file_of(output)
         keys = self.holdings.keys([attempt.job])
         if file is None or not keys:
             return
-        for worker in self._partners.of(output.holder, further, self._hosts, lambda one: bool(self._registered(one))):
+        for worker in self._partners.of(
+            output.holder, extra_replicas, self._hosts, lambda name: bool(self._registered(name))
+        ):
             session = self._registered(worker)
             assert session is not None
             self._say(session, [wire.CopyOutput(session.generation, file, keys[0])])
 
     def _tell_copies(self, action: TellCopies) -> None:
-        """Tells attempts that wait for outputs of further places of them."""
-        found: dict[tuple[str, int], list[InputFile]] = {}  # by job and stage
+        """Sends the addresses of new replicas to the attempts that read those outputs."""
+        files_by_stage: dict[tuple[str, int], list[InputFile]] = {}  # keyed by (job, stage)
         for name in action.names:
             output = self._scheduler.output(parse_output_name(name))  # it may have been lost meanwhile
             if output is not None and output.holder != action.worker and (file := self.file_of(output)) is not None:
-                found.setdefault(output.attempt[:2], []).append(file)
-        for session in list(self.granted.values()) if found else ():
+                files_by_stage.setdefault(output.attempt[:2], []).append(file)
+        for session in list(self.granted.values()) if files_by_stage else ():
             for attempt, ranges in session.inputs_sent.items():
-                inputs = [file for each in ranges for file in found.get((each.job, each.stage), ())]
+                inputs = [
+                    file
+                    for input_range in ranges
+                    for file in files_by_stage.get((input_range.job, input_range.stage), ())
+                ]
                 self._say(session, input_messages(attempt, session.generation, inputs))
 
     def say(self, worker: str, message: wire.FromCoordinator) -> None:
@@ -309,60 +325,65 @@ class Dispatcher:
         self._say(self._registered(worker), [message])
 
     def _registered(self, worker: str) -> Session | None:
-        """Returns the session on which a worker has a lease, if it has one."""
+        """Returns a worker's newest session if the worker is registered on it, and otherwise None."""
         sessions = list(self.sessions.get(worker, ()))
         return sessions[-1] if sessions and sessions[-1].generation else None
 
     def _answer_files(self, action: AnswerFiles) -> None:
+        """Sends a worker the access keys for its files of running jobs, and has it delete those of other jobs."""
         session = self._registered(action.worker)
         if session is not None and (keys := self.holdings.keys(action.running)):
             self._say(session, [wire.HeldKeys(session.generation, keys)])
-            self._tell_addresses(action.worker)  # readers that it has refused without the keys, or while it was gone
+            # Let readers retry that failed while the worker was away or lacked the keys.
+            self._tell_addresses(action.worker)
         for job in action.others:
             self.holdings.end(job)
             self._forget(action.worker, job)
 
     def _forget(self, worker: str, job: str) -> None:
+        """Asks a worker, if it is registered, to delete its files of a job."""
         if (session := self._registered(worker)) is not None:
             self._say(session, [wire.ForgetJob(session.generation, job)])
 
     def _keys(self, attempt: AttemptId) -> tuple[JobKey, ...]:
-        """Returns the keys for the attempt's own output, and for all that it reads."""
+        """Returns the access keys of an attempt's own job and of every job whose outputs it reads."""
         job = self._scheduler.ledger.jobs.get(attempt.job)
-        read = [name for name, _ in job.specs[attempt.stage].reads_steps] if job is not None else []
-        return self.holdings.keys([attempt.job, *read])
+        source_jobs = [name for name, _ in job.specs[attempt.stage].reads_steps] if job is not None else []
+        return self.holdings.keys([attempt.job, *source_jobs])
 
     def _tell_addresses(self, worker: str) -> None:
-        """Tells attempts that read outputs of a worker its new address: they know an old one, or none."""
-        found: dict[tuple[actions.InputRange, ...], list[InputFile]] = {}  # most read the same
+        """Sends a worker's current addresses to all attempts that read its outputs."""
+        inputs_cache: dict[tuple[actions.InputRange, ...], list[InputFile]] = {}  # most attempts read the same ranges
         for session in list(self.granted.values()):
             for attempt, ranges in session.inputs_sent.items():
-                if ranges not in found:
-                    found[ranges] = self._inputs(ranges, worker)
-                if inputs := found[ranges]:
+                if ranges not in inputs_cache:
+                    inputs_cache[ranges] = self._inputs(ranges, worker)
+                if inputs := inputs_cache[ranges]:
                     self._say(session, input_messages(attempt, session.generation, inputs))
 
     def _inputs(self, ranges: Sequence[actions.InputRange], holder: str | None = None) -> list[InputFile]:
-        """Returns outputs with their addresses, of one holder or of all; leaves out those of unknown address."""
-        found: dict[AttemptId, InputFile] = {}  # an output that was made again is in the log twice
-        for each in ranges:
-            for output in self._scheduler.outputs(each, holder):
+        """Returns the outputs in ``ranges`` whose location is known, optionally only those stored on ``holder``."""
+        files: dict[AttemptId, InputFile] = {}  # deduplicates, since a recomputed output is in the commit log twice
+        for input_range in ranges:
+            for output in self._scheduler.outputs(input_range, holder):
                 if (file := self.file_of(output)) is not None:
-                    found[output.attempt] = file
-        return list(found.values())
+                    files[output.attempt] = file
+        return list(files.values())
 
     def file_of(self, output: Output) -> InputFile | None:
-        """Returns an output with its addresses; None if its holder has not said yet where it is."""
+        """Returns an output with the addresses to fetch it from, or None if its worker's address is not known yet."""
         addresses = self._addresses.get(output.holder, ()) if output.holder else ()
         if output.holder and not addresses:
             return None
         name = str(output.attempt)
         copies = [self._addresses.get(worker, ()) for worker in self.holdings.copies(name, output.holder)]
-        known = tuple([one for one in copies if one][:COPIES_MAX])
-        return InputFile(name, output.size_bytes, encode_check(output.check), addresses, known, output.digest)
+        replica_addresses = tuple([replica for replica in copies if replica][:COPIES_MAX])
+        return InputFile(
+            name, output.size_bytes, encode_check(output.check), addresses, replica_addresses, output.digest
+        )
 
     def _say(self, session: Session | None, messages: Iterable[wire.FromCoordinator]) -> None:
-        """Sends messages on a session, if it is still open."""
+        """Sends messages on a session if it is open. Adds the session to ``broken`` if that fails."""
         if session is None or not session.open:
             return
         try:
@@ -372,11 +393,13 @@ class Dispatcher:
 
 
 def _joined(
-    told: tuple[actions.InputRange, ...], added: tuple[actions.InputRange, ...]
+    sent: tuple[actions.InputRange, ...], added: tuple[actions.InputRange, ...]
 ) -> tuple[actions.InputRange, ...]:
-    """Returns one range for each stage: added outputs follow those that the attempt was told of before."""
-    ranges = {(each.job, each.stage): each for each in told}
-    for each in added:
-        before = ranges.get((each.job, each.stage), each)
-        ranges[each.job, each.stage] = actions.InputRange(each.job, each.stage, before.start, each.stop)
+    """Returns one input range per stage, extending each range in ``sent`` by the matching range in ``added``."""
+    ranges = {(input_range.job, input_range.stage): input_range for input_range in sent}
+    for input_range in added:
+        earlier = ranges.get((input_range.job, input_range.stage), input_range)
+        ranges[input_range.job, input_range.stage] = actions.InputRange(
+            input_range.job, input_range.stage, earlier.start, input_range.stop
+        )
     return tuple(ranges.values())

@@ -1,14 +1,14 @@
-"""Picks the attempts that a coordinator may start before its journal has the records that were made before them.
+"""Selects the attempts that a coordinator may start before the preceding journal records are durable.
 
-What others act on must be durable first. The start of an attempt is an exception if it follows from nothing but a
-durable job: if the coordinator dies, the next one finds the attempt in the list of a worker that registers, and takes
-it over or stops it. So a worker need not wait for a disk between two tasks. These do wait:
+Normally a decision must be durable before it takes effect. Starting an attempt is an exception if it depends only on a
+durable job: should the coordinator die, its successor learns of the attempt when the worker registers, and adopts or
+cancels it. A worker therefore need not wait for an fsync between two tasks. An attempt does wait if
 
-- an attempt that reads outputs, because their tasks must count as done;
-- one that skips records, because the next coordinator must know which ones are left out;
-- one that checks what another worker has said, because that worker must not know who does before its word is final;
-- one of a job that is not durable;
-- one that the worker must not hear of before something else that is still to be said.
+- it reads outputs of other tasks, because their commits must be durable;
+- it skips bad records, because the next coordinator must know which records are omitted;
+- it verifies another worker's result, because that worker must not learn who verifies it before its result is durable;
+- its job is not durable yet; or
+- another message to the same worker is pending and must arrive first.
 """
 
 from __future__ import annotations
@@ -24,23 +24,27 @@ _SAID_BEFORE = of.GrantLease | of.RevokeLease | of.ResumeAttempt | of.CancelAtte
 
 
 class EarlyStarts:
-    """See the module. It remembers which jobs and workers those actions are about that wait for the journal."""
+    """Decides which attempts may start before pending journal records are durable.
+
+    It tracks the jobs whose admission is not durable yet, and the workers with a message that waits for the journal.
+    """
 
     def __init__(self) -> None:
         self._jobs: set[str] = set()
         self._workers: set[str] = set()
 
     def wait(self, actions: Sequence[of.Action]) -> None:
-        """Notes actions whose records are being written."""
+        """Blocks early starts that would overtake ``actions``, whose records are being written."""
         for action in actions:
             self._look_at(action)
 
     def go_on(self) -> None:
-        """Notes that all records are durable that were being written."""
+        """Unblocks all jobs and workers, now that the pending records are durable."""
         self._jobs.clear()
         self._workers.clear()
 
     def _look_at(self, action: of.Action) -> None:
+        """Blocks early starts for the job or worker of a pending action, if starts must not overtake it."""
         if isinstance(action, of.AppendJournal):
             if isinstance(action.record, JobAdmitted):
                 self._jobs.add(action.record.job)
@@ -48,17 +52,18 @@ class EarlyStarts:
             self._workers.add(action.worker)
 
     def pick(self, actions: Sequence[of.Action]) -> tuple[list[of.StartAttempt], list[of.Action]]:
-        """Splits actions that wait into those that need not, and the others."""
+        """Splits pending actions into the attempts that may start now and the actions that wait for the journal."""
         early: list[of.StartAttempt] = []
-        others: list[of.Action] = []
+        deferred: list[of.Action] = []
         for action in actions:
             if isinstance(action, of.StartAttempt) and self._is_free(action):
                 early.append(action)
             else:
                 self._look_at(action)
-                others.append(action)
-        return early, others
+                deferred.append(action)
+        return early, deferred
 
     def _is_free(self, start: of.StartAttempt) -> bool:
-        is_first = start.worker not in self._workers and start.attempt.job not in self._jobs
-        return is_first and not (start.inputs_total or start.skip or start.is_check)
+        """Whether an attempt depends on no pending journal record and would overtake no pending message."""
+        is_unblocked = start.worker not in self._workers and start.attempt.job not in self._jobs
+        return is_unblocked and not (start.inputs_total or start.skip or start.is_check)

@@ -1,4 +1,4 @@
-"""The log of a coordinator that is alone: a journal in a directory."""
+"""The log of an unreplicated coordinator: a journal in a local directory."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ if TYPE_CHECKING:
 
 
 class FileLog:
-    """See :class:`mrcore.executors.coordinator.replicated_log.ReplicatedLog`.
+    """Implements :class:`mrcore.executors.coordinator.replicated_log.ReplicatedLog` with a single journal file.
 
     Args:
-        disk: the directory, which belongs to this object from now on.
-        salt: any number below 2**64 that no journal on this disk had before.
+        disk: the journal's directory. This object takes ownership of it.
+        salt: a number below 2**64 that no earlier journal on this disk has used.
 
     Raises:
         MrcoreError: the journal cannot be opened (:func:`mrcore.storage.journals.journal.open_journal`).
@@ -33,21 +33,21 @@ class FileLog:
         self._journal, self.recovery = journals.open_journal(disk, salt)
         try:
             self.ledger = read_ledger(self.recovery.snapshot, self.recovery.records)
-        except msgspec.DecodeError as error:  # undamaged, but written by another version of mrcore
+        except msgspec.DecodeError as error:  # intact, but written by another version of mrcore
             self._journal.close()
-            what = f"unknown log record: {shown(self._journal.path)}: {error}"
-            raise CorruptionError(f"{what}: open it with the mrcore that wrote it, or a newer one") from error
+            problem = f"unknown log record: {shown(self._journal.path)}: {error}"
+            raise CorruptionError(f"{problem}: open it with the mrcore that wrote it, or a newer one") from error
 
     @property
     def size(self) -> int:
-        """Bytes of the file."""
+        """The size of the journal file in bytes."""
         return self._journal.size
 
     def append(self, records: Iterable[bytes]) -> None:
-        """Makes records durable, in one batch if that is possible.
+        """Appends records and syncs once, splitting them into several journal batches if necessary.
 
-        Records come in one batch as long as a slow disk keeps the last one, and thousands of tasks with large results
-        may end meanwhile. So there may be more than the journal takes at once.
+        Records accumulate while a slow disk writes the previous batch. Thousands of tasks with large results may finish
+        in that time, which can exceed the journal's batch size limit.
         """
         batch = list[bytes]()
         size = 0
@@ -61,9 +61,9 @@ class FileLog:
         self._journal.append(batch)
 
     def compact(self, snapshot: bytes) -> bool:
-        """Replaces all records by a snapshot. If it is too large for the journal, the records stay.
+        """Replaces all records with a snapshot. Returns False, keeping the records, if the snapshot is too large.
 
-        A snapshot has the results of all tasks whose outputs somebody still has to read.
+        A snapshot can be large, because it contains the result of every task whose output is still needed.
         """
         try:
             self._journal.compact(snapshot)
@@ -72,7 +72,7 @@ class FileLog:
         return True
 
     def close(self) -> None:
-        """Closes the journal in order."""
+        """Closes the journal cleanly."""
         self._journal.close()
 
     def abandon(self) -> None:

@@ -1,8 +1,8 @@
-"""Which workers hold files of which jobs, as their heartbeats say, and the keys with which others may fetch them.
+"""Tracks which workers store files of which jobs, and derives the access keys for fetching those files.
 
-The dispatcher asks for these when it starts an attempt, and when a job ends: then it tells the workers that hold files
-of the job to remove them. A worker lists its files anew after each registration. Of jobs that want copies of their
-outputs, it is also known who has which file.
+Workers report their files in heartbeats, and list them all again after each registration. The dispatcher needs the keys
+when it starts an attempt, and the workers when a job ends and its files must be removed. For jobs with replicated
+outputs, the locations of individual files are tracked too.
 """
 
 from __future__ import annotations
@@ -18,44 +18,44 @@ if TYPE_CHECKING:
 
 
 class Holdings:
-    """Holders by job, and the keys of jobs.
+    """The workers that store each job's files, and each job's access key.
 
     Args:
-        secret: keys are made from it; empty: there are none, because all workers share a disk.
+        secret: the secret from which keys are derived; empty if all workers share a disk and need no keys.
     """
 
     def __init__(self, secret: bytes) -> None:
         self._secret = secret
-        self._holders: dict[str, dict[str, None]] = {}  # by job, workers
+        self._holders: dict[str, dict[str, None]] = {}  # job -> workers
         self._keys: dict[str, JobKey] = {}
-        self._files: dict[str, dict[str, list[str]]] = {}  # by job and name, workers
+        self._files: dict[str, dict[str, list[str]]] = {}  # job -> file name -> workers
 
     def keys(self, jobs: Iterable[str]) -> tuple[JobKey, ...]:
-        """Returns the keys of jobs, each once."""
+        """Returns the access key of each distinct job, or an empty tuple if keys are not used."""
         return tuple([self._key(job) for job in dict.fromkeys(jobs)]) if self._secret else ()
 
     def add(self, worker: str, files: Iterable[str]) -> list[str]:
-        """Notes files that a worker holds; returns the jobs of which it had named none before."""
-        named = dict.fromkeys([name.partition(".")[0] for name in files])
-        new = [job for job in named if worker not in self._holders.get(job, ())]
-        for job in new:
+        """Records that a worker stores these files. Returns the jobs that it had not reported any file of before."""
+        jobs = dict.fromkeys([name.partition(".")[0] for name in files])
+        new_jobs = [job for job in jobs if worker not in self._holders.get(job, ())]
+        for job in new_jobs:
             self._holders.setdefault(job, {})[worker] = None
-        return new
+        return new_jobs
 
     def note_copies(self, worker: str, files: Iterable[str]) -> None:
-        """Notes who has files of which there may be copies."""
+        """Records that a worker stores these files of replicated outputs."""
         for name in files:
             workers = self._files.setdefault(name.partition(".")[0], {}).setdefault(name, [])
             if worker not in workers:
                 workers.append(worker)
 
     def copies(self, name: str, holder: str) -> list[str]:
-        """Returns the workers that have a copy of an output, besides its holder."""
+        """Returns the workers other than ``holder`` that have a replica of the output ``name``."""
         workers = self._files.get(name.partition(".")[0], {}).get(name, ())
         return [worker for worker in workers if worker != holder]
 
     def begin_anew(self, worker: str) -> None:
-        """Forgets what a worker holds, because it will say that again."""
+        """Drops all entries of a worker, which lists its files again after registering."""
         for holders in self._holders.values():
             holders.pop(worker, None)
         for files in self._files.values():
@@ -64,7 +64,7 @@ class Holdings:
                     workers.remove(worker)
 
     def end(self, job: str) -> list[str]:
-        """Forgets a job; returns the workers that hold files of it."""
+        """Drops all entries of a job, and returns the workers that store files of it."""
         self._keys.pop(job, None)
         self._files.pop(job, None)
         return list(self._holders.pop(job, ()))

@@ -1,4 +1,4 @@
-"""What somebody hears who watches a coordinator: progress, the laws of the simulator, and drivers of a cluster."""
+"""Hooks for observing a coordinator, used by progress reporting, the simulator's invariants and cluster drivers."""
 
 from __future__ import annotations
 
@@ -15,28 +15,28 @@ if TYPE_CHECKING:
 
 
 class Observer:
-    """Hears what a coordinator does. This base class does nothing."""
+    """Receives a callback for everything that a coordinator does. This base class ignores them all."""
 
     def on_recovered(self, recovery: Recovery, scheduler: Scheduler) -> None:
-        """The journal is open and the scheduler knows its content; no action is carried out yet."""
+        """Called after the scheduler has recovered from the journal, before any action is executed."""
 
     def on_message(self, worker: str, message: wire.FromWorker, now_ns: int) -> None:
-        """A worker has sent a message; the event that it means to the scheduler, if any, follows."""
+        """Called for each message from a worker, before the scheduler gets the corresponding event, if any."""
 
     def on_event(self, event: events.Event, now_ns: int) -> None:
-        """The scheduler is about to handle an event."""
+        """Called before the scheduler handles an event."""
 
     def on_answered(self, event: events.Event, made: Sequence[actions.Action], now_ns: int) -> None:
-        """The scheduler has handled an event; the next ``flush`` will carry out the actions."""
+        """Called after the scheduler has handled an event, with the actions that the next ``flush`` will execute."""
 
     def on_record_durable(self, record: Record) -> None:
-        """A record is durable in the journal."""
+        """Called when a journal record has become durable."""
 
     def on_action(self, action: actions.Action, now_ns: int) -> None:
-        """An action is about to be carried out."""
+        """Called before an action is executed."""
 
     def on_compacted(self, snapshot: bytes) -> None:
-        """A snapshot has replaced all records so far in the journal."""
+        """Called after a snapshot has replaced all earlier journal records."""
 
     def on_peer_error(self, worker: str, error: AuthenticationError | ProtocolError) -> None:
-        """A peer made an error, so its connection is closed. ``worker`` is empty if the peer did not prove its name."""
+        """Called when a peer's error closes its connection. ``worker`` is empty if the peer was not authenticated."""

@@ -1,11 +1,9 @@
-"""Where a coordinator writes what it has decided, so that the next one can go on: the protocol of all such logs.
+"""The interface of the log in which a coordinator records its decisions, so that its successor can resume.
 
-==============================================  ===========================  =======================================
-log                                             is final when                survives
-==============================================  ===========================  =======================================
-:mod:`mrcore.executors.coordinator.file_log`          it is on the disk            a crash, on the same machine
-:mod:`mrcore.distributed.raft.raft_backend`         a quorum has it on disk      crashes, as long as a quorum is up
-==============================================  ===========================  =======================================
+- :mod:`mrcore.executors.coordinator.file_log`: a record is durable once it is on disk. The log survives a crash if the
+  coordinator restarts on the same machine.
+- :mod:`mrcore.distributed.raft.raft_backend`: a record is durable once a quorum has it on disk. The log survives
+  crashes as long as a quorum is up.
 """
 
 from __future__ import annotations
@@ -23,16 +21,16 @@ if TYPE_CHECKING:
 
 
 class DeposedError(MrcoreError):
-    """Another coordinator has taken the place of this one."""
+    """Another coordinator has become the leader."""
 
 
 class ReplicatedLog(Protocol):
-    """A log that is open. It belongs to one coordinator.
+    """An open log, owned by one coordinator.
 
     Attributes:
-        ledger: what the records up to now have come to. It belongs to the coordinator from now on.
-        recovery: what was found when the log was opened, for those who want to know.
-        linger_s: how long results of tasks may wait for others, because it is dear to write each alone.
+        ledger: the state recovered from the log. The coordinator takes ownership of it.
+        recovery: the snapshot and records found when the log was opened, for observers.
+        linger_s: how long task results may be delayed in order to batch them, if each write is expensive.
     """
 
     ledger: Ledger
@@ -41,28 +39,28 @@ class ReplicatedLog(Protocol):
 
     @property
     def size(self) -> int:
-        """Bytes of the records that no snapshot has replaced."""
+        """The size in bytes of the records that no snapshot has replaced."""
         ...
 
     def append(self, records: Iterable[bytes]) -> None:
-        """Returns when the records are final. Any thread may call this, one at a time.
+        """Appends records and blocks until they are durable. Any thread may call this, one at a time.
 
         Raises:
-            DeposedError: another coordinator leads. It may have them or not.
-            MrcoreError: they may not be, which ends this coordinator. The next one may find them all the same.
+            DeposedError: another coordinator is the leader. It may or may not have the records.
+            MrcoreError: the write failed, which is fatal to this coordinator. Its successor may still find the records.
         """
         ...
 
     def compact(self, snapshot: bytes) -> bool:
-        """Replaces all records by a snapshot; returns whether it did. Nobody may append meanwhile.
+        """Tries to replace all records with a snapshot, and returns whether it did. No append may run concurrently.
 
         Raises:
-            MrcoreError: the log has failed, which ends this coordinator.
+            MrcoreError: the log failed, which is fatal to this coordinator.
         """
         ...
 
     def close(self) -> None:
-        """Closes the log in order."""
+        """Closes the log cleanly."""
         ...
 
     def abandon(self) -> None:

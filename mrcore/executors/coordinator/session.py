@@ -1,7 +1,7 @@
-"""One connection of a worker to the coordinator, from its first byte to its last, without a socket.
+"""The protocol state of one connection from a worker to the coordinator, independent of any socket.
 
-A session begins with a handshake; frames with messages follow. A session is not a registration: a worker may register
-on it again, and then it has another generation. :mod:`mrcore.executors.coordinator.coordinator` owns the sessions and
+A session begins with a handshake, followed by framed messages. A session can outlive a registration: a worker may
+register on it again and get a new generation. :mod:`mrcore.executors.coordinator.coordinator` owns the sessions and
 handles their messages.
 """
 
@@ -29,10 +29,10 @@ class Connection(Protocol):
     """The transport's side of a connection."""
 
     def send(self, data: bytes) -> None:
-        """Queues bytes.
+        """Queues bytes for sending.
 
         Raises:
-            OSError: the connection has ended, or the other side takes no more bytes; it cannot be used any more.
+            OSError: the connection is closed, or the peer has stopped reading. The connection is then unusable.
         """
 
     def close(self) -> None:
@@ -43,18 +43,18 @@ class Session:
     """The coordinator's side of one connection.
 
     Args:
-        connection: the transport, to send on.
-        clock: of this process.
-        handshake: our side of the handshake, new; None: the other side has proved who it is.
-        peer: the other side, then.
+        connection: the transport to send on.
+        clock: this process's clock, for message timestamps.
+        handshake: the coordinator's side of a new handshake, or None if the peer is already authenticated.
+        peer: the authenticated peer, if ``handshake`` is None.
 
     Attributes:
-        open: true until the coordinator closes the session.
-        worker: name of the worker, once it has proved that it holds the token; else empty.
-        generation: of its last registration; 0: it has none.
-        spoken: the generation in its last message; 0: there was none.
-        inputs_sent: by attempt that runs here, the inputs that the worker was told of.
-        offset: by how much the worker's clock is ahead.
+        open: True until the coordinator closes the session.
+        worker: the worker's name, or empty until it is authenticated.
+        generation: the generation of the latest registration on this session, or 0.
+        spoken: the generation in the worker's latest message, or 0.
+        inputs_sent: for each running attempt, the input ranges that were sent to the worker.
+        offset: an estimate of how far the worker's clock is ahead.
     """
 
     __slots__ = (
@@ -78,11 +78,11 @@ class Session:
 
     @property
     def stamp(self) -> int:
-        """When the worker has written its last message."""
+        """The timestamp of the worker's latest message."""
         return self._frames.stamp
 
     def receive(self, data: bytes, now_ns: int) -> Iterator[FromWorker]:
-        """Takes bytes, and yields the messages that they complete; the end of the handshake may bring some, too.
+        """Feeds received bytes to the handshake, and after it to the frame decoder. Yields each complete message.
 
         Raises:
             AuthenticationError: the peer does not hold the token.
@@ -107,10 +107,10 @@ class Session:
                 yield message
 
     def check_patience(self, now_ns: int) -> None:
-        """Checks how long the handshake takes.
+        """Checks that an unfinished handshake has not passed its deadline.
 
         Raises:
-            AuthenticationError: the peer did not prove in time who it is.
+            AuthenticationError: the peer did not authenticate in time.
         """
         if self._peer is None and self._handshake is not None:
             error = self._handshake.handle_time(now_ns).error
@@ -118,7 +118,7 @@ class Session:
                 raise error
 
     def send(self, messages: Iterable[FromCoordinator]) -> None:
-        """Sends all messages, or none if one of them is out of bounds.
+        """Sends all the messages, or none of them if any exceeds a protocol limit.
 
         Raises:
             ProtocolError: the other side would refuse one of them.

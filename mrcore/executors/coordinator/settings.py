@@ -1,4 +1,4 @@
-"""What a coordinator is told when it starts."""
+"""The start-up settings of a coordinator."""
 
 from __future__ import annotations
 
@@ -12,19 +12,20 @@ if TYPE_CHECKING:
 
 
 class Settings:
-    """Settings that are fixed while a coordinator lives.
+    """Settings that are fixed for the lifetime of a coordinator.
 
     Args:
-        token: the secret that workers share with us (:mod:`mrcore.wire.handshake`); never shown.
-        nonce: returns 32 new bytes from the system's source of secrets.
-        clock: of this process.
-        scheduler: settings of the scheduler.
-        identity: the name of this coordinator, which it tells workers.
-        compact_bytes: a journal larger than this, and than twice the last snapshot, is compacted.
-        unauthenticated_max: most connections at a time whose peers have not yet proved who they are.
-        secret: the same for all lives, and never shown: the keys of jobs are made from it. Empty: workers share a disk,
-            and need none.
-        answers_heartbeats: False if no worker counts its own lease, as none on the driver's machine does.
+        token: the secret shared with workers (:mod:`mrcore.wire.handshake`). It is never displayed.
+        nonce: returns 32 cryptographically random bytes.
+        clock: this process's clock, for message timestamps.
+        scheduler: the scheduler's settings.
+        identity: the name that the coordinator presents to workers.
+        compact_bytes: the journal is compacted when it exceeds both this size and twice the size of the last snapshot.
+        unauthenticated_max: the maximum number of concurrent connections that are not authenticated yet.
+        secret: the secret from which job access keys are derived. It stays the same across restarts and is never
+            displayed. Empty if workers share a disk and need no keys.
+        answers_heartbeats: whether to acknowledge heartbeats. Local workers do not time their own leases, so they need
+            no acknowledgements.
     """
 
     __slots__ = (

@@ -1,10 +1,10 @@
-"""Translates messages of workers into events for the scheduler, and its actions into messages to workers.
+"""Translates worker messages into scheduler events, and scheduler actions into messages to workers.
 
-These are pure functions, which :mod:`mrcore.executors.coordinator.coordinator` calls. An event has the generation of
-its message; only the scheduler compares generations.
+These are pure functions, called by :mod:`mrcore.executors.coordinator.coordinator`. An event carries the generation of
+its message unchecked, since only the scheduler compares generations.
 
-On the wire a record is named by path and offset. In the scheduler it is named by opaque bytes: ``offset:u64 path``,
-big-endian, so that each place has one name.
+On the wire, an input record is identified by its path and offset. The scheduler uses opaque bytes instead: ``offset:u64
+path``, big-endian, so that each position has exactly one encoding.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from mrcore.scheduler.spec import JobOptions, StageSpec
 
-_CPU_MILLI = 1000  # for each slot: it counts as one processor
+_CPU_MILLI = 1000  # each slot counts as one processor
 
 
 def check_submission(job: str, stages: tuple[StageSpec, ...], options: JobOptions) -> None:
@@ -35,12 +35,12 @@ def check_submission(job: str, stages: tuple[StageSpec, ...], options: JobOption
         UsageError: the name cannot be part of a file's name, or the stages cannot be run.
     """
     if not is_step_name(job):
-        raise UsageError(f"a job named {job!r}: take 1 to {STEP_NAME_MAX} letters, digits, _ and -")
-    wrong = check_job(stages, options)
-    if wrong is not None:
-        raise UsageError(wrong)
+        raise UsageError(f"invalid job name {job!r}: use 1 to {STEP_NAME_MAX} letters, digits, _ and -")
+    error = check_job(stages, options)
+    if error is not None:
+        raise UsageError(error)
     for index, stage in enumerate(stages):
-        if sum(stages[read].tasks for read in stage.reads) > fields.INPUTS_TOTAL_MAX:
+        if sum(stages[source_index].tasks for source_index in stage.reads) > fields.INPUTS_TOTAL_MAX:
             raise UsageError(f"tasks of stage {index} read more than {fields.INPUTS_TOTAL_MAX} outputs")
 
 
@@ -48,7 +48,7 @@ def parse_output_name(name: str) -> AttemptId:
     """Returns the attempt whose output has this file name.
 
     Raises:
-        ProtocolError: no attempt names a file so.
+        ProtocolError: the name is not that of an attempt's output.
     """
     try:
         return parse_attempt(name)
@@ -57,29 +57,29 @@ def parse_output_name(name: str) -> AttemptId:
 
 
 def record_name(position: fields.RecordPosition | None) -> bytes:
-    """Returns the name of a record in the scheduler; empty if the record is not known."""
+    """Encodes an input record's position as the scheduler's opaque id. Returns empty bytes for None."""
     return b"" if position is None else position.offset.to_bytes(8, "big") + position.path
 
 
 def record_position(name: bytes) -> fields.RecordPosition:
-    """Returns the position of a record on the wire, from its name in the scheduler."""
+    """Decodes the scheduler's opaque record id into a path and an offset."""
     return fields.RecordPosition(name[8:], int.from_bytes(name[:8], "big"))
 
 
 def encode_check(check: int) -> bytes:
-    """Returns the 8 bytes of a checksum on the wire."""
+    """Encodes a checksum as 8 big-endian bytes."""
     return check.to_bytes(8, "big")
 
 
 def event_of(message: wire.FromWorker, worker: str) -> events.Event | None:
-    """Returns what a worker's message means to the scheduler; None: nothing.
+    """Converts a worker's message into a scheduler event. Returns None if it does not concern the scheduler.
 
     Args:
-        message: what the worker sent.
-        worker: the name that its handshake proved.
+        message: the received message.
+        worker: the sender's authenticated name.
 
     Raises:
-        ProtocolError: the message has the name of another worker, or of an output that is not its attempt's.
+        ProtocolError: the message names a different worker, or an output that does not belong to its attempt.
     """
     match message:
         case wire.Register():
@@ -87,7 +87,7 @@ def event_of(message: wire.FromWorker, worker: str) -> events.Event | None:
         case wire.Heartbeat():
             return events.HeartbeatReceived(worker, message.generation, _progress(message.running))
         case wire.AttemptNoted() | AskPiece() | InputsFound() | PartsHeld() | PartGone():
-            return None  # a note is for people, who get it through the coordinator's observer
+            return None  # the coordinator's observer handles these
         case wire.AttemptFinished():
             return _finish(message, worker)
         case wire.AttemptFailed():
@@ -137,10 +137,10 @@ def start_messages(
 def input_messages(
     attempt: AttemptId, generation: int, inputs: Sequence[fields.InputFile]
 ) -> Iterator[wire.FromCoordinator]:
-    """Yields the messages that tell a running attempt of inputs."""
+    """Yields the messages that send ``inputs`` to a running attempt, at most ``INPUTS_MAX`` per message."""
     for start in range(0, len(inputs), fields.INPUTS_MAX):
-        some = tuple(inputs[start : start + fields.INPUTS_MAX])
-        yield wire.AddInputs(attempt, generation, some)
+        chunk = tuple(inputs[start : start + fields.INPUTS_MAX])
+        yield wire.AddInputs(attempt, generation, chunk)
 
 
 def cancel_message(attempt: AttemptId, generation: int, reason: CancelReason) -> wire.CancelAttempt:
@@ -149,9 +149,10 @@ def cancel_message(attempt: AttemptId, generation: int, reason: CancelReason) ->
 
 
 def _registration(message: wire.Register, worker: str) -> events.WorkerRegistered:
+    """Converts a ``Register`` message into an event, checking that it names the authenticated ``worker``."""
     if message.worker != worker:
-        raise ProtocolError(f"worker {worker} registers as {message.worker}")
-    keeps = bool(message.addresses)
+        raise ProtocolError(f"worker {worker} tried to register under a different name, {message.worker}")
+    keeps_outputs = bool(message.addresses)
     cpu_milli = message.slots * _CPU_MILLI
     running = _progress(message.running)
     return events.WorkerRegistered(
@@ -160,7 +161,7 @@ def _registration(message: wire.Register, worker: str) -> events.WorkerRegistere
         message.memory_bytes,
         cpu_milli,
         message.host,
-        keeps,
+        keeps_outputs,
         message.build,
         message.generation,
         running,
@@ -168,13 +169,17 @@ def _registration(message: wire.Register, worker: str) -> events.WorkerRegistere
 
 
 def _progress(running: Sequence[fields.RunningAttempt]) -> tuple[tuple[AttemptId, int], ...]:
-    return tuple([(each.attempt, each.progress_bytes) for each in running])
+    """Returns (attempt id, bytes processed) for each running attempt."""
+    return tuple([(entry.attempt, entry.progress_bytes) for entry in running])
 
 
 def _finish(message: wire.AttemptFinished, worker: str) -> events.AttemptFinished:
+    """Converts an ``AttemptFinished`` message into an event, checking that the output is named after the attempt."""
     attempt = message.attempt
     if message.output != str(attempt):
-        raise ProtocolError(f"attempt {attempt} says that its output is {message.output}")
+        raise ProtocolError(
+            f"attempt {attempt} reported the output {message.output}: an output must be named after its attempt"
+        )
     return events.AttemptFinished(
         worker,
         message.generation,
@@ -188,5 +193,5 @@ def _finish(message: wire.AttemptFinished, worker: str) -> events.AttemptFinishe
 
 
 def _text(message: wire.AttemptFailed) -> str:
-    """Returns the text of a failure for people: one line, then the traceback that says most."""
+    """Returns a failure's message followed by the user function's traceback, or else the full traceback."""
     return "\n".join([part for part in (message.text, message.user_traceback or message.traceback) if part])

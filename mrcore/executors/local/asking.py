@@ -1,7 +1,7 @@
-"""Looks at files that pyarrow reads, without loading pyarrow in this process.
+"""Infers schemas and samples splitters in a worker, so that the driver does not have to import pyarrow.
 
-Loading it takes as long as a small job. The workers of the job that will follow need it all the same. So the first
-of them is started when the columns of files are wanted, and looks at the files while this process loads the planner.
+Importing pyarrow takes as long as a small job, and the workers of the coming job need it anyway. So the first worker is
+started when a schema is needed, and inspects the files while the driver imports the planner.
 """
 
 from __future__ import annotations
@@ -30,14 +30,15 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column, ColumnarForm
 
 QUESTION_BYTES = 64 << 10
-"""The limit for a question. The thread that sends it cannot wait, and a socket has room for so many bytes at once."""
+"""The maximum size of an encoded request. The sending thread must not block, and this much fits in a socket buffer."""
+# How often a thread that waits for an answer checks that the event loop is still alive.
 _LOOK_S = 1.0
 _LATER = (
     "plan.tables", "dataflow.dataset", "runtime.driver", "stages.aggregate.driver", "executors.local.executor",
     "plan.physical.lower", "runtime.sinks.places", "runtime.progress.history_writer", "storage.job_history.history",
     "engine.aggregates.column_aggregates", "plan.rewrite.predicate_pushdown", "plan.rewrite.projection_pushdown",
 )  # fmt: skip
-"""Modules that a job needs. They are loaded until the answer is there."""
+"""Modules that the driver will need for the job. It imports them while it waits for the worker's answer."""
 
 
 def find_columns(
@@ -45,9 +46,9 @@ def find_columns(
 ) -> tuple[Column, ...]:
     """Returns the columns of files; see :func:`mrcore.formats.schemas.table_columns.find_table_columns`.
 
-    The footers of most Parquet files tell all. For other files, this process looks itself if it has pyarrow already, if
-    it is a worker, or if no job with workers will follow. So it does if the files are so small that it can run the job
-    itself.
+    For most Parquet files, reading the footers is enough. Other files need pyarrow, and are inspected by a worker. This
+    process inspects them itself if it has already imported pyarrow, if it is a worker, if the job will use no workers,
+    or if the files are small enough to run the job in this process.
     """
     from mrcore.formats.schemas.table_columns import find_table_columns
 
@@ -62,45 +63,46 @@ def find_columns(
 
         files = tuple([(source.path, source.size, source.state) for source in inputs])
         question = Question(form, files, stated=stated)
-        if found := _ask(question, may_start=True):
-            return found.columns
+        if answer := _ask(question, may_start=True):
+            return answer.columns
     return find_table_columns(inputs, functools.partial(open_columnar, form), stated)
 
 
-def find_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
-    """Returns the keys at which ranges of others begin; see
-    :func:`mrcore.engine.rows.row_sampling.plan_row_splitters`.
+def find_splitters(request: RowKeys) -> tuple[bytes, ...]:
+    """Returns the splitter keys that divide the rows of files into ranges.
 
-    This process looks at the files itself if it need not load pyarrow for it, or if no worker is idle.
+    If sampling would require this process to import pyarrow, an idle worker does it, provided that there is one. See
+    :func:`mrcore.engine.rows.row_sampling.plan_row_splitters`.
     """
-    is_local = not any(is_url(file[0]) for file in wanted.files)
-    if isinstance(wanted.rows.form, Columnar) and is_local and _may_ask() and not _is_native(wanted):
+    is_local = not any(is_url(file[0]) for file in request.files)
+    if isinstance(request.rows.form, Columnar) and is_local and _may_ask() and not _is_native(request):
         from mrcore.executors.questions import Question
 
-        found = _ask(Question(keys=msgspec.msgpack.encode(wanted)), may_start=False)
-        if found:
-            return found.keys
+        answer = _ask(Question(keys=msgspec.msgpack.encode(request)), may_start=False)
+        if answer:
+            return answer.keys
     from mrcore.engine.rows.row_sampling import plan_row_splitters
 
-    return plan_row_splitters(wanted)
+    return plan_row_splitters(request)
 
 
-def _is_native(wanted: RowKeys) -> bool:
+def _is_native(request: RowKeys) -> bool:
     """Whether the first file is Parquet with columns that the native scan reads."""
-    if not isinstance(wanted.rows.form, Parquet) or not wanted.files:
+    if not isinstance(request.rows.form, Parquet) or not request.files:
         return False
     from mrcore.engine.scan.parquet_columns import leaves_of
     from mrcore.formats.parquet.parquet_footer import open_footer
     from mrcore.storage.filesystem.files import reading
     from mrcore.storage.inputs.mapped import open_input
 
-    path = wanted.files[0][0]
-    columns = [column for column in wanted.rows.columns if not column.in_path]
+    path = request.files[0][0]
+    columns = [column for column in request.rows.columns if not column.in_path]
     with open_input(path) as fd, reading(path):
-        return not isinstance(leaves_of(open_footer(fd, path, wanted.rows.form), columns), str)
+        return not isinstance(leaves_of(open_footer(fd, path, request.rows.form), columns), str)
 
 
 def _may_ask() -> bool:
+    """Whether to leave pyarrow work to a worker: this process has not imported pyarrow and is not a worker."""
     if "pyarrow" in sys.modules:
         return False
     from mrcore.executors.worker_process import is_worker
@@ -109,13 +111,15 @@ def _may_ask() -> bool:
 
 
 def _ask(question: Question, *, may_start: bool) -> Answer | None:
-    """Returns the answer of a worker; None: there is none, as none is idle or can be started, or there are many files.
+    """Sends a question to a worker and waits for the answer.
+
+    Returns None if no worker is available, the worker dies, or the question is too large.
 
     Args:
         may_start: whether to start a worker if none is idle.
 
     Raises:
-        MrcoreError: the answer is an error.
+        MrcoreError: the error that the worker reported.
     """
     import queue
 
@@ -130,6 +134,7 @@ def _ask(question: Question, *, may_start: bool) -> Answer | None:
         return None
     answers = queue.SimpleQueue[bytes]()
     pool.loop.soon(lambda: pool.ask(question, answers.put, may_start=may_start))
+    # Use the worker's start-up time to import modules that the job will need.
     with PausedGC():
         for name in _LATER if may_start else ():
             if not answers.empty():
@@ -137,8 +142,8 @@ def _ask(question: Question, *, may_start: bool) -> Answer | None:
             importlib.import_module(f"mrcore.{name}")
     while pool.loop.is_alive:
         try:
-            found = answers.get(timeout=_LOOK_S)
+            payload = answers.get(timeout=_LOOK_S)
         except queue.Empty:
             continue
-        return decode_answer(found) if found else None
+        return decode_answer(payload) if payload else None
     return None

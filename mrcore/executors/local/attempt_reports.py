@@ -1,4 +1,4 @@
-"""Reports what becomes of attempts: to the job's watcher, for people, and to the steps, for results and errors."""
+"""Reports the progress and outcome of attempts: events to the job's watcher, results and errors to the steps."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ if TYPE_CHECKING:
 
 
 class AttemptReports:
-    """The reports of one job.
+    """Reports the attempts of one job to its watcher and its steps.
 
     Args:
-        watcher: is told of attempts and workers.
-        steps: those at work, by name.
-        shown: returns the name of an attempt for people.
+        watcher: receives attempt and worker events.
+        steps: the active steps, by name.
+        shown: maps an attempt's id to the id that users see.
     """
 
     def __init__(
@@ -34,11 +34,12 @@ class AttemptReports:
         self._watcher = watcher
         self._steps = steps
         self._shown = shown
-        self._running: dict[AttemptId, str] = {}  # attempts whose begin was reported, and their workers
-        self._said: dict[AttemptId, tuple[AttemptFailed | AttemptFinished, int]] = {}  # last words, and their stamps
+        self._running: dict[AttemptId, str] = {}  # the worker of each attempt whose start was reported
+        # The final message of each attempt and its timestamp, kept until the attempt's end is reported.
+        self._said: dict[AttemptId, tuple[AttemptFailed | AttemptFinished, int]] = {}
 
     def begin(self, attempt: AttemptId, worker: str, stamp: int = 0, *, is_speculative: bool) -> None:
-        """Reports that a worker is told to run an attempt. ``stamp`` says when, if another machine has told it."""
+        """Reports that an attempt was assigned to a worker. ``stamp`` is a remote coordinator's timestamp, or 0."""
         self._running[attempt] = worker
         self._watcher.say(AttemptBegan(self._shown(attempt), worker, is_speculative, stamp))
 
@@ -48,11 +49,11 @@ class AttemptReports:
             tasks.count(attempt, total)
 
     def end(self, message: AttemptFailed | AttemptFinished, stamp: int = 0, *, was_stopped: bool) -> None:
-        """Notes that an attempt has ended. If it succeeded, the scheduler still decides whether it counts.
+        """Handles an attempt's final message. A success is reported only later, once the scheduler commits it.
 
         Args:
-            stamp: of the message, if it is from another machine.
-            was_stopped: whether it had been told to stop.
+            stamp: the message's timestamp if it comes from another machine.
+            was_stopped: whether the attempt had been cancelled.
         """
         attempt = message.attempt
         self._said[attempt] = message, stamp
@@ -66,12 +67,12 @@ class AttemptReports:
             self.count(attempt, 0)
 
     def set_aside(self, attempt: AttemptId) -> None:
-        """Reports that an attempt has finished, and that others have to come to the same before its task is done."""
+        """Reports a finished attempt as discarded, because other workers still have to confirm its result."""
         self._say_end(attempt, "discarded")
         self.count(attempt, 0)
 
     def commit(self, record: AttemptCommitted) -> None:
-        """Gives the result of an attempt to its step. Its commit must be durable."""
+        """Passes a committed attempt's result to its step and reports it. The commit must already be durable."""
         if (tasks := self._steps.get(record.job)) is not None:
             result = tasks.commit(record)
             tasks.count_done(record.id, result)
@@ -80,11 +81,12 @@ class AttemptReports:
     def lose(
         self, worker: str, attempts: Sequence[AttemptId], how: str, record: tuple[bytes, int] | None, *, wanted: bool
     ) -> None:
-        """Reports that a worker has ended, and its attempts with it.
+        """Reports that a worker has ended, together with its attempts.
 
         Args:
-            record: the record that it was at.
-            wanted: whether the job did not need the worker any more.
+            how: describes how the worker ended.
+            record: the file and offset of the input record that it was processing, if any.
+            wanted: whether the worker was ended on purpose, because the job no longer needs it.
         """
         self._watcher.say(WorkerEnded(worker, "the job is over" if wanted else how))
         for step in self._steps.values():
@@ -96,7 +98,7 @@ class AttemptReports:
             self.count(attempt, 0)
 
     def replace(self, attempt: AttemptId, stamp: int = 0) -> None:
-        """Reports that an attempt was lost if it has not ended as far as one knows: its task runs again."""
+        """Reports an attempt as lost because its task is being rerun, unless its end was already reported."""
         if attempt in self._running:
             self._say_end(attempt, "lost", "its worker is gone", stamp=stamp)
             self.count(attempt, 0)
@@ -109,13 +111,19 @@ class AttemptReports:
         numbers: Mapping[str, int] | None = None,
         stamp: int = 0,
     ) -> None:
+        """Emits ``AttemptEnded``, with details from the attempt's final message if there was one.
+
+        An attempt that is not known to be running is reported only if it was committed.
+        """
         worker = self._running.pop(attempt, None)
-        said, stamp = self._said.pop(attempt, (None, stamp))
+        message, stamp = self._said.pop(attempt, (None, stamp))
         if worker is None and outcome != "committed":
             return
-        known = self._shown(attempt), worker or "", outcome, error, numbers or {}
-        if said is None:
-            self._watcher.say(AttemptEnded(*known, stamp=stamp))
-        else:  # it has a range of the log even if that is empty: else later output would be taken for its own
-            kind = said.error if outcome == "failed" and isinstance(said, AttemptFailed) else ""
-            self._watcher.say(AttemptEnded(*known, said.printed, kind, said.spans, said.fetches, said.pid, stamp))
+        fields = self._shown(attempt), worker or "", outcome, error, numbers or {}
+        if message is None:
+            self._watcher.say(AttemptEnded(*fields, stamp=stamp))
+        else:  # report even an empty log range, or later output would be attributed to this attempt
+            error_type = message.error if outcome == "failed" and isinstance(message, AttemptFailed) else ""
+            self._watcher.say(
+                AttemptEnded(*fields, message.printed, error_type, message.spans, message.fetches, message.pid, stamp)
+            )

@@ -1,7 +1,8 @@
-"""Takes worker processes out of a pool for work that is not a job, such as a stream. They never return to it.
+"""Supplies worker processes for work that is not a batch job, such as a stream. They are never reused.
 
-The pool is not the one of the program's jobs: that one's template may be a fork of the program, whose clones cannot run
-user code, and it ends when jobs leave it unused. Here the template stays, so a lost worker is replaced in milliseconds.
+These workers come from a separate pool. The template process of the pool for jobs may be a fork of the program, whose
+clones cannot run user code, and it exits when jobs leave it idle. Here the template stays alive, so a lost worker is
+replaced in milliseconds.
 """
 
 from __future__ import annotations
@@ -16,21 +17,23 @@ from mrcore.executors.questions import Question, encode_question
 from mrcore.executors.worker_process import WorkerProcess, environment, start_error
 from mrcore.net.event_loop import EventLoop
 
+# How many times to try starting a worker before giving up.
 STARTS_MAX = 3
 START_S = 30.0
-"""How long the first start of a worker may take. Each further one gets twice as long."""
-_EXIT_S = 2.0  # from the end of a process's connection to its own
+"""The timeout for the first try at starting a worker. It doubles with each retry."""
+_EXIT_S = 2.0  # how long to wait for a process to exit after its connection closes
 
 
 class DedicatedWorkers:
     """Supplies workers that run the function ``serve(control: socket.socket)`` of a module, and end when it returns.
 
     Args:
-        main_module: its full name.
-        modules: which the template loads, from now on; see :mod:`mrcore.executors.job_modules`.
+        main_module: the module's full name.
+        modules: the modules that the template process starts preloading at once; see
+            :mod:`mrcore.executors.job_modules`.
 
     Raises:
-        MrcoreError: the system has no room for a thread.
+        MrcoreError: the system cannot start another thread.
     """
 
     def __init__(self, main_module: str, modules: tuple[str, ...]) -> None:
@@ -41,47 +44,47 @@ class DedicatedWorkers:
         self._pool.loop.soon(lambda: self._pool.start_template(self._environment, modules))
 
     def take(self) -> WorkerProcess:
-        """Returns a new worker, which the caller must close before it closes this supply.
+        """Starts and returns a new worker. The caller must close it before closing this object.
 
         Raises:
-            MrcoreError: the system has no room for it, or it ends at once, or does not start.
+            MrcoreError: the process cannot be created, exits at once, or does not start in time.
         """
-        for start in range(STARTS_MAX):
+        for retry in range(STARTS_MAX):
             try:
                 process = self._pool.loop.call(self._take_from_pool)
             except OSError as error:
                 raise start_error(error) from error
-            patience_s = START_S * 2**start
+            timeout_s = START_S * 2**retry
             with contextlib.ExitStack() as undo:
                 undo.callback(process.close)
                 process.ask(self._hand_over)
-                if (failure := _await_start(process, patience_s)) is None:
+                if (failure := _await_start(process, timeout_s)) is None:
                     undo.pop_all()
                     return process
         assert failure is not None
         raise failure
 
     def _take_from_pool(self) -> WorkerProcess:
-        self._pool.start_template(self._environment, self._modules)  # it may have been killed
+        self._pool.start_template(self._environment, self._modules)  # the previous template may have been killed
         return self._pool.take(self._environment, fresh=False)
 
     def close(self) -> None:
-        """Ends the pool and its template."""
+        """Shuts down the pool and its template process."""
         self._pool.loop.close()
 
 
-def _await_start(process: WorkerProcess, patience_s: float) -> WorkerLostError | None:
-    """Waits until a worker has loaded its main module. Returns the error if it does not get so far."""
+def _await_start(process: WorkerProcess, timeout_s: float) -> WorkerLostError | None:
+    """Waits until a worker has loaded its main module. Returns None, or an error if it exits or times out."""
     poll = select.poll()
     poll.register(process.control, select.POLLIN)
-    if not poll.poll(int(1000 * patience_s)):
+    if not poll.poll(int(1000 * timeout_s)):
         remedy = "check the machine's load, and the file system with Python's packages"
-        return WorkerLostError(f"worker processes did not start within {patience_s:g} s: {remedy}")
+        return WorkerLostError(f"worker processes did not start within {timeout_s:g} s: {remedy}")
     with contextlib.suppress(ConnectionError):
         if process.control.recv(64):
             return None
     deadline_s = time.monotonic() + _EXIT_S
-    while process.is_alive() and time.monotonic() < deadline_s:  # a kill would hide the cause
+    while process.is_alive() and time.monotonic() < deadline_s:  # killing it now would hide its exit status
         time.sleep(0.005)
     process.kill()
     return WorkerLostError(f"worker processes exit during start-up: {process.how_it_ended()}")

@@ -1,7 +1,7 @@
-"""Starts worker processes before a job needs them, while the program loads what plans the job.
+"""Starts worker processes ahead of a job, while the program is still importing the planner.
 
-To load the engine takes as long as a small job, so the program and the first worker each load their part at the same
-time. Workers that cannot be forked from the program are spawned.
+Importing the engine takes as long as a small job, so the program and the first worker import their modules
+concurrently. Workers are forked from the program if possible, and spawned otherwise.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Node
     from mrcore.plan.options import Options
 
-_LOOKS_MAX = 100  # most files whose size is looked at
+_LOOKS_MAX = 100  # the input size is estimated from at most this many files
 
 
 def start_for_native(paths: Sequence[str | bytes], workers: int | None = None) -> None:
@@ -38,10 +38,10 @@ def start_for_native(paths: Sequence[str | bytes], workers: int | None = None) -
 
 
 def start_for_objects(paths: Sequence[str | bytes], readers: tuple[str, ...] = ()) -> None:
-    """Forks the template before the first request for any of these paths, because that starts threads.
+    """Forks the template worker now if any path is a URL, since requests start threads, which prevent forking.
 
     Args:
-        readers: the modules that its tasks will need besides.
+        readers: additional modules that the job's tasks will need.
     """
     if any(map(is_url, paths)) and "mrcore.executors.local.pool" not in sys.modules:
         from mrcore.executors.worker_process import is_worker
@@ -51,7 +51,7 @@ def start_for_objects(paths: Sequence[str | bytes], readers: tuple[str, ...] = (
 
 
 def start_for_plan(plan: Node, options: Options) -> None:
-    """Starts processes for a program's first job, if it reads files that are not small."""
+    """Starts workers ahead of a program's first job, if the job reads large files or an object store."""
     from mrcore.formats.row_form import Columnar
     from mrcore.plan.nodes import Apply, Batches, Group, RowBatches, Scan, SortBy, Table, walk
 
@@ -59,10 +59,11 @@ def start_for_plan(plan: Node, options: Options) -> None:
         return
     nodes = walk(plan)
     if any(isinstance(node, Scan | Table) and hasattr(node.paths, "messages") for node in nodes):
-        return  # its workers need a variable with the sources
+        return  # these workers need an environment variable that describes the message sources
     codes = [node.code for node in nodes if isinstance(node, Apply | Batches | RowBatches)]
     codes += [node.key for node in nodes if isinstance(node, SortBy) and node.key is not None]
     paths = [path for node in nodes if isinstance(node, Scan | Table) for path in node.paths]
+    # User functions need spawned workers. Other jobs can use clones of a template forked from this process.
     if any(isinstance(code, FunctionType) and not str(code.__module__).startswith("mrcore.") for code in codes):
         if _size_of(paths) > SMALL_INPUT:
             start_for_functions(paths, options.workers)
@@ -76,7 +77,7 @@ def start_for_plan(plan: Node, options: Options) -> None:
 
 
 def _fork_template(modules: tuple[str, ...]) -> None:
-    """Forks the template of the workers, which loads the code of tasks on another core while the job is planned."""
+    """Forks the template worker, which imports ``modules`` on another core while the job is being planned."""
     from mrcore.executors.program_fork import can_fork
 
     if can_fork():
@@ -91,24 +92,27 @@ def start_for_functions(paths: Sequence[str | bytes], workers: int | None) -> No
     """Spawns workers for a job that runs user functions on these files.
 
     Args:
-        workers: most that the job will use; None: one for each core.
+        workers: the maximum number of workers, or None for one per core.
     """
     if workers != 0 and (size := _size_of(paths)):
         _start(size, workers, (*EVERY_JOB, *FUNCTIONS, *PROGRAMS))
 
 
 def _size_of(paths: Sequence[str | bytes]) -> int:
-    """Returns the size of files; 0 for a pattern, a path that does not exist, or a stream, which has its own worker."""
+    """Returns the total size of the first ``_LOOKS_MAX`` paths.
+
+    Returns 0 if any of them is a glob pattern, does not exist, or is a stream, which needs a dedicated worker.
+    """
     try:
-        found = [os.stat(path) for path in paths[:_LOOKS_MAX] if path not in ("-", b"-")]
+        statuses = [os.stat(path) for path in paths[:_LOOKS_MAX] if path not in ("-", b"-")]
     except (OSError, ValueError):
         return 0
-    files = [one for one in found if stat.S_ISREG(one.st_mode) or stat.S_ISDIR(one.st_mode)]
-    return sum(one.st_size for one in files) if len(files) == len(paths[:_LOOKS_MAX]) else 0
+    files = [status for status in statuses if stat.S_ISREG(status.st_mode) or stat.S_ISDIR(status.st_mode)]
+    return sum(status.st_size for status in files) if len(files) == len(paths[:_LOOKS_MAX]) else 0
 
 
 def _start(size: int, workers: int | None, modules: tuple[str, ...]) -> None:
-    """Starts as many processes as the input keeps busy. If they cannot be started, the job reports the error."""
+    """Starts as many workers as ``size`` bytes of input can keep busy. Errors are left for the job to report."""
     from mrcore.executors.local.pool import worker_pool
     from mrcore.executors.worker_process import is_worker
 
