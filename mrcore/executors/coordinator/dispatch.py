@@ -158,9 +158,9 @@ class Dispatcher:
         running_jobs = [job for job in reported_jobs if job in jobs and not jobs[job].outcome]
         stale_jobs = [job for job in reported_jobs if job not in running_jobs]
         authorized_jobs = [job for job in running_jobs if self._scheduler.ledger.is_holder(worker, job)]
-        replies: list[actions.Action] = (
-            [AnswerFiles(worker, tuple(authorized_jobs), tuple(stale_jobs))] if authorized_jobs or stale_jobs else []
-        )
+        replies: list[actions.Action] = []
+        if authorized_jobs or stale_jobs:
+            replies.append(AnswerFiles(worker, tuple(authorized_jobs), tuple(stale_jobs)))
         replicated = tuple(
             [name for name in names if self._replicas(name.partition(".")[0]) > 1 and self._is_there(name)]
         )
@@ -311,7 +311,9 @@ class Dispatcher:
             output = self._scheduler.output(parse_output_name(name))  # it may have been lost meanwhile
             if output is not None and output.holder != action.worker and (file := self.file_of(output)) is not None:
                 files_by_stage.setdefault(output.attempt[:2], []).append(file)
-        for session in list(self.granted.values()) if files_by_stage else ():
+        if not files_by_stage:
+            return
+        for session in list(self.granted.values()):
             for attempt, ranges in session.inputs_sent.items():
                 inputs = [
                     file

@@ -30,7 +30,11 @@ _LOOKS_MAX = 100  # the input size is estimated from at most this many files
 
 def start_for_native(paths: Sequence[str | bytes], workers: int | None = None) -> None:
     """Spawns workers for a native job on these files, if it will need some and cannot fork them."""
-    if workers != 0 and (size := _size_of(paths)) > (0 if workers else SMALL_INPUT):
+    if workers == 0:
+        return
+    size = _size_of(paths)
+    inline_bytes_max = 0 if workers else SMALL_INPUT
+    if size > inline_bytes_max:
         from mrcore.executors.program_fork import can_fork
 
         if not can_fork():
