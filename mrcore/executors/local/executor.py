@@ -1,8 +1,8 @@
 """The executor ``process``: worker processes on this machine, driven by a coordinator with a journal.
 
-A job has one coordinator and one journal for all of its steps. The journal is in the work directory if that survives a
-crash, else in memory. After a crash the job's driver runs again and asks for the same steps in the same order: a task
-does not run again if the journal knows its output and the disk still has it (docs/internals/design/scheduling.md).
+All steps of a job share one coordinator and one journal. The journal is in the work directory if the job is resumable,
+and otherwise in memory. After a crash, the driver runs again and submits the same steps in the same order. A task is
+not rerun if the journal records its output and the file is still intact (docs/internals/design/scheduling.md).
 """
 
 from __future__ import annotations
@@ -64,32 +64,33 @@ SCHEDULER = SchedulerConfig(
     speculation_interval_ns=250 * _MS,
     speculation_started_ns=500 * _MS,
 )
-"""Settings for processes of one machine, whose messages arrive at once."""
+"""Scheduler settings for workers on the same machine, where messages have negligible latency."""
 
 REPAIRS_MAX = 3
-"""How often a step is tried again because an output of an earlier step could not be read and was made again."""
+"""How many times a step is retried after unreadable outputs of earlier steps have been recomputed."""
 
-_WORKERS_PER_CORE = 4  # with more, heartbeats get rarer
-_HEARTBEAT_NS_MAX = 1800 * _MS  # less than the silence after which the supply checks on a process
+_WORKERS_PER_CORE = 4  # with more workers per core, the heartbeat interval grows
+_HEARTBEAT_NS_MAX = 1800 * _MS  # below the silence after which LocalSupply checks on a process
+# How long a failed job waits for its workers to be killed.
 _STOP_S = 5.0
 _POLL_S = 0.25
 """Interval at which a waiting thread checks that the event loop is alive and that the job is not cancelled."""
 
 
 class JobFiles(NamedTuple):
-    """Where a job's files are.
+    """The location and lifetime of a job's files.
 
     Attributes:
-        folder: the directory of its outputs and, if ``durable``, of its journal; it exists.
-        tmp: a directory for the socket, if ``folder`` cannot have one.
-        disk: the budget of intermediate files.
+        folder: an existing directory for the outputs and, if ``durable``, the journal.
+        tmp: the fallback directory for the Unix socket, if ``folder`` does not support sockets.
+        disk: the temporary disk budget.
         durable: whether the files survive a crash, so that a later run can resume the job.
-        adopt: returns the path of a final output that an interrupted commit of the job had moved to its place, or
-            None; called with the name of the step and the task.
-        kept: numbers of the steps of an earlier run that this one resumes; None: all.
-        attachments: the variables and data files of the job.
-        urls: one for each store that the job uses.
-        is_kept: whether the work is left for a later run, after an error of this class.
+        adopt: given a step name and a task, returns the destination to which an interrupted job commit had already
+            moved that output, or None.
+        kept: the numbers of an earlier run's steps that this run resumes, or None for all.
+        attachments: the job's environment variables and data files.
+        urls: one URL for each object store that the job uses.
+        is_kept: given an exception class, returns whether the files are kept for a later run after such an error.
     """
 
     folder: bytes
@@ -120,12 +121,12 @@ class LocalExecutor:
     """Runs the steps of a job in local worker processes; implements :class:`mrcore.executors.base.Executor`.
 
     Args:
-        workers: most processes at a time.
-        place: where the job's files are.
-        retries: what to do about failures.
-        memory_bytes: memory that an attempt may hold, by which the scheduler places attempts; 0: not known.
-        cpu: processors that an attempt takes.
-        record: the job's record in the history.
+        workers: the maximum number of concurrent processes.
+        place: the location of the job's files.
+        retries: the retry policy.
+        memory_bytes: the memory budget of each attempt, used for placement; 0 if unknown.
+        cpu: the number of processors that each attempt uses.
+        record: writes the job's entry in the history.
     """
 
     shares_folder = True  # a task can read all partitions of a run file
@@ -149,13 +150,14 @@ class LocalExecutor:
         self._cpu = cpu
         self._variables = environment() | ({} if place.attachments is None else place.attachments.place(place.folder))
         self._pool = worker_pool()
-        # Loading the modules of tasks here takes as long as ten steps save, so it would slow a program of one job.
+        # Importing the task modules into this process costs as much as running ten steps inline saves, so the program's
+        # first job, which may be its only one, runs none inline.
         self._may_run_inline = self._pool.has_served_job and not place.durable and place.attachments is None
         self._outputs = SharedFolder(place.folder, place.disk)
         self._token = os.urandom(32)
         self._stack = contextlib.ExitStack()
-        self._steps: dict[int, Step] = {}  # steps that are done, by number
-        self._inline_outputs: dict[int, TaskResult] = {}  # of the steps that ran in this process, by number
+        self._steps: dict[int, Step] = {}  # completed steps, by number
+        self._inline_outputs: dict[int, TaskResult] = {}  # results of the steps that ran in this process, by number
         self._skipped: dict[int, int] = {}  # number of skipped records, by step
         self._watcher = WatcherRelay()
         self._job: LocalJob | None = None
@@ -167,7 +169,7 @@ class LocalExecutor:
             try:
                 self._listener = listen(self._place.folder)
                 self._socket_folder = self._place.folder
-            except OSError:  # a file system without sockets
+            except OSError:  # the file system does not support Unix sockets
                 work = undo.enter_context(temporary(self._place.tmp))
                 with writing(work.path):
                     self._listener = listen(work.path)
@@ -184,7 +186,7 @@ class LocalExecutor:
             finally:
                 self._leave(kill=error[0] is not None)
         except Exception:
-            if error[0] is None:  # else the first error says more
+            if error[0] is None:  # otherwise the original error is more informative
                 raise
         finally:
             self._pool.has_served_job = True
@@ -194,56 +196,58 @@ class LocalExecutor:
                 os.unlink(os.path.join(self._socket_folder, b"socket"))
 
     def is_done(self, number: int) -> bool:
-        """See :meth:`mrcore.executors.base.Executor.is_done`."""
+        """Whether the journal of a resumable job has all final tasks of step ``number`` as committed."""
         if not self._place.durable:
             return False
         job = self._open()
-        known = job.coordinator.scheduler.ledger.jobs.get(job.name_of(number))
-        return known is not None and all(attempt >= 0 for attempt in known.stages[-1].attempts)
+        step_ledger = job.coordinator.scheduler.ledger.jobs.get(job.name_of(number))
+        return step_ledger is not None and all(attempt >= 0 for attempt in step_ledger.stages[-1].attempts)
 
     def fetch(self, outputs: Iterable[bytes]) -> None:
-        """Does nothing, because workers on this machine write into the job's folder."""
+        """Does nothing, because local workers write directly into the job's directory."""
 
     def remove(self, outputs: Iterable[bytes]) -> None:
-        """See :meth:`mrcore.executors.base.Executor.remove`."""
+        """Removes the given files, ignoring missing ones, and returns their bytes to the disk budget."""
         self._outputs.remove(outputs)
 
     def grow(self, workers: int) -> None:
-        """See :meth:`mrcore.executors.base.Executor.grow`."""
+        """Increases the maximum number of worker processes to at least ``workers``."""
         self.workers = max(self.workers, workers)
 
     def run(self, step: Step, watcher: Watcher = NOBODY) -> Iterator[tuple[int, TaskResult]]:
-        """See :meth:`mrcore.executors.base.Executor.run`."""
+        """Runs a step and yields (phase, result) once per task; see :meth:`mrcore.executors.base.Executor.run`."""
         number = len(self._steps) if step.number is None else step.number
-        told: set[tuple[int, int]] = set()
+        yielded_tasks: set[tuple[int, int]] = set()
         for stage, result in self._run_with_repairs(number, step, watcher):
-            if (stage, result.task) not in told:
-                told.add((stage, result.task))
+            if (stage, result.task) not in yielded_tasks:
+                yielded_tasks.add((stage, result.task))
                 yield stage, result
         self._steps[number] = step
 
     def _run_with_repairs(self, number: int, step: Step, watcher: Watcher) -> Iterator[tuple[int, TaskResult]]:
-        """Runs a step, and runs it again whenever its inputs had to be repaired. So a result may come several times."""
+        """Runs a step, retrying it after recomputing lost inputs. The same result may be yielded more than once."""
         for repair in range(REPAIRS_MAX + 1):
             try:
                 yield from self._run(number, step, watcher)
                 return
             except StoreUnavailableError:
                 raise
-            except (CorruptionError, InputError):  # perhaps an output of an earlier step is damaged or gone
+            except (CorruptionError, InputError):  # an earlier step's output may be corrupt or missing
                 if repair == REPAIRS_MAX or not self._repair(step, watcher):
                     raise
 
     def _repair(self, reader: Step, watcher: Watcher) -> bool:
-        """Makes outputs again that a step reads and that cannot be read any more; returns whether there were any."""
-        found = False
-        for number in filter(self._steps.__contains__, reader.reads):  # the driver skips steps that are all uploaded
+        """Recomputes the lost outputs of the steps that ``reader`` reads. Returns whether any were lost."""
+        has_repaired = False
+        # The driver skips steps whose outputs are all uploaded, so those are not in self._steps.
+        for number in filter(self._steps.__contains__, reader.reads):
             if self._has_lost_outputs(number, watcher):
-                found = True
+                has_repaired = True
                 self._recompute(number, watcher)
-        return found
+        return has_repaired
 
     def _has_lost_outputs(self, number: int, watcher: Watcher) -> bool:
+        """Whether any output of the completed step ``number`` is missing or corrupt."""
         if (result := self._inline_outputs.get(number)) is not None:
             return bool(result.check) and not is_as_written(result.output, result.bytes_out, int(result.check, 16))
         tasks, outputs = self._open_step(number, self._steps[number], watcher)
@@ -251,7 +255,7 @@ class LocalExecutor:
         return bool(self._lost(outputs))
 
     def _recompute(self, number: int, watcher: Watcher) -> None:
-        """Runs the lost tasks of a step again, under the same name. Their own inputs may be lost, too."""
+        """Reruns the tasks of a step whose outputs are lost, recursively repairing their own inputs if necessary."""
         step = self._steps[number]._replace(is_read=True)
         for _ in self._run_with_repairs(number, step, watcher):
             pass
@@ -259,9 +263,11 @@ class LocalExecutor:
     # ---- one step ---------------------------------------------------------------------------
 
     def _run(self, number: int, step: Step, watcher: Watcher) -> Iterator[tuple[int, TaskResult]]:
+        """Runs a step once and yields (phase, result), reusing the intact outputs that the journal records."""
         if step.is_small and self._may_run_inline:
             yield from self._run_inline(number, step, watcher)
             return
+        # Restore any results that the journal has for the step, and verify their files.
         self._cancel_if_replanned(number, step)
         tasks, outputs = self._open_step(number, step, watcher)
         ledger = self._open().coordinator.scheduler.ledger
@@ -270,42 +276,43 @@ class LocalExecutor:
         watcher.say(StageBegan(step.name, tasks.name, 0, len(step.tasks), tasks.done(ledger, 0)))
         if step.merge is not None:
             watcher.say(StageBegan(step.merge.name, tasks.name, 1, step.merge.tasks, tasks.done(ledger, 1)))
+        # Submit the step on the event loop's thread, then wait here for the results.
         stages = self._stages(step)
         options = self._options(tasks)
         processes = self._processes(step)
-        wanted = ProcessEnvironment(self._variables, _places(step))
-        self._call(lambda job: job.begin(tasks, lost, stages, options, self._listener, processes, wanted))
-        left = len(step.tasks) + (step.merge.tasks if step.merge is not None else 0)
-        if is_done and not lost:  # nothing runs again, and the journal may know only some of the first half
-            left = len(tasks.results)
+        process_environment = ProcessEnvironment(self._variables, _places(step))
+        self._call(lambda job: job.begin(tasks, lost, stages, options, self._listener, processes, process_environment))
+        remaining = len(step.tasks) + (step.merge.tasks if step.merge is not None else 0)
+        if is_done and not lost:  # nothing reruns, and the journal may lack some map results
+            remaining = len(tasks.results)
         try:
-            while left:
-                kind, what = self._receive(tasks, watcher)
+            while remaining:
+                kind, payload = self._receive(tasks, watcher)
                 if kind == "failed":
-                    raise what
-                left -= 1
-                yield what
-        except StoreUnavailableError:  # a later run goes on with the step
+                    raise payload
+                remaining -= 1
+                yield payload
+        except StoreUnavailableError:  # keep the step, so that a later run can resume it
             raise
         except (CorruptionError, InputError):
-            self._call(lambda job: job.end(tasks, give_up=True))  # so that it can begin anew
+            self._call(lambda job: job.end(tasks, give_up=True))  # cancel the step, so that it can restart
             raise
         self._skipped[number] = ledger.jobs[tasks.name].skipped  # later steps may skip only what is left of the limit
         self._end(tasks)
         self._outputs.remove(tasks.inputs_left())
 
     def _run_inline(self, number: int, step: Step, watcher: Watcher) -> Iterator[tuple[int, TaskResult]]:
-        """Runs a step with one task in each half in this process, without the journal."""
+        """Runs a step that has one task per phase in this process, bypassing the journal."""
         from mrcore.executors.inline import Inline
 
-        if number in self._inline_outputs:  # a repair
+        if number in self._inline_outputs:  # the step is being recomputed
             self.remove([self._inline_outputs[number].output])
-        for half, result in Inline(self._place.folder, self._place.disk).run(step, watcher):
+        for phase, result in Inline(self._place.folder, self._place.disk).run(step, watcher):
             self._inline_outputs[number] = result
-            yield half, result
+            yield phase, result
 
     def _cancel_if_replanned(self, number: int, step: Step) -> None:
-        """Cancels an earlier run's step with other numbers of tasks, whose outputs mean something else."""
+        """Cancels an earlier run's version of a step if its task counts differ, since its outputs are incompatible."""
         job = self._open()
         name = job.name_of(number)
         known = job.coordinator.scheduler.ledger.jobs.get(name)
@@ -313,14 +320,17 @@ class LocalExecutor:
             self._call(lambda job: job.coordinator.cancel(name, time.monotonic_ns()))
 
     def _end(self, tasks: StepTasks) -> None:
-        """Ends a step on the other thread without waiting, because the next call there comes after it."""
+        """Schedules the end of a step on the event loop. It need not wait, because the loop runs calls in order."""
         job = self._open()
         self._pool.loop.soon(lambda: job.end(tasks))
 
     def _open_step(
         self, number: int, step: Step, watcher: Watcher
     ) -> tuple[StepTasks, list[tuple[AttemptId, bytes, int, int]]]:
-        """Returns the tasks of a step, with the results that the journal has, and the outputs that should be there."""
+        """Restores a step's results from the journal and removes its orphaned files.
+
+        Returns the step's tasks, and (attempt, path, size, checksum) for each output that should exist.
+        """
         self._watcher.to = watcher
         tasks = StepTasks(self._open().name_of(number), step, self._place.folder, self._place.disk, watcher)
         outputs = self._call(lambda job: job.open(tasks))
@@ -328,13 +338,13 @@ class LocalExecutor:
         return tasks, outputs
 
     def _open(self) -> LocalJob:
-        """Returns the job; the first call makes it and opens its journal."""
+        """Returns the ``LocalJob``, creating it and opening its journal on the first call."""
         if self._job is not None:
             return self._job
-        place = self._place
+        job_files = self._place
         cpu = math.ceil(self._cpu)
-        workers = WorkerSettings(
-            place.folder, self._socket_folder, self._token, self._memory_bytes, cpu, self._watcher, self._record
+        worker_settings = WorkerSettings(
+            job_files.folder, self._socket_folder, self._token, self._memory_bytes, cpu, self._watcher, self._record
         )
         # Workers that share a core have little progress to report, and their heartbeats would take that core's time.
         heartbeat_ns = SCHEDULER.heartbeat_ns * max(1, self.workers // (_WORKERS_PER_CORE * cores()))
@@ -348,27 +358,37 @@ class LocalExecutor:
             answers_heartbeats=False,
         )
         disk: Disk = MemoryDisk()
-        if place.durable:
-            folder = os.path.join(place.folder, JOURNAL.encode())
+        if job_files.durable:
+            folder = os.path.join(job_files.folder, JOURNAL.encode())
             with writing(folder):
                 with contextlib.suppress(FileExistsError):
                     os.mkdir(folder, 0o700)
                 disk = RealDisk(folder)
         log = FileLog(disk, int.from_bytes(os.urandom(8)))
         self._job = LocalJob(
-            self._pool, self._outputs, workers, place.disk, log, settings, place.kept, durable=place.durable
+            self._pool,
+            self._outputs,
+            worker_settings,
+            job_files.disk,
+            log,
+            settings,
+            job_files.kept,
+            durable=job_files.durable,
         )
         return self._job
 
     def _call(self, work: Callable[[LocalJob], T]) -> T:
+        """Calls ``work`` with the job on the event loop's thread, and returns its result."""
         job = self._open()
         return self._pool.loop.call(lambda: work(job))
 
     def _processes(self, step: Step) -> int:
-        most = max(len(step.tasks), step.merge.tasks if step.merge is not None else 0)
-        return max(1, min(self.workers, most))
+        """Returns the number of worker processes that a step can use, which is at least 1."""
+        tasks_max = max(len(step.tasks), step.merge.tasks if step.merge is not None else 0)
+        return max(1, min(self.workers, tasks_max))
 
     def _stages(self, step: Step) -> tuple[StageSpec, ...]:
+        """Returns the scheduler's stage specs for a step's map phase and, if it has one, its reduce phase."""
         memory = self._memory_bytes
         cpu = int(self._cpu * 1000)
         sizes = tuple([_bytes_of(spec) for spec in step.tasks])
@@ -378,63 +398,66 @@ class LocalExecutor:
         return tuple(stages)
 
     def _options(self, tasks: StepTasks) -> JobOptions:
+        """Returns the scheduler's options for a step, with the part of the skip limit that earlier steps left."""
         retries = self._retries
         return replace(
             job_options(retries),
             skip_bad_max=max(0, retries.skip_bad - sum(self._skipped.values())),
-            speculate=retries.speculate and not tasks.is_stream,  # a second attempt would have nothing to read
+            speculate=retries.speculate and not tasks.is_stream,  # a stream can be read only once
         )
 
     def _lost(self, outputs: Sequence[tuple[AttemptId, bytes, int, int]]) -> list[tuple[AttemptId, LossReason]]:
-        """Returns the outputs that are missing or damaged. Reads all of them."""
+        """Verifies outputs against their size and checksum, and returns those that are missing or corrupt."""
         lost = []
-        for attempt, path, size, check in outputs:
-            if not check and not size:
+        for attempt, path, size, checksum in outputs:
+            if not checksum and not size:
                 continue  # no file: the output is a number in the result
             if not os.path.lexists(path):
-                moved = self._place.adopt(attempt.job, attempt.task)
-                if moved is not None and is_as_written(moved, size, check):
-                    publish(moved, path)
+                # An interrupted job commit may have moved the file to its destination. If so, move it back.
+                moved_path = self._place.adopt(attempt.job, attempt.task)
+                if moved_path is not None and is_as_written(moved_path, size, checksum):
+                    publish(moved_path, path)
             if not os.path.lexists(path):
                 lost.append((attempt, LossReason.MISSING))
-            elif not is_as_written(path, size, check):
+            elif not is_as_written(path, size, checksum):
                 lost.append((attempt, LossReason.CORRUPT))
         return lost
 
     def _stop_attempts(self) -> None:
-        """Lets attempts abort their uploads before their processes are killed. The store would bill the parts."""
+        """Gives attempts time to abort their multipart uploads before being killed, since stores bill for parts."""
         if self._job is None or not self._pool.loop.is_alive:
             return
-        until = time.monotonic() + STOP_S
+        deadline = time.monotonic() + STOP_S
         self._call(lambda job: job.stop_attempts())
-        while time.monotonic() < until and self._call(lambda job: job.runs_attempts):
+        while time.monotonic() < deadline and self._call(lambda job: job.runs_attempts):
             time.sleep(0.01)
 
     def _leave(self, *, kill: bool) -> None:
-        """Ends the job's processes or gives them back to the pool, and waits for that."""
+        """Stops the job, and waits until its workers are killed or returned to the pool."""
         job = self._job
         if job is None:
             return
         done = threading.Event()
-        wrong: list[Exception] = []
+        errors: list[Exception] = []
 
         def stop() -> None:
             try:
                 job.stop(kill=kill)
-            except Exception as error:  # a defect, but of this job and not of others on the thread
-                wrong.append(error)
+            except Exception as error:  # a bug must not affect the other jobs on the event loop
+                errors.append(error)
             finally:
                 done.set()
 
         self._pool.loop.soon(stop)
-        until = time.monotonic() + _STOP_S
-        while not done.wait(_POLL_S) and self._pool.loop.is_alive:  # a slow disk may take long, if nothing failed
-            if kill and time.monotonic() > until:
+        deadline = time.monotonic() + _STOP_S
+        # Without kill there is no deadline, because a slow disk may take long.
+        while not done.wait(_POLL_S) and self._pool.loop.is_alive:
+            if kill and time.monotonic() > deadline:
                 self._job = None
                 raise WorkerLostError("worker processes cannot be killed: check them with ps")
-        self._job = None  # only now: if a signal interrupts the wait, the next call has to wait again
-        if wrong:
-            raise wrong[0]
+        self._job = None  # cleared last: if a signal interrupts the wait, the next call must wait again
+        if errors:
+            raise errors[0]
 
     def _receive(self, tasks: StepTasks, watcher: Watcher) -> tuple[str, Any]:
         """Waits for the next message from the tasks' inbox, and returns it.
@@ -453,9 +476,10 @@ class LocalExecutor:
 
 
 def _bytes_of(spec: TaskSpec) -> int:
+    """Returns the total size of a task's input spans in bytes."""
     return sum(max(0, span.stop - span.start) for span in spec.spans)
 
 
 def _places(step: Step) -> tuple[bytes, ...] | None:
-    """Returns where users' modules come from; None if the step calls no user function."""
+    """Returns the paths from which a step loads user modules, or None if it calls no user function."""
     return next((spec.code.places for spec in step.tasks if spec.code is not None), None) or None

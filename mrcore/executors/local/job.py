@@ -1,9 +1,8 @@
-"""One job on this machine: its coordinator, the step at work and its workers, on the pool's thread.
+"""Runs one local job on the worker pool's event loop: its coordinator, its current step and its workers.
 
-The coordinator, its journal and the connections of the worker processes live as long as the job. The scheduler sees
-each step as a job of its own, so a further step costs no new process, connection or journal. The thread that wants a
-step gets its results through the inbox of its tasks (:mod:`mrcore.executors.local.step_tasks`); the job's watcher gets
-all other events.
+The coordinator, its journal and the worker connections last for the whole job. The scheduler sees each step as a
+separate job, so a new step needs no new process, connection or journal. The driver's thread receives a step's results
+through an inbox (:mod:`mrcore.executors.local.step_tasks`). All other events go to the job's watcher.
 """
 
 from __future__ import annotations
@@ -45,29 +44,32 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.budget import DiskBudget
 
 
+# The interval between scheduler ticks and worker health checks.
 TICK_S = 0.25
 UNSYNCED_S = 2.0
-"""A new job does not sync the shuffle files of its first seconds, so a power failure can cost this much more work.
+"""A new job does not sync shuffle files during its first this many seconds, so a power failure can lose that work.
 
-A short job removes them before the kernel writes them. A resumed job verifies every file against the journal.
+A short job removes these files before the kernel writes them. A resumed job verifies every file against the journal.
 """
 
 
 class LocalJob(Observer):
-    """See the module. The thread that wants the job makes it; all later calls are made on the pool's thread.
+    """Connects a job's coordinator to its steps and to local worker processes.
+
+    The driver's thread constructs it. All later calls are made on the pool's event loop.
 
     Args:
-        pool: gives worker processes, and has the thread.
-        outputs: keeps the outputs of attempts.
-        settings: for the job's workers.
-        disk: the budget of intermediate files, or None.
-        log: of the job, which may know steps of an earlier run.
-        control: settings of the job's coordinator.
-        durable: whether the journal is on a real disk, whose syncs take time.
-        kept: numbers of the steps in the journal that the job resumes; it cancels the others. None: all.
+        pool: supplies the worker processes and the event loop.
+        outputs: stores the outputs of attempts.
+        settings: the settings for the job's workers.
+        disk: the temporary disk budget, or None.
+        log: the job's journal, which may contain steps of an earlier run.
+        control: the settings for the job's coordinator.
+        durable: whether the journal is on a real disk, where syncs take time.
+        kept: the numbers of the journaled steps to resume, or None for all. The other steps are cancelled.
 
     Raises:
-        MrcoreError: the log has failed.
+        MrcoreError: writing the journal failed.
     """
 
     def __init__(
@@ -87,8 +89,8 @@ class LocalJob(Observer):
         self._disk = disk
         self._outputs = outputs
         self._supply: LocalSupply | None = None
-        self._steps: dict[str, StepTasks] = {}  # by name: the one at work, and one that is repaired for it
-        self._order: dict[int, int] = {}  # by number, the position of each step that this run has opened
+        self._steps: dict[str, StepTasks] = {}  # by name: the current step, and one being recomputed for it
+        self._order: dict[int, int] = {}  # step number -> position in the order in which this run opened steps
         self._is_over = False
         self._is_stopped = False
         self._next_tick = 0.0
@@ -96,19 +98,20 @@ class LocalJob(Observer):
         now_ns = time.monotonic_ns()
         self.coordinator = Coordinator(log, control, self, now_ns, self)
         self._ledger = self.coordinator.scheduler.ledger
-        # The outputs of a resumed job replace inputs that may have taken any time to compute.
+        # A resumed job syncs from the start, because its outputs replace inputs that may have been expensive to
+        # compute.
         self._syncs_due_s = time.monotonic() + (0 if self._ledger.jobs else UNSYNCED_S)
         for name, job in list(self._ledger.jobs.items()):
-            found = parse_step(name)
+            parsed_name = parse_step(name)
             if job.outcome:
                 continue
-            if kept is not None and (found is None or found[0] not in kept):
+            if kept is not None and (parsed_name is None or parsed_name[0] not in kept):
                 self.coordinator.cancel(name, now_ns)
                 continue
-            first = job.specs[0]  # its tasks need what the journal says, not what this run asks for
+            first_stage = job.specs[0]  # workers must fit the journaled resource needs, which may exceed this run's
             settings = settings._replace(
-                memory_bytes=max(settings.memory_bytes, first.memory_bytes),
-                slots=max(settings.slots, -(-first.cpu_milli // 1000)),
+                memory_bytes=max(settings.memory_bytes, first_stage.memory_bytes),
+                slots=max(settings.slots, -(-first_stage.cpu_milli // 1000)),
             )
             self._settings = settings
         self.coordinator.flush(now_ns)
@@ -117,14 +120,14 @@ class LocalJob(Observer):
     # ---- steps --------------------------------------------------------------------------------
 
     def name_of(self, number: int) -> str:
-        """Returns the present name of a step: one that has failed or was given up begins anew under another name."""
+        """Returns the current name of step ``number``. A failed or cancelled step restarts under a new name."""
         repeat = 0
         while (job := self._ledger.jobs.get(step_name(number, repeat))) is not None and job.outcome:
             repeat += 1
         return step_name(number, repeat)
 
     def open(self, tasks: StepTasks) -> list[tuple[AttemptId, bytes, int, int]]:
-        """Opens a step, which the journal may know; returns the outputs that should be there."""
+        """Registers a step and restores its journaled results. Returns the outputs that should exist."""
         tasks.restore(self._ledger)
         self._steps[tasks.name] = tasks
         self._order.setdefault(_number_of(tasks.name), len(self._order))
@@ -140,10 +143,10 @@ class LocalJob(Observer):
         processes: int,
         environment: ProcessEnvironment,
     ) -> None:
-        """Has the coordinator run the tasks of an opened step that are not done."""
+        """Reports an opened step's ``lost`` outputs, submits the step, and starts workers if it has tasks to run."""
         now_ns = time.monotonic_ns()
-        for attempt, why in lost:
-            self.coordinator.report_lost(attempt, why, now_ns)
+        for attempt, reason in lost:
+            self.coordinator.report_lost(attempt, reason, now_ns)
         self.coordinator.submit(tasks.name, stages, options, b"", now_ns)
         tasks.tell_known(self._ledger)
         if tasks.is_done(self._ledger):
@@ -158,7 +161,7 @@ class LocalJob(Observer):
         self._guarded(self._supply.start_missing)
 
     def _cancel_later(self, step: str, now_ns: int) -> None:
-        """Cancels later steps that an earlier run has begun. They begin anew when their inputs are there again."""
+        """Cancels unfinished later steps of an earlier run. They restart once their inputs are available again."""
         for name, job in list(self._ledger.jobs.items()):
             position = self._order.get(_number_of(name), len(self._order))
             if job.outcome or name in self._steps or position <= self._order[_number_of(step)]:
@@ -167,25 +170,25 @@ class LocalJob(Observer):
                 self.coordinator.cancel(name, now_ns)
 
     def stop_attempts(self) -> None:
-        """Tells all attempts to stop, and starts no others. What is done stays done."""
+        """Cancels all running attempts and prevents new ones, keeping committed work."""
         for name, job in list(self._ledger.jobs.items()):
             if not job.outcome and not self._is_over:
-                resting = msgspec.structs.replace(job.options, build=NO_BUILD)
-                self.coordinator.submit(name, job.specs, resting, b"", time.monotonic_ns())
+                paused_options = msgspec.structs.replace(job.options, build=NO_BUILD)
+                self.coordinator.submit(name, job.specs, paused_options, b"", time.monotonic_ns())
 
     @property
     def runs_attempts(self) -> bool:
-        """Whether a process is still at an attempt, and this job would hear of its end."""
+        """Whether any attempt is still running and this job is still processing worker messages."""
         return not self._is_over and self.coordinator.scheduler.runs(lambda step: True)
 
     def end(self, tasks: StepTasks, *, give_up: bool = False) -> None:
-        """Forgets a step that is done; with ``give_up`` it has failed, and is cancelled."""
+        """Releases a finished step. With ``give_up``, the step has failed and is cancelled first."""
         if give_up:
             self.coordinator.cancel(tasks.name, time.monotonic_ns())
         self._steps.pop(tasks.name, None)
         tasks.let_go()
 
-    # ---- what the coordinator asks for: see mrcore.executors.coordinator.dispatch.Jobs ------------------------
+    # ---- coordinator callbacks: see mrcore.executors.coordinator.dispatch.Jobs ----------------
 
     def spec(self, job: str, stage: int, task: int) -> bytes:
         """Returns the spec of a task for a worker."""
@@ -193,9 +196,9 @@ class LocalJob(Observer):
         return self._steps[job].spec(job, stage, task, sync_after_s)
 
     def publish_output(self, attempt: AttemptId) -> None:
-        """Gives an attempt's file its final name.
+        """Renames an attempt's file to its final name, and delivers the result to the driver's thread.
 
-        After a recovery the file may have that already. If it is missing, that is found when the step is opened.
+        After recovery, the file may already be renamed. A missing file is detected when its step is opened.
         """
         tasks = self._steps.get(attempt.job)
         if tasks is None or tasks.has_file(attempt):
@@ -208,20 +211,20 @@ class LocalJob(Observer):
         self._outputs.discard(attempt)
 
     def end_job(self, job: str, outcome: str, error: str, attempt: AttemptId | None) -> None:
-        """Ends a step that the scheduler has given up."""
+        """Records the error of a step that the scheduler has ended."""
         if (tasks := self._steps.get(job)) is not None:
             tasks.end_job(error, attempt)
 
     def interrupt_job(self, job: str, error: str, attempt: AttemptId) -> None:
-        """Gives the step its error. The journal keeps what is done."""
+        """Records the error of an interrupted step. Its committed work stays in the journal."""
         self.end_job(job, "", error, attempt)
 
-    # ---- observer: what the coordinator does ------------------------------------------------
+    # ---- Observer callbacks -----------------------------------------------------------------
 
     def on_message(self, worker: str, message: wire.FromWorker, now_ns: int) -> None:
-        """Passes on progress and notes, which the scheduler does not need, and keeps the texts of failures."""
+        """Reports a worker's registration, progress, log messages and ended attempts, and updates its slot."""
         supply = self._supply
-        say = self._settings.watcher.say
+        emit = self._settings.watcher.say
         slot = supply.workers.get(worker) if supply is not None else None
         if supply is None or slot is None:
             return
@@ -229,13 +232,13 @@ class LocalJob(Observer):
         match message:
             case wire.Register():
                 supply.registered()
-                say(WorkerBegan(worker, slot.process.pid))
+                emit(WorkerBegan(worker, slot.process.pid))
             case wire.Heartbeat():
                 for running in message.running:
-                    if running.attempt in slot.attempts:  # a late heartbeat can name one that has ended since
+                    if running.attempt in slot.attempts:  # a late heartbeat may list an attempt that has ended
                         self._reports.count(running.attempt, running.progress_bytes)
             case wire.AttemptNoted():
-                say(Noted(message.kind.value, message.text, message.attempt))
+                emit(Noted(message.kind.value, message.text, message.attempt))
             case wire.AttemptFailed() | wire.AttemptFinished():
                 slot.attempts.pop(message.attempt, None)
                 was_stopped = slot.stops.pop(message.attempt, None) is not None
@@ -246,28 +249,29 @@ class LocalJob(Observer):
     def worker_ended(
         self, worker: str, attempts: Sequence[AttemptId], how: str, record: tuple[bytes, int] | None, *, wanted: bool
     ) -> None:
-        """Reports that a process has ended, and its attempts with it.
+        """Reports that a worker process has ended, and removes the partial outputs of its attempts.
 
         Args:
-            record: the record that it was at.
-            wanted: whether the job did not need the process any more.
+            how: describes how the process ended.
+            record: the file and offset of the input record that it was processing, if any.
+            wanted: whether the process was ended on purpose, because the job no longer needs it.
         """
         self._reports.lose(worker, attempts, how, record, wanted=wanted)
         for attempt in attempts:
             self._outputs.discard(attempt)
 
     def on_peer_error(self, worker: str, error: AuthenticationError | ProtocolError) -> None:
-        """Ends a worker of ours that breaks the protocol, because only a function of its attempt can cause that."""
+        """Kills a local worker that violates the protocol, which only a user function running in it can cause."""
         if self._supply is not None:
             self._supply.refuse(worker)
 
     def on_record_durable(self, record: Record) -> None:
-        """Takes the result of an attempt, once its commit is durable."""
+        """Passes an attempt's result to its step once the commit is durable."""
         if isinstance(record, AttemptCommitted):
             self._reports.commit(record)
 
     def on_action(self, action: actions.Action, now_ns: int) -> None:
-        """Notes which attempts workers are told to start and to stop."""
+        """Records and reports each started attempt, and sets a deadline for each cancelled one."""
         if self._supply is None or not isinstance(action, actions.StartAttempt | actions.CancelAttempt):
             return
         slot = self._supply.workers.get(action.worker)
@@ -278,10 +282,10 @@ class LocalJob(Observer):
         elif slot is not None and action.attempt in slot.attempts:
             slot.stops.setdefault(action.attempt, time.monotonic() + STOP_S)
 
-    # ---- the thread -------------------------------------------------------------------------
+    # ---- event loop -------------------------------------------------------------------------
 
     def stop(self, *, kill: bool) -> None:
-        """Leaves the thread. Idle processes are kept for the next job; with ``kill`` all processes are killed.
+        """Stops the job and returns its idle workers to the pool. With ``kill``, kills all its workers instead.
 
         A second call does nothing.
         """
@@ -294,7 +298,7 @@ class LocalJob(Observer):
         self._pool.loop.remove(self)
 
         def part() -> None:
-            if kill:  # after the processes, because the disk may take long
+            if kill:  # the journal is closed after the workers are killed, because the disk may be slow
                 if self._journal is not None:
                     self._journal.close()
                 self.coordinator.abandon()
@@ -312,12 +316,12 @@ class LocalJob(Observer):
 
     @property
     def timeout_s(self) -> float:
-        """Seconds until its workers, a task or its record need a look."""
+        """Seconds until the next tick or the next task retry is due."""
         due_s = TICK_S if self._is_over else min(TICK_S, max(0.001, self._next_tick - time.monotonic()))
         return min(due_s, self.coordinator.scheduler.quiet_s(time.monotonic_ns(), TICK_S))
 
     def work(self, now_ns: int) -> None:
-        """See :class:`mrcore.net.event_loop.LoopClient`."""
+        """Runs this job's share of one event loop iteration, and delivers the errors of failed steps."""
         if self._is_over:
             return
         self._guarded(lambda: self._work(now_ns))
@@ -326,13 +330,14 @@ class LocalJob(Observer):
             del self._steps[tasks.name]
 
     def leave(self, error: BaseException | None) -> None:
-        """See :class:`mrcore.net.event_loop.LoopClient`."""
+        """Fails all active steps if the event loop is stopping because of an error."""
         if error is None:
             return
         for tasks in self._steps.values():
             tasks.inbox.put(("failed", _defect(error)))
 
     def _work(self, now_ns: int) -> None:
+        """Runs the periodic checks or task retries that are due, then flushes the coordinator's actions."""
         assert self._supply is not None
         now = time.monotonic()
         if now >= self._next_tick:
@@ -347,7 +352,10 @@ class LocalJob(Observer):
         self._flush(now_ns)
 
     def _flush(self, now_ns: int) -> None:
-        """Has waiting records made durable, and carries out the actions that depend on them."""
+        """Writes pending records and executes the actions that are ready.
+
+        A durable journal is written on a separate thread, and :meth:`_go_on` then executes the batch.
+        """
         if self._journal is None:
             self.coordinator.flush(now_ns)
             return
@@ -359,7 +367,7 @@ class LocalJob(Observer):
                 self.coordinator.carry_out(batch, now_ns)
 
     def _go_on(self, batch: Batch, error: Exception | None) -> None:
-        """Carries out a batch that the journal thread has written."""
+        """Executes a batch that the journal thread has written, or fails the job if the write failed."""
 
         def work() -> None:
             if error is not None:
@@ -369,17 +377,17 @@ class LocalJob(Observer):
         self._guarded(work)
 
     def _guarded(self, work: Callable[[], None]) -> None:
-        """Runs ``work``. An error ends this job, but not the thread."""
+        """Runs ``work`` unless the job is over. An exception fails this job but not the shared event loop."""
         if self._is_over:
             return
         error: MrcoreError
         try:
             work()
             return
-        except MrcoreError as wrong:
-            error = wrong
-        except Exception as wrong:  # a defect of ours
-            error = _defect(wrong)
+        except MrcoreError as exception:
+            error = exception
+        except Exception as exception:  # a bug in mrcore
+            error = _defect(exception)
         self._is_over = True
         for tasks in self._steps.values():
             tasks.error = tasks.error or error
@@ -387,11 +395,13 @@ class LocalJob(Observer):
 
 
 def _number_of(step: str) -> int:
-    found = parse_step(step)
-    return -1 if found is None else found[0]
+    """Returns the number in a step's name, or -1 if the name is not a step name."""
+    parsed_name = parse_step(step)
+    return -1 if parsed_name is None else parsed_name[0]
 
 
 def _defect(error: BaseException) -> MrcoreError:
+    """Wraps an unexpected exception and its traceback in an internal MrcoreError."""
     import traceback
 
     return error_of("", f"{type(error).__name__}: {error}", "".join(traceback.format_exception(error)))

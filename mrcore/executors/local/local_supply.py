@@ -1,9 +1,9 @@
-"""Starts and watches the processes of this machine that work for one job, and ends those that are of no more use.
+"""Starts, monitors and replaces the local worker processes of one job.
 
-If a process dies, its attempts have failed at the record that it was at, and a new process takes its place. A process
-that somebody has stopped (SIGSTOP) loses its lease and is then killed. A process may be silent because a user's native
-code holds the interpreter's lock: it keeps its lease, because the system says that it lives. A process that does not
-stop an attempt in time is killed.
+If a process dies, its attempts fail at the input record that it was processing, and a new process replaces it. A
+process suspended with SIGSTOP loses its lease and is then killed. A running process that sends no heartbeats keeps its
+lease, because a user's native code may be holding the GIL. A process that does not stop a cancelled attempt in time is
+killed.
 """
 
 from __future__ import annotations
@@ -35,19 +35,21 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.budget import DiskBudget
 
 STARTS_MAX = 3
-"""New processes in a row that may end before they register."""
+"""The job fails after this many consecutive new processes exit before registering."""
+# A new process is killed if it has not connected within this many seconds.
 REGISTER_S = 30.0
 STOP_S = 2.0
-"""Seconds within which an attempt must stop when it is told to; after that its process is killed."""
+"""Seconds within which a cancelled attempt must stop. After that, its process is killed."""
 BREAK_S = 1.0
-"""Seconds within which a process must end after its connection has ended; after that it is killed."""
+"""Seconds within which a process must exit once its connection has closed. After that, it is killed."""
 LONG_S = 3.0
-"""Seconds that a function may be at one record before the watcher is told."""
+"""Seconds that a user function may spend on one record before the watcher is notified."""
+# After this long without a message, the lease of a running process is renewed on its behalf.
 _SILENT_NS = 2_000_000_000
 
 
 class WorkerRegistry(Protocol):
-    """Where workers register: a coordinator, or what stands for it on a machine of a cluster."""
+    """The object with which workers register: a coordinator, or its local proxy on a cluster machine."""
 
     def accept(self, connection: Connection, now_ns: int) -> Session: ...
     def receive(self, session: Session, data: bytes, now_ns: int) -> None: ...
@@ -56,39 +58,40 @@ class WorkerRegistry(Protocol):
     def keep_alive(self, session: Session, running: Sequence[AttemptId], now_ns: int) -> None: ...
 
     def is_lost(self, worker: str) -> bool:
-        """Whether a worker's lease has run out and the worker has not come back."""
+        """Whether a worker's lease has expired and the worker has not registered again."""
         ...
 
 
 class SupplyOwner(Protocol):
-    """The job that workers work for."""
+    """The job that owns a ``LocalSupply`` and is notified when its workers end."""
 
     def worker_ended(
         self, worker: str, attempts: Sequence[AttemptId], how: str, record: tuple[bytes, int] | None, *, wanted: bool
     ) -> None:
-        """Reports that a worker has ended, and its attempts with it.
+        """Reports that a worker has ended, together with its attempts.
 
         Args:
-            record: the record that it was at.
-            wanted: whether the job did not need the worker any more.
+            how: describes how the worker ended.
+            record: the file and offset of the input record that it was processing, if any.
+            wanted: whether the worker was ended on purpose, because the job no longer needs it.
         """
         ...
 
 
 class LocalSupply:
-    """Keeps as many workers at work as a job wants. All calls are made on the pool's thread.
+    """Keeps the number of worker processes that a job needs running. All calls are made on the pool's event loop.
 
     Args:
-        pool: gives and takes back processes.
-        settings: what the job gives its processes.
-        disk: the budget of intermediate files, or None.
-        coordinator: with whom the processes register.
-        listener: the socket to which processes connect; it belongs to the job.
-        guarded: runs the handler of a descriptor, and makes its errors those of the job.
-        owner: is told of each process that has ended.
+        pool: supplies processes and takes idle ones back.
+        settings: the settings passed to each process.
+        disk: the temporary disk budget, or None.
+        coordinator: the coordinator with which the processes register.
+        listener: the socket to which processes connect. The job owns it.
+        guarded: runs an I/O callback, and fails the job if the callback raises an exception.
+        owner: is notified of each process that ends.
 
     Attributes:
-        workers: the processes, by name.
+        workers: the processes, by worker name.
     """
 
     def __init__(
@@ -102,7 +105,7 @@ class LocalSupply:
         owner: SupplyOwner,
     ) -> None:
         self.workers: dict[str, WorkerSlot] = {}
-        self._silent_ends = 0  # new processes in a row that ended before they registered
+        self._silent_ends = 0  # consecutive new processes that exited before registering
         self._pool = pool
         self._settings = settings
         self._disk = disk
@@ -115,43 +118,45 @@ class LocalSupply:
         self._is_fresh = False
         self._how_lost = ""
         self._by_session: dict[Session, WorkerSlot] = {}
-        self._connections: dict[LocalConnection, None] = {}  # all of them, also those of unauthenticated peers
+        self._connections: dict[LocalConnection, None] = {}  # includes unauthenticated connections
         self._numbers = 0
         self._closed = False
         self._inodes = inodes_of(settings.socket_folder)
         self._watch(listener.fileno(), self._accept)
 
     def _watch(self, fd: int, work: Callable[[], None]) -> None:
+        """Calls ``work`` whenever ``fd`` is readable. An exception in it fails the job."""
         self._pool.loop.watch(fd, select.POLLIN, lambda mask: self._guarded(work))
 
     # ---- processes ----------------------------------------------------------------------------
 
     def want(self, environment: ProcessEnvironment, processes: int, *, fresh: bool) -> None:
-        """Sets what the next step needs of processes, and gives back those that are of no use to it.
+        """Sets the next step's requirements for processes, and releases the processes that do not meet them.
 
         Args:
-            environment: the one in which the processes must have been started.
-            processes: how many there should be at least.
-            fresh: whether they read a stream, which only a process that is started for it can do.
+            environment: the environment in which the processes must have been started.
+            processes: the minimum number of processes.
+            fresh: whether the step reads a stream such as a pipe, which requires a newly spawned process.
         """
-        before = self._environment
-        if before is not None:
-            wanted = environment._replace(places=environment.places or before.places)  # native code runs in any of ours
-            if (fresh and not self._is_fresh) or not before.matches(wanted):
+        previous = self._environment
+        if previous is not None:
+            # A step without user functions can run in any of the job's processes.
+            required = environment._replace(places=environment.places or previous.places)
+            if (fresh and not self._is_fresh) or not previous.matches(required):
                 self._give_back(list(self.workers.values()))
         if environment.places is not None:
             self._give_back([slot for slot in self.workers.values() if slot.process.refuses_user_code])
-        if before is None or environment.places is not None:
+        if previous is None or environment.places is not None:
             self._environment = environment
         self._is_fresh |= fresh
         self._target = max(self._target, processes)
 
     def start_missing(self) -> None:
-        """Starts processes until there are as many as there should be.
+        """Starts processes and attaches them to the job until the target number is reached.
 
         Raises:
-            WorkerLostError: new processes end before they register.
-            MrcoreError: the system has no room for another process.
+            WorkerLostError: new processes keep exiting before they register.
+            MrcoreError: the system cannot create another process.
         """
         while len(self.workers) < self._target and not self._closed:
             if self._silent_ends >= STARTS_MAX:
@@ -162,6 +167,7 @@ class LocalSupply:
             except OSError as error:
                 raise start_error(error) from error
             self._numbers += 1
+            # Assign the lowest free slot of the disk budget.
             used = {slot.disk_slot for slot in self.workers.values()}
             disk_slot = next(number for number in range(1, len(used) + 2) if number not in used)
             slot = WorkerSlot(f"w{self._numbers}", process, disk_slot)
@@ -187,23 +193,27 @@ class LocalSupply:
             self._watch_process(slot)
 
     def _quota(self) -> tuple[bytes, int | None, str, bool] | None:
-        """Returns the budget of intermediate files as plain values."""
+        """Returns the temporary disk budget as a plain tuple for ``Attach``, or None if there is no budget."""
         if self._disk is None:
             return None
         path, limit, remedy, is_machines = self._disk.quota
         return path, limit, remedy, is_machines
 
     def _watch_process(self, slot: WorkerSlot) -> None:
+        """Watches a process's control socket and pidfd in order to detect its exit."""
         self._watch(slot.process.control.fileno(), lambda: self._hear(slot))
         if slot.process.pidfd >= 0:
             self._watch(slot.process.pidfd, lambda: self._notice_end(slot))
 
     def registered(self) -> None:
-        """Notes that a process has registered."""
+        """Resets the count of failed starts, because a process has registered."""
         self._silent_ends = 0
 
     def look_after(self, now_ns: int) -> None:
-        """Handles processes that are dead, silent, stuck or stopped; called several times a second."""
+        """Replaces dead, stuck and suspended processes, and renews the leases of silent ones that are running.
+
+        Call this several times a second.
+        """
         now = time.monotonic()
         for slot in list(self.workers.values()):
             self._watch_record(slot, now)
@@ -216,7 +226,7 @@ class LocalSupply:
                     self._check_socket()
             elif slot.broken is not None and now - slot.broken > BREAK_S:
                 self._end_broken(slot)
-            elif any(now > until for until in slot.stops.values()) or self._is_lost(slot):
+            elif any(now > deadline for deadline in slot.stops.values()) or self._is_lost(slot):
                 self.kill(slot)
             elif now_ns - slot.heard_ns > _SILENT_NS and not slot.process.is_stopped():
                 slot.heard_ns = now_ns
@@ -229,7 +239,7 @@ class LocalSupply:
             raise InputError(f"the job's files were removed while it ran: {shown(folder)}: run the job again")
 
     def _watch_record(self, slot: WorkerSlot, now: float) -> None:
-        """Reports a function that is at one record for long: once a second, and when it has gone on."""
+        """Reports a user function that is slow on one record: once per second, and once more when it moves on."""
         record = slot.process.record() if slot.attempts else None
         if record is None or record != slot.record:
             slot.record = record
@@ -245,37 +255,38 @@ class LocalSupply:
         return self._coordinator.is_lost(slot.name)
 
     def _hear(self, slot: WorkerSlot) -> None:
-        """Reads the message that a process is free of its last job, or notices that its end of the socket is closed."""
+        """Drains a worker's control socket of idle notifications. At end of file, checks whether it has exited."""
         try:
-            said = slot.process.control.recv(64)
+            data = slot.process.control.recv(64)
         except BlockingIOError:
             return
         except OSError:
-            said = b""
-        if not said:
+            data = b""
+        if not data:
             self._pool.loop.watch(slot.process.control.fileno(), 0)
             self._notice_end(slot)
 
     def _notice_end(self, slot: WorkerSlot) -> None:
+        """Reaps and replaces a worker if its process has exited."""
         if not slot.process.is_alive():
             self._reap(slot)
             self.start_missing()
 
     def _reap(self, slot: WorkerSlot) -> None:
-        """Handles a process that has ended by itself."""
+        """Handles a process that exited by itself: reads its remaining messages and removes it from the job."""
         if self.workers.get(slot.name) is not slot:
             return
         if slot.connection is not None:
-            self._take_all(slot.connection, slot.session)  # its last messages
+            self._take_all(slot.connection, slot.session)
         process = slot.process
         self._how_lost = f"a worker process ended: pid {process.pid}, {process.how_it_ended()}"
-        spoke = slot.session is not None and slot.session.generation
-        if not spoke and process.jobs == 1:  # a warm one may end because a module was edited
+        has_registered = slot.session is not None and slot.session.generation
+        if not has_registered and process.jobs == 1:  # a reused process may exit because a module was edited
             self._silent_ends += 1
         self._leave(slot, process.record())
 
     def refuse(self, worker: str) -> None:
-        """Ends a process that breaks the protocol: a function in it has written to, or read from, our connection."""
+        """Kills a worker that violated the protocol, because a user function read or wrote its socket."""
         slot = self.workers.get(worker)
         if slot is not None:
             self._end_broken(slot)
@@ -283,32 +294,37 @@ class LocalSupply:
     def _end_broken(self, slot: WorkerSlot) -> None:
         """Kills a process whose connection is broken.
 
-        Only code that runs in the process can break a connection within one machine. So its attempts have failed, as if
-        the process had died of them.
+        Only code that runs in the process can break a local connection, so its attempts count as failed, just as if
+        they had crashed the process.
         """
         record = slot.process.record()
         self._how_lost = (
-            f"a worker's connection broke: pid {slot.process.pid}: a function used or closed a descriptor not its own"
+            f"a worker's connection broke: pid {slot.process.pid}: a user function used or closed a file descriptor "
+            "that belongs to mrcore"
         )
         slot.process.kill()
         self._leave(slot, record)
 
     def kill(self, slot: WorkerSlot) -> None:
-        """Kills a process that is of no more use."""
+        """Kills an unresponsive or unneeded process and removes it from the job."""
         self._how_lost = f"a worker process was killed: pid {slot.process.pid}, it did not respond"
         slot.process.kill()
         self._leave(slot, None)
 
     def _leave(self, slot: WorkerSlot, record: tuple[bytes, int] | None) -> None:
+        """Reports a dead worker to the owner and the coordinator, and frees its connection and disk budget slot.
+
+        ``record`` is the file and offset of the input record that it was processing, if any.
+        """
         del self.workers[slot.name]
         self._unwatch(slot)
-        how = self._how_lost
-        self._owner.worker_ended(slot.name, list(slot.attempts), how, record, wanted=self._closed)
+        exit_reason = self._how_lost
+        self._owner.worker_ended(slot.name, list(slot.attempts), exit_reason, record, wanted=self._closed)
         if slot.session is not None:
             self._by_session.pop(slot.session, None)
             if not self._closed:
-                name = b"" if record is None else record_name(RecordPosition(*record))
-                self._coordinator.process_ended(slot.session, how, name, time.monotonic_ns())
+                record_id = b"" if record is None else record_name(RecordPosition(*record))
+                self._coordinator.process_ended(slot.session, exit_reason, record_id, time.monotonic_ns())
         if slot.connection is not None:
             slot.connection.abort()
             self._connections.pop(slot.connection, None)
@@ -322,7 +338,7 @@ class LocalSupply:
             self._pool.loop.watch(slot.process.pidfd, 0)
 
     def _give_back(self, slots: Sequence[WorkerSlot]) -> None:
-        """Releases processes that the next step cannot use: idle ones go to the pool for other jobs."""
+        """Removes workers from the job. Idle ones return to the pool, and the others are killed."""
         for slot in slots:
             if slot.attempts or slot.session is None:
                 self.kill(slot)
@@ -338,11 +354,12 @@ class LocalSupply:
         self._pool.give(slot.process, self._environment, reusable=not self._is_fresh)
 
     def release(self, *, kill: bool, part: Callable[[], None]) -> None:
-        """Releases all processes, because the job is over: idle ones go to the pool, the others are killed.
+        """Releases all processes at the end of the job. Idle ones return to the pool, and the others are killed.
 
         Args:
-            kill: kill idle processes, too.
-            part: ends the coordinator, and so the connections; called when the others are dead.
+            kill: whether to kill idle processes too.
+            part: stops the coordinator, which closes the connections. It is called after the killed processes have
+                exited.
         """
         self._closed = True
         self._pool.loop.watch(self._listener.fileno(), 0)
@@ -351,7 +368,7 @@ class LocalSupply:
             for slot in self.workers.values()
             if kill or slot.attempts or slot.session is None or not slot.session.generation
         ]
-        for slot in unwanted:  # all at once, because large processes take long to die
+        for slot in unwanted:  # signal them all before waiting, because large processes exit slowly
             slot.process.begin_kill()
         for slot in unwanted:
             self.kill(slot)
@@ -369,6 +386,7 @@ class LocalSupply:
     # ---- connections ----------------------------------------------------------------------------
 
     def _accept(self) -> None:
+        """Accepts all pending connections, closing any whose peer fails the credentials check."""
         while True:
             try:
                 peer, _ = self._listener.accept()
@@ -383,6 +401,7 @@ class LocalSupply:
             self._admit(LocalConnection(peer, self._pool.loop.watch))
 
     def _admit(self, connection: LocalConnection) -> None:
+        """Opens a coordinator session for a new connection and starts watching its socket."""
         self._connections[connection] = None
         session = self._coordinator.accept(connection, time.monotonic_ns())
         if not session.open:
@@ -394,12 +413,14 @@ class LocalSupply:
         )
 
     def _stir(self, mask: int, connection: LocalConnection, session: Session) -> None:
+        """Sends queued bytes and receives new ones, according to the poll events in ``mask``."""
         if mask & select.POLLOUT:
             connection.go_on()
         if mask & ~select.POLLOUT:
             self._take_all(connection, session)
 
     def _take_all(self, connection: LocalConnection, session: Session | None) -> None:
+        """Passes all readable bytes to the coordinator, and links a newly authenticated session to its worker."""
         while session is not None and session.open and not self._closed:
             data = connection.receive()
             if data is None:
@@ -415,7 +436,7 @@ class LocalSupply:
                 slot.heard_ns = time.monotonic_ns()
 
     def _end(self, connection: LocalConnection, session: Session) -> None:
-        """Notes that the other side has closed a connection. A process of ours must then end within :data:`BREAK_S`."""
+        """Handles end of file on a connection. Its worker, if any, must then exit within :data:`BREAK_S`."""
         self._pool.loop.watch(connection.fd, 0)
         slot = self._by_session.get(session)
         if slot is None:

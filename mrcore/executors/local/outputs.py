@@ -1,4 +1,4 @@
-"""Keeps the outputs of attempts: gives them their final names, or removes them."""
+"""Manages the output files of attempts: renames committed outputs and removes the others."""
 
 from __future__ import annotations
 
@@ -18,47 +18,49 @@ if TYPE_CHECKING:
 
 
 def _list_of(path: bytes) -> bytes:
-    """Returns the output that may list a part file, by the part's name; see :mod:`mrcore.storage.outputs.part_list`."""
+    """Returns the path of the output that would list a part file; see :mod:`mrcore.storage.outputs.part_list`."""
     return re.sub(rb"(?:\.[0-9]+)?\.part-[0-9]+$", b"", path)
 
 
 class SharedFolder:
-    """A folder that the coordinator and all workers share.
+    """An output directory that the coordinator and all workers share.
 
     Args:
-        path: the path of the folder.
-        disk: the budget that counts the outputs, if there is one.
+        path: the directory's path.
+        disk: the disk budget that the outputs count against, if any.
     """
 
     def __init__(self, path: bytes, disk: DiskBudget | None) -> None:
         self.path = path
         self._disk = disk
-        self._left: list[bytes] | None = None  # what was in the folder before the first step
+        self._left: list[bytes] | None = None  # the directory's entries before the first step
 
     def publish(self, attempt: AttemptId, *, again: bool) -> None:
-        """Gives an attempt's output its final name, that of its task.
+        """Renames an attempt's output to its final name, which is the name of its task.
 
         Args:
-            again: the output may have that name already.
+            again: whether the output may already have been renamed.
         """
         source = self._file(str(attempt))
         if not again or os.path.lexists(source):
             publish(source, self._file(attempt.task_name))
 
     def discard(self, attempt: AttemptId) -> None:
-        """Removes an attempt's output. A missing output is no error."""
+        """Removes an attempt's output, if it exists."""
         self._give(remove_output(self._file(str(attempt))))
 
-    def sweep(self, step: str, known: Collection[bytes]) -> None:
-        """Removes outputs of a step that an earlier run has left and no journal knows, because of a crash."""
+    def sweep(self, step: str, committed_paths: Collection[bytes]) -> None:
+        """Removes the files of a step that a crashed run left behind, except ``committed_paths`` and their parts."""
         if self._left is None:
             self._left = os.listdir(self.path)
-        start = step.encode() + b"."
-        found = [os.path.join(self.path, entry) for entry in self._left if entry.startswith(start)]
-        self.remove(path for path in found if path not in known and _list_of(path) not in known)
+        prefix = step.encode() + b"."
+        step_files = [os.path.join(self.path, entry) for entry in self._left if entry.startswith(prefix)]
+        self.remove(
+            path for path in step_files if path not in committed_paths and _list_of(path) not in committed_paths
+        )
 
     def remove(self, paths: Iterable[bytes]) -> None:
-        """Removes those of the files that exist."""
+        """Removes the given files, ignoring missing ones, and returns their bytes to the disk budget."""
         self._give(remove_files(paths))
 
     def _file(self, name: str) -> bytes:

@@ -1,11 +1,12 @@
 """Keeps idle worker processes for the next job.
 
-It takes far longer to start an interpreter and load the engine than to connect a running process to a new job. So a
-process that has done its work waits :data:`IDLE_S` seconds for another job in the same environment. If it has run
-users' functions, it takes only jobs whose functions come from the same places.
+Starting an interpreter and importing the engine takes far longer than attaching a running process to a new job. So
+after a job, a process waits :data:`IDLE_S` seconds for another job with the same environment. If it has run user
+functions, it only accepts jobs that load user modules from the same paths.
 
-A worker that was forked from the program is the *template*: it runs no tasks, but answers questions and makes clones,
-also as replacements. The program cannot be forked again, because it has the pool's thread from then on.
+A worker forked from the program serves as the *template*. It runs no tasks, but answers questions
+(:mod:`mrcore.executors.questions`) and creates clones, including replacements for dead workers. The program itself
+cannot be forked again once the pool's thread is running.
 """
 
 from __future__ import annotations
@@ -30,29 +31,33 @@ if TYPE_CHECKING:
 
     from mrcore.executors.questions import Question
 
+# How long an idle process is kept for reuse.
 IDLE_S = 30.0
 CLONES_S = 1.0
-"""How long a job waits for processes that are loading."""
+"""How long a job waits for requested clones before it spawns processes instead."""
+# At shutdown, how long to wait for the remaining messages of a killed process.
 _LAST_MS = 100
 
 
 class ProcessEnvironment(NamedTuple):
-    """The environment in which a process was started, and what it has loaded: the next job must need the same.
+    """The properties of a worker process that a job must match in order to reuse it.
 
     Attributes:
-        variables: the environment variables.
-        places: where users' modules come from; None: no user function has run in the process.
+        variables: the environment variables with which the process was started.
+        places: the paths from which it loads user modules, or None if it has run no user function.
     """
 
     variables: dict[str, str]
     places: tuple[bytes, ...] | None
 
     def matches(self, wanted: ProcessEnvironment) -> bool:
-        """Whether a process with this environment can be used if ``wanted`` is needed."""
+        """Whether a process with this environment can serve a job that requires ``wanted``."""
         return self.variables == wanted.variables and self.places in (None, wanted.places)
 
 
 class _Idle(NamedTuple):
+    """An idle process, its environment, and the monotonic time at which it expires."""
+
     process: WorkerProcess
     environment: ProcessEnvironment
     until: float
@@ -61,14 +66,15 @@ class _Idle(NamedTuple):
         return _fits(self.process, self.environment, wanted)
 
 
-def _fits(process: WorkerProcess, found: ProcessEnvironment, wanted: ProcessEnvironment) -> bool:
-    return found.matches(wanted) and (wanted.places is None or not process.refuses_user_code)
+def _fits(process: WorkerProcess, actual: ProcessEnvironment, wanted: ProcessEnvironment) -> bool:
+    """Whether a process with the environment ``actual`` can serve a job that requires ``wanted``."""
+    return actual.matches(wanted) and (wanted.places is None or not process.refuses_user_code)
 
 
 class _Asked(NamedTuple):
-    """A question that a process has not answered yet, and the channels for the clones that it is to make.
+    """A question that a process has not answered yet, with the channels for the clones that it still has to create.
 
-    Without ``answered``, nothing is asked, and only the clones are wanted.
+    ``answered`` is the callback for the answer. It is None if the request is only for preloading or clones.
     """
 
     answered: Callable[[bytes], None] | None
@@ -77,7 +83,7 @@ class _Asked(NamedTuple):
     frames: FrameDecoder
 
     def end(self, process: WorkerProcess, answer: bytes) -> None:
-        """Closes channels that no clone has, and hands on the answer. The process is alive if it made all clones."""
+        """Closes unused clone channels and delivers the answer. If the process died, kills any unreported clone."""
         if self.channels and not process.is_alive():
             process.kill_clone(self.channels[0])
         for channel in self.channels:
@@ -87,7 +93,7 @@ class _Asked(NamedTuple):
 
 
 class WorkerPool:
-    """The idle processes of a program; made by :func:`worker_pool`. All calls are made on the thread of ``loop``."""
+    """A program's idle worker processes; see :func:`worker_pool`. All calls are made on the thread of ``loop``."""
 
     def __init__(self, loop: EventLoop) -> None:
         self.loop = loop
@@ -95,16 +101,16 @@ class WorkerPool:
         self._idle: list[_Idle] = []
         self._asked: dict[WorkerProcess, _Asked] = {}
         self._template: _Idle | None = None
-        self._clones: list[WorkerProcess] = []  # of the template, which stays while one of them lives
+        self._clones: list[WorkerProcess] = []  # the template's clones; it is kept while any of them is alive
         loop.soon(lambda: loop.add(self))
 
     def adopt(self, template: WorkerProcess, variables: dict[str, str]) -> None:
-        """Takes a worker that was forked from the program as the template."""
+        """Makes a worker that was forked from the program the template from which new workers are cloned."""
         self._template = _Idle(template, ProcessEnvironment(variables, None), 0.0)
         self.give(template, self._template.environment, reusable=True)
 
     def start_template(self, wanted: ProcessEnvironment, modules: tuple[str, ...]) -> None:
-        """Spawns a template that loads some modules, unless there is one. Its clones can run user code."""
+        """Spawns a template process that preloads ``modules``, unless one exists. Its clones can run user code."""
         from mrcore.executors.questions import Question
 
         if self._template is None:
@@ -113,37 +119,39 @@ class WorkerPool:
                 self._ask(self._template.process, wanted, 0, Question(modules=modules))
 
     def prepare(self, processes: int, places: tuple[bytes, ...] | None, modules: tuple[str, ...] = EVERY_JOB) -> None:
-        """Starts processes until enough are idle, so that they load while a job is planned.
+        """Starts workers in the background until ``processes`` are idle, so that start-up overlaps with planning.
 
-        One process loads what the job needs, and then makes the others of itself: the template, an idle worker that has
-        run no user function, or a new one.
+        One process imports the modules and then clones itself. That process is the template if possible, or else an
+        idle worker that has run no user function, or else a newly spawned one.
 
         Args:
-            modules: which they load; see :mod:`mrcore.executors.job_modules`.
+            places: the paths of the job's user modules, or None if it has no user functions.
+            modules: the modules to preload; see :mod:`mrcore.executors.job_modules`.
         """
         wanted = ProcessEnvironment(environment(), places)
         self._await_template(wanted)
-        missing = processes - sum(one.fits(wanted) for one in self._idle)
-        for maker, asked in self._asked.items():
-            if _fits(maker, asked.environment, wanted):
-                missing -= len(asked.channels) + (not self._is_template(maker))
+        missing = processes - sum(idle.fits(wanted) for idle in self._idle)
+        # Also count the clones that are already requested, and their creators, except the template.
+        for busy_process, pending in self._asked.items():
+            if _fits(busy_process, pending.environment, wanted):
+                missing -= len(pending.channels) + (not self._is_template(busy_process))
         if missing <= 0:
             return
         process = self._free_template(wanted)
         if process is None:
-            process = self._take_idle(lambda one: one.fits(wanted) and one.environment.places is None)
+            process = self._take_idle(lambda idle: idle.fits(wanted) and idle.environment.places is None)
         if process is None:
             try:
                 process = WorkerProcess()
                 missing = missing - 1
             except OSError:  # take() will report the error
                 return
-        from mrcore.executors.questions import Question  # while the process starts
+        from mrcore.executors.questions import Question  # imported here to overlap with the process's start
 
         self._ask(process, wanted._replace(places=None), missing, Question(modules=modules))
 
     def preload(self, modules: tuple[str, ...]) -> None:
-        """Has the template, if there is one, load modules before it is known how many clones a job needs."""
+        """Asks the template, if there is one, to import modules before the number of workers is known."""
         from mrcore.executors.questions import Question
 
         wanted = ProcessEnvironment(environment(), None)
@@ -151,21 +159,22 @@ class WorkerPool:
             self._ask(template, wanted, 0, Question(modules=modules))
 
     def _await_template(self, wanted: ProcessEnvironment) -> None:
-        if any(self._is_template(process) and not asked.channels for process, asked in self._asked.items()):
+        """Waits for the template to finish preloading modules, if it is doing so."""
+        if any(self._is_template(process) and not pending.channels for process, pending in self._asked.items()):
             self._await_clones(wanted)
 
     def ask(self, question: Question, answered: Callable[[bytes], None], *, may_start: bool) -> None:
-        """Has a process answer a question.
+        """Sends a question to a suitable process, and calls ``answered`` with the reply.
 
         Args:
-            question: without the marks of clones.
-            answered: called with the answer; empty: there is none.
+            question: the question, with an empty ``clones`` field.
+            answered: receives the encoded answer, or empty bytes if no process could answer.
             may_start: whether to start a process if none is idle.
         """
         wanted = ProcessEnvironment(environment(), None)
         self._await_clones(wanted)
-        process = self._take_idle(lambda one: one.fits(wanted))
-        if process is None and question.starts_threads:  # after which the template could make no clones
+        process = self._take_idle(lambda idle: idle.fits(wanted))
+        if process is None and question.starts_threads:  # threads would prevent the template from cloning itself
             process = self._clone_template(wanted, (PYARROW,))
         process = process or self._free_template(wanted)
         if process is None and may_start:
@@ -181,7 +190,7 @@ class WorkerPool:
         return self._template is not None and process is self._template.process
 
     def _free_template(self, wanted: ProcessEnvironment) -> WorkerProcess | None:
-        """Returns the template, if its clones would be of use and it is not busy with a question."""
+        """Returns the template if it matches ``wanted`` and is not busy. A dead or suspended template is closed."""
         template = self._template
         if template is None or not template.fits(wanted) or template.process in self._asked:
             return None
@@ -191,6 +200,7 @@ class WorkerPool:
         return None
 
     def _take_idle(self, is_wanted: Callable[[_Idle], bool]) -> WorkerProcess | None:
+        """Removes and returns the first live idle process that satisfies ``is_wanted``, or returns None."""
         while (idle := next(filter(is_wanted, self._idle), None)) is not None:
             if idle.process.is_alive():
                 self._idle.remove(idle)
@@ -200,7 +210,7 @@ class WorkerPool:
         return None
 
     def _end(self, process: WorkerProcess) -> None:
-        """Ends an idle process, or the template."""
+        """Kills an idle process or the template, and removes it from the pool."""
         self._idle = [idle for idle in self._idle if idle.process is not process]
         if self._is_template(process):
             self._template = None
@@ -216,15 +226,20 @@ class WorkerPool:
         question: Question,
         answered: Callable[[bytes], None] | None = None,
     ) -> None:
+        """Sends a process a question and a request for up to ``clones`` clones, and watches for its replies."""
         from mrcore.executors.questions import CLONES_MAX, encode_question
 
         channels = _make_channels(min(clones, CLONES_MAX))
-        asked = _Asked(answered, channels, environment, FrameDecoder())
-        self._asked[process] = asked
-        self.loop.watch(process.control.fileno(), select.POLLIN, lambda mask: self._hear_answer(process, asked))
+        pending = _Asked(answered, channels, environment, FrameDecoder())
+        self._asked[process] = pending
+        self.loop.watch(process.control.fileno(), select.POLLIN, lambda mask: self._hear_answer(process, pending))
         process.ask(encode_question(question, tuple([channel.mark for channel in channels])), channels)
 
-    def _hear_answer(self, process: WorkerProcess, asked: _Asked) -> None:
+    def _hear_answer(self, process: WorkerProcess, pending: _Asked) -> None:
+        """Reads a process's replies to a question, and adds each reported clone to the pool.
+
+        After the last reply or at end of file, returns the process to the pool or closes it, and delivers the answer.
+        """
         from mrcore.executors.questions import decode_clones, names_clones
 
         try:
@@ -233,74 +248,78 @@ class WorkerPool:
             return
         except OSError:
             data = b""
-        told = b""
-        is_over = not data
-        for payload in asked.frames.feed(data):
+        answer = b""
+        is_complete = not data
+        for payload in pending.frames.feed(data):
             if names_clones(payload):
                 pids = decode_clones(payload)
                 for pid in pids:
-                    clone = WorkerProcess(clone=(asked.channels.pop(0), pid))
+                    clone = WorkerProcess(clone=(pending.channels.pop(0), pid))
                     clone.refuses_user_code = process.refuses_user_code
                     if self._is_template(process):
                         self._clones = [*[one for one in self._clones if not one.is_closed], clone]
-                    self.give(clone, asked.environment, reusable=True)
-                is_over |= not pids and asked.answered is None
-            elif payload:  # an empty one says that the process is free of its last job
-                told = payload
-                is_over = True
-        if not is_over:
+                    self.give(clone, pending.environment, reusable=True)
+                # An empty list of pids is the last reply, unless an answer is expected.
+                is_complete |= not pids and pending.answered is None
+            elif payload:  # an empty frame only signals that the process has finished its last job
+                answer = payload
+                is_complete = True
+        if not is_complete:
             return
         del self._asked[process]
         self._unwatch(process)
-        if data and asked.channels and self._is_template(process):  # the system refuses clones: it works itself
+        # Cloning failed, so the template becomes an ordinary worker.
+        if data and pending.channels and self._is_template(process):
             self._template = None
-        self.give(process, asked.environment, reusable=bool(data))
-        asked.end(process, told)
+        self.give(process, pending.environment, reusable=bool(data))
+        pending.end(process, answer)
 
     def _await_clones(self, wanted: ProcessEnvironment) -> None:
-        """Waits until processes that could be used have made their clones. To start others would take longer."""
-        until = time.monotonic() + CLONES_S
-        for process, asked in list(self._asked.items()):
+        """Waits up to ``CLONES_S`` for requested clones that match ``wanted``, since spawning would take longer."""
+        deadline = time.monotonic() + CLONES_S
+        for process, pending in list(self._asked.items()):
             poll = select.poll()
             poll.register(process.control.fileno(), select.POLLIN)
-            while asked.answered is None and _fits(process, asked.environment, wanted) and process in self._asked:
-                if not poll.poll(max(0, int(1000 * (until - time.monotonic())))):
+            while pending.answered is None and _fits(process, pending.environment, wanted) and process in self._asked:
+                if not poll.poll(max(0, int(1000 * (deadline - time.monotonic())))):
                     break
-                self._hear_answer(process, asked)
+                self._hear_answer(process, pending)
 
     def take(self, wanted: ProcessEnvironment, *, fresh: bool) -> WorkerProcess:
-        """Returns an idle process, or a new one if there is none or it has to be ``fresh``.
+        """Returns an idle process, a clone of the template or a spawned process. With ``fresh``, it always spawns.
 
-        Processes that were started in another environment end, because a program seldom returns to an old one.
+        Idle processes with different environment variables are killed, because a program seldom returns to an earlier
+        environment.
 
         Raises:
             OSError: no process can be started.
         """
-        for idle in [one for one in self._idle if one.environment.variables != wanted.variables]:
+        for idle in [candidate for candidate in self._idle if candidate.environment.variables != wanted.variables]:
             self._end(idle.process)
-        process = None if fresh else self._take_idle(lambda one: one.fits(wanted))
+        process = None if fresh else self._take_idle(lambda candidate: candidate.fits(wanted))
         if process is None and not fresh:
             self._await_clones(wanted)
-            process = self._take_idle(lambda one: one.fits(wanted)) or self._clone_template(wanted)
+            process = self._take_idle(lambda candidate: candidate.fits(wanted)) or self._clone_template(wanted)
         return process or WorkerProcess(has_stream=fresh, variables=wanted.variables)
 
     def _clone_template(self, wanted: ProcessEnvironment, modules: tuple[str, ...] = ()) -> WorkerProcess | None:
+        """Returns a new clone of the template, or None if no template is available or cloning fails."""
         from mrcore.executors.questions import Question
 
         if (template := self._free_template(wanted)) is None:
             return None
         self._ask(template, wanted, 1, Question(modules=modules))
         self._await_clones(wanted)
-        if (process := self._take_idle(lambda one: one.fits(wanted))) is not None:
-            process.jobs = 0  # like a spawned one: if it ends before it registers, that is a failed start
+        if (process := self._take_idle(lambda idle: idle.fits(wanted))) is not None:
+            process.jobs = 0  # as for a spawned process, an exit before registering counts as a failed start
         return process
 
-    def give(self, process: WorkerProcess, found: ProcessEnvironment, *, reusable: bool) -> None:
-        """Takes back a process that has finished its job, or is about to."""
+    def give(self, process: WorkerProcess, process_environment: ProcessEnvironment, *, reusable: bool) -> None:
+        """Takes back a process whose job has ended or is about to. Keeps it if it is reusable, and kills it if not."""
         if self.loop.is_closing or not reusable or not process.is_alive() or process.has_children():
             self._end(process)
             return
-        idle = _Idle(process, found, time.monotonic() + IDLE_S)
+        idle = _Idle(process, process_environment, time.monotonic() + IDLE_S)
         if self._is_template(process):
             self._template = idle
         else:
@@ -308,7 +327,7 @@ class WorkerPool:
         self.loop.watch(process.control.fileno(), select.POLLIN, lambda mask: self._hear(process))
 
     def _hear(self, process: WorkerProcess) -> None:
-        """Reads the message that an idle process is free, or notices that it has died."""
+        """Drains an idle process's control socket, and removes the process from the pool if it has died."""
         try:
             alive = bool(process.control.recv(64))
         except BlockingIOError:
@@ -323,9 +342,9 @@ class WorkerPool:
             self.loop.watch(process.control.fileno(), 0)
 
     def _unused(self) -> list[_Idle]:
-        """Returns the idle processes, and the template if it is free and none of its clones is left."""
+        """Returns the processes that may expire: idle ones, and the template if it is idle and has no live clone."""
         template = self._template
-        if template is None or template.process in self._asked or not all(one.is_closed for one in self._clones):
+        if template is None or template.process in self._asked or not all(clone.is_closed for clone in self._clones):
             return self._idle
         return [*self._idle, template]
 
@@ -333,38 +352,38 @@ class WorkerPool:
 
     @property
     def timeout_s(self) -> float | None:
-        """Seconds until the first idle process has waited long enough."""
+        """Seconds until the next idle process expires, or None if there is none."""
         unused = self._unused()
         return min(unused[0].until, unused[-1].until) - time.monotonic() if unused else None
 
     def work(self, now_ns: int) -> None:
-        """Ends processes that have waited long enough."""
+        """Kills the processes whose idle timeout has expired."""
         now = time.monotonic()
-        for idle in [one for one in self._unused() if one.until <= now]:
+        for idle in [candidate for candidate in self._unused() if candidate.until <= now]:
             self._end(idle.process)
 
     def leave(self, error: BaseException | None) -> None:
-        """Ends all idle processes."""
+        """Kills all processes of the pool when the event loop stops, including those busy with a question."""
         if self._template is not None and self._template.process not in self._asked:
             self._idle.append(self._template)
-        for idle in self._idle:  # all at once, because large processes take long to die
+        for idle in self._idle:  # signal them all before waiting, because large processes exit slowly
             idle.process.begin_kill()
         for idle in self._idle:
             idle.process.close()
         self._idle.clear()
-        for process, asked in list(self._asked.items()):
+        for process, pending in list(self._asked.items()):
             process.kill()
             poll = select.poll()
             poll.register(process.control.fileno(), select.POLLIN)
-            while process in self._asked and poll.poll(_LAST_MS):  # it may have told of clones
-                self._hear_answer(process, asked)
+            while process in self._asked and poll.poll(_LAST_MS):  # unread replies may list clones to kill
+                self._hear_answer(process, pending)
             if self._asked.pop(process, None) is not None:
                 process.close()
-                asked.end(process, b"")
+                pending.end(process, b"")
 
 
 def _make_channels(count: int) -> list[WorkerChannel]:
-    """Returns channels for clones; fewer, or none, if the system has no room for more: take() will report the error."""
+    """Returns ``count`` channels for clones, or fewer if resources run out. ``take()`` reports that error later."""
     channels = list[WorkerChannel]()
     with contextlib.suppress(OSError):
         while len(channels) < count and (channel := WorkerChannel()).page is not None:
@@ -389,7 +408,8 @@ def forking_pool(release: Callable[[], None] = lambda: None) -> WorkerPool:
     template = None
     variables = environment()
     if can_fork():
-        with contextlib.suppress(OSError, RuntimeError):  # no room, or an interpreter that cannot fork: spawn instead
+        # Out of resources, or the interpreter cannot fork: workers are spawned instead.
+        with contextlib.suppress(OSError, RuntimeError):
             template = fork_worker(release)
     try:
         pool = worker_pool()
