@@ -315,8 +315,12 @@ class LocalExecutor:
         """Cancels an earlier run's version of a step if its task counts differ, since its outputs are incompatible."""
         job = self._open()
         name = job.name_of(number)
-        known = job.coordinator.scheduler.ledger.jobs.get(name)
-        if known is not None and [one.tasks for one in known.specs] != [one.tasks for one in self._stages(step)]:
+        step_ledger = job.coordinator.scheduler.ledger.jobs.get(name)
+        if step_ledger is None:
+            return
+        old_counts = [spec.tasks for spec in step_ledger.specs]
+        new_counts = [spec.tasks for spec in self._stages(step)]
+        if old_counts != new_counts:
             self._call(lambda job: job.coordinator.cancel(name, time.monotonic_ns()))
 
     def _end(self, tasks: StepTasks) -> None:

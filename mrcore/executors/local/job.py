@@ -297,7 +297,7 @@ class LocalJob(Observer):
         self._is_stopped = True
         self._pool.loop.remove(self)
 
-        def part() -> None:
+        def stop_coordinator() -> None:
             if kill:  # the journal is closed after the workers are killed, because the disk may be slow
                 if self._journal is not None:
                     self._journal.close()
@@ -309,9 +309,9 @@ class LocalJob(Observer):
                 self.coordinator.abandon()
 
         if self._supply is None:
-            part()
+            stop_coordinator()
         else:
-            self._supply.release(kill=kill, part=part)
+            self._supply.release(kill=kill, part=stop_coordinator)
         self._settings.record.tick()
 
     @property

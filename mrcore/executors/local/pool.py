@@ -257,7 +257,8 @@ class WorkerPool:
                     clone = WorkerProcess(clone=(pending.channels.pop(0), pid))
                     clone.refuses_user_code = process.refuses_user_code
                     if self._is_template(process):
-                        self._clones = [*[one for one in self._clones if not one.is_closed], clone]
+                        self._clones = [older for older in self._clones if not older.is_closed]
+                        self._clones.append(clone)
                     self.give(clone, pending.environment, reusable=True)
                 # An empty list of pids is the last reply, unless an answer is expected.
                 is_complete |= not pids and pending.answered is None
