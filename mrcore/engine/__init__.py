@@ -1,4 +1,21 @@
 """The worker side of a job: runs one attempt of one task. The driver side is :mod:`mrcore.runtime`.
 
-Nothing here knows the scheduler. The folders have an order, which ``tests/tidy/test_folders.py`` lists.
+Start with ``spec``, which describes a task and its result, and ``task``, the entry point.
+
+- A task's resources: ``environment``, ``needs``, ``least_memory``, ``store_tasks``, ``interruption``.
+- User functions: ``task_plan``, ``context``, ``record_page``, ``tracers``.
+- Pickling of values: ``value_pickles``, ``running_code``, ``flag_pickles``.
+- Shared helpers: ``copy_task``, ``skipped_rows``, ``column_names``.
+
+The subpackages:
+
+- Operators: ``operators`` defines them, ``functions`` implements them in Python, and ``rows`` runs them natively. They
+  build on ``expr``, ``regex`` and ``aggregates``.
+- Data movement: ``scan`` reads input, ``shuffle`` sorts and merges runs, and ``parts`` writes output.
+- User code: ``udf`` ships it to workers, ``python`` calls it, ``translation`` compiles simple mappers, and ``programs``
+  runs external programs.
+- Specialized work: ``text`` (tokenizing and counting), ``search`` (grep), ``analytic`` (window functions) and ``keyed``
+  (operators that process each key in time order).
+
+Nothing here depends on the scheduler. ``tests/tidy/test_folders.py`` lists the import order of the subpackages.
 """

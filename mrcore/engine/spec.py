@@ -1,12 +1,11 @@
-"""The spec of a task and its result: plain data that travels as bytes.
+"""Task specs and task results: plain data that is serialized between the driver and the workers.
 
-A task is deterministic given its spec: the same spec gives the same output bytes, in any process, at any time, however
-often it runs. A spec names inputs and modules, and says nothing else about the machine that runs it. The
-:mod:`environment <mrcore.engine.environment>` knows where the job's files are, to which file the attempt writes, and
-how much disk it may use.
+A task is deterministic: the same spec gives the same output bytes in any process, at any time, however often it runs. A
+spec names inputs and modules, but contains nothing else about the machine that runs it. The :mod:`environment
+<mrcore.engine.environment>` supplies the location of the job's files, the attempt's output path and the disk budget.
 
-Where the N tasks of a step read the same M files, their specs must share one tuple of them, and not have equal copies.
-The driver then holds N + M items, and a cluster is sent no more (:mod:`mrcore.distributed.shared_values`).
+If the N tasks of a step read the same M files, their specs must share one tuple object rather than equal copies. The
+driver then holds only N + M items, and sends no more than that to a cluster (:mod:`mrcore.distributed.shared_values`).
 """
 
 from __future__ import annotations
@@ -28,39 +27,42 @@ from mrcore.storage.inputs.mapped import FileState
 
 LINES = KeyExtraction("lines")
 NO_DOCUMENT = -1
-"""The document number of a span whose file an earlier stage of the job wrote: it is no file of the user's."""
+"""The document number of a span in a file written by an earlier stage, as opposed to one of the user's inputs."""
 
 
 class Span(msgspec.Struct, frozen=True, array_like=True):
     """A piece of one input: bytes ``[start, stop)`` of a file, or a whole stream.
 
-    A task reads compressed input from a plain file, which :mod:`mrcore.engine.scan.unpacking` gives it, with a span for
-    it.
+    For compressed input, :mod:`mrcore.engine.scan.unpacking` gives the task a decompressed file and a span in that
+    file.
     """
 
     path: bytes
     start: int
     stop: int
-    size: int  # bytes of the whole file, as far as the job reads it; -1: a stream
-    document: int = 0  # number of the file among the job's inputs, as an index has it
-    raw: bool = False  # read as it is, even if it looks compressed
-    state: FileState | None = None  # the state that the file must have whenever it is read; None: any
-    packing: str = ""  # the format in which the file is compressed
-    piece: tuple[int, int] | None = None  # about which bytes of a compressed text; None: all of it; -1: to the end
-    entry: tuple[int, int] | None = None  # before a piece, where decompression can begin: offsets in file and text
-    file: bytes = b""  # a file to read instead, which has the same text at the same places
-    rows: int = -1  # how many rows are before the span, if that is known
-    copy: bytes = b""  # a copy of the file, or a reference to it, where a task cannot open the file by its path
-    cut: str = ""  # the error of a compressed file that ends too early, behind the span; rows before may be taken
-    is_growing: bool = False  # the packed text may end in the middle of a line, which is left out
-    continues: bool = False  # event time goes on from the span before it, which is of the same rotated log
-    balanced_bytes: int = 0  # of Parquet: the size of equal splits; see mrcore.engine.scan.parquet_splits
-    reader_bytes: int = 0  # of Parquet: about what the native scan holds; 0: pyarrow may read it
-    schemas: tuple[int, ...] = ()  # of an object: the digests that its column names may have; empty: any
-    left: bytes = b""  # of an intermediate file, whose path is made up: its name in the job's folder
-    row_range: tuple[int, int] | None = None  # of Parquet and column files: only the rows [first, stop) of the file
-    backward: bool = False  # of a column file: its rows, and the offsets above, count from its end
-    messages: MessageRange | None = None  # of a partition of messages, which is no file
+    size: int  # the size of the whole file, as far as the job reads it; -1 for a stream
+    document: int = 0  # the file's number among the job's inputs, as used in an inverted index
+    raw: bool = False  # read the bytes unchanged, even if they look compressed
+    state: FileState | None = None  # the state that the file must have whenever it is read; None accepts any
+    packing: str = ""  # the file's compression format
+    # An approximate byte range of the decompressed text, with -1 for its end; None for all of it.
+    piece: tuple[int, int] | None = None
+    # Where decompression can start before the piece: (offset in the file, offset in the text).
+    entry: tuple[int, int] | None = None
+    file: bytes = b""  # a file to read instead, which has the same text at the same offsets
+    rows: int = -1  # the number of rows before the span; -1 if unknown
+    copy: bytes = b""  # a copy of the file or a reference to it, if a task cannot open the file by its path
+    # The error for a compressed file that is truncated after the span; the rows before that point are usable.
+    cut: str = ""
+    is_growing: bool = False  # the compressed text may end in an incomplete line, which is ignored
+    continues: bool = False  # event time continues from the previous span, which belongs to the same rotated log
+    balanced_bytes: int = 0  # Parquet: the size of equal splits; see mrcore.engine.scan.parquet_splits
+    reader_bytes: int = 0  # Parquet: the approximate memory of the native scan; 0 if pyarrow may read it
+    schemas: tuple[int, ...] = ()  # objects in a store: the allowed digests of the column names; empty allows any
+    left: bytes = b""  # intermediate files, whose path is virtual: the real name in the work directory
+    row_range: tuple[int, int] | None = None  # Parquet and column files: read only rows [first, stop) of the file
+    backward: bool = False  # column files: the rows and the offsets above count from the end of the file
+    messages: MessageRange | None = None  # the range to read if the input is a message partition rather than a file
 
     @property
     def place(self) -> bytes:
@@ -84,9 +86,10 @@ class Span(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def planned_bytes(self) -> int | None:
-        """How much of the job's input bytes the span stands for; None: as many as its text turns out to have.
+        """The span's share of the job's planned input bytes, or None if only its actual text size can be used.
 
-        The text of a compressed file is only estimated. It counts as that estimate, so that the spans add up.
+        The text size of a compressed file is an estimate. Its spans count as that estimate, so that they add up to the
+        planned total.
         """
         if self.is_stream or self.needs_unpacker:
             return None
@@ -99,29 +102,32 @@ class Span(msgspec.Struct, frozen=True, array_like=True):
 
 
 Library = tuple[str, str, str]
-"""A top-level module, the name of its distribution or an empty one, and its version."""
+"""A top-level module's name, its distribution's name (which may be empty), and its version."""
 OTHER_VERSION = "\0other version\0"
-"""Begins a worker's note of a library, before its name, the driver's version and its own, with NUL between them."""
+"""The prefix of a worker's note about a library version mismatch.
+
+The library's name, the driver's version and the worker's version follow, separated by NUL.
+"""
 SLOW_FUNCTION = "\0slow function\0"
-"""A worker's note that a user's function takes long in its map task. The driver may turn it into advice."""
+"""A worker's note that a user function in its map task is slow. The driver may turn it into advice."""
 
 
 class Code(msgspec.Struct, frozen=True, array_like=True):
-    """The file with a task's plan and its functions of the user's; see :mod:`mrcore.engine.task_plan`."""
+    """A reference to the file with a task's plan and user functions; see :mod:`mrcore.engine.task_plan`."""
 
-    name: bytes  # file name in the job's folder
+    name: bytes  # the file name in the work directory
     size: int
     check: str  # XXH3-64
-    places: tuple[bytes, ...]  # the program's sys.path, from which users' modules are imported; empty: there are none
+    places: tuple[bytes, ...]  # the program's sys.path, for importing the user's modules; empty if there are none
     ceiling: int = 0  # bytes that a worker process may map while it runs the functions; 0: no limit
-    memory: int = 0  # bytes that the functions may map, as the user states; 0: the user states nothing
-    libraries: tuple[Library, ...] = ()  # that the functions may import, for workers on other machines
+    memory: int = 0  # the user's explicit limit on the bytes that the functions may map; 0 if not set
+    libraries: tuple[Library, ...] = ()  # the libraries that the functions may import, for remote workers
 
 
 class Elements(msgspec.Struct, frozen=True, array_like=True):
     """Elements in one partition of a run file: output of a stage, or items from the program itself."""
 
-    name: bytes  # file name in the job's folder, or the path of a file that an earlier job left
+    name: bytes  # a file name in the work directory, or the path of a file from an earlier job
     partition: int
     first: int = -1  # index of the first item among all items of the program; -1: the elements are not items
 
@@ -130,10 +136,11 @@ class Elements(msgspec.Struct, frozen=True, array_like=True):
 
 
 class TextSource(msgspec.Struct, frozen=True, array_like=True, tag="text"):
-    """Text whose keys are read: the job's inputs, or the lines that an earlier stage wrote.
+    """Text from which keys are extracted: the job's inputs, or lines written by an earlier stage.
 
     Attributes:
-        rows: if the text is the values of a column, how to read its rows; their spans are those of the source.
+        rows: how to read the rows, if the text consists of the values of one column. The rows are read from this
+            source's spans.
     """
 
     spans: tuple[Span, ...]
@@ -148,7 +155,7 @@ class ElementSource(msgspec.Struct, frozen=True, array_like=True, tag="elements"
 
 
 class KeyRange(msgspec.Struct, frozen=True, array_like=True):
-    """The keys of a partition from ``start`` up to, but not including, ``stop``; None: there is no upper bound."""
+    """The keys ``[start, stop)`` of one partition. A ``stop`` of None means no upper bound."""
 
     partition: int
     start: bytes = b""
@@ -156,49 +163,50 @@ class KeyRange(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def is_whole(self) -> bool:
-        """Whether it has all keys of the partition."""
+        """Whether the range covers the whole partition."""
         return not self.start and self.stop is None
 
     @property
     def bounds(self) -> tuple[bytes, bytes | None] | None:
-        """Its start and its stop; None if it is whole."""
+        """The pair ``(start, stop)``, or None if the range covers the whole partition."""
         return None if self.is_whole else (self.start, self.stop)
 
 
 NO_KEYS = KeyRange(0, b"", b"")
-"""The range of an idle reduce task. The number of tasks is fixed before it is known how many the data needs."""
+"""The empty range of an idle reduce task. Such tasks exist because the task count is fixed before the data is seen."""
 
 KeySample = tuple[int, bytes, int]
 """The partition and key of a sampled record of a run file, and the bytes of records that it represents."""
 
 
 class RunSource(msgspec.Struct, frozen=True, array_like=True, tag="runs"):
-    """The partition with the task's number, from every run file that the step's map tasks wrote."""
+    """A reduce task's input: the partition with the task's number, from every map output of its step."""
 
-    key_type: str = ""  # type of the keys in a shuffle of Python pairs, in the letters of mrcore.kernels.python.codec
-    names: tuple[bytes, ...] = ()  # further run files in the job's folder, which come before those of the map tasks
-    behind: tuple[bytes, ...] = ()  # others, which come after those
+    key_type: str = ""  # the key type in a shuffle of Python pairs, in the notation of mrcore.kernels.python.codec
+    names: tuple[bytes, ...] = ()  # extra run files in the work directory, ordered before the map outputs
+    behind: tuple[bytes, ...] = ()  # extra run files, ordered after the map outputs
     whole: int = 0  # number of partitions, if a single task reads them all; 0: each task reads its own
-    keys: KeyRange | None = None  # what the task reads instead of the partition with its number
+    keys: KeyRange | None = None  # the key range to read instead of the partition with the task's number
     is_unsorted: bool = False  # the runs are buckets of a distribution shuffle
-    stop: int = 0  # a local task that reduces groups goes on with the next partitions, up to before this one
+    # A local task that reduces groups also processes the following partitions, up to but excluding this one.
+    stop: int = 0
 
 
 class RowSource(msgspec.Struct, frozen=True, array_like=True, tag="rows"):
-    """Rows of files.
+    """A scan of rows from files, with the native steps that follow it.
 
     Attributes:
-        columns: which to read.
-        certain: no span of CSV begins inside quotes. Otherwise the task guesses where its first row is.
-        inside, first_row, to_table: unused; stored streams have the fields by their positions.
-        skips: how many faulty rows the task may leave out.
-        whole: rows of JSON are wanted with the keys that no column has, too.
-        steps: what native code does with the rows before it groups them.
-        sides: for each :class:`mrcore.engine.operators.row_spec.Lookup` among the steps, its table file or its column
-            files.
-        where: only rows for which these are true are needed, so the reader may leave out others.
-        sample: which rows are wanted; None: all.
-        as_batches: a function gets the rows as record batches, so whole rows of Parquet are read by pyarrow.
+        columns: the columns to read.
+        certain: no CSV span starts inside quotes. Otherwise the task guesses where its first row is.
+        inside, first_row, to_table: unused, but kept because stored streams encode the fields by position.
+        skips: the number of malformed rows that the task may skip.
+        whole: JSON rows must also include the keys that are not columns.
+        steps: the native steps applied to the rows before they are grouped.
+        sides: the build side of each :class:`mrcore.engine.operators.row_spec.Lookup` among the steps, as a table file
+            or as column files.
+        where: pushed-down predicates. The reader may omit rows that do not satisfy them.
+        sample: the sampling to apply; None to read all rows.
+        as_batches: a function receives the rows as record batches, so pyarrow reads whole Parquet rows.
     """
 
     spans: tuple[Span, ...]
@@ -222,11 +230,11 @@ class RowSource(msgspec.Struct, frozen=True, array_like=True, tag="rows"):
 
 WHOLE = -1
 FilesRead = tuple[tuple[bytes, ...], int]
-"""The names of files in the job's folder, and the only partition that a task reads of them, or ``WHOLE``."""
+"""File names in the work directory, with the single partition that a task reads from them, or ``WHOLE``."""
 
 
 class Computation(msgspec.Struct, frozen=True, array_like=True):
-    """The base of the structs of :data:`TaskKind`. It has all that an executor needs to know of them.
+    """The base class of the :data:`TaskKind` structs, and the only part of them that executors use.
 
     A subclass whose tasks may call the user's functions has a field ``code`` with their :class:`Code`. Executors then
     send the user's modules to other machines.
@@ -238,7 +246,7 @@ class Computation(msgspec.Struct, frozen=True, array_like=True):
 
 
 class CountKeys(Computation, frozen=True, tag="count"):
-    """Counts how often each key occurs. The result leaves out keys that occur less often than ``least``."""
+    """Counts the occurrences of each key, and omits keys that occur fewer than ``least`` times."""
 
     least: int = 1
 
@@ -247,14 +255,14 @@ class IndexKeys(Computation, frozen=True, tag="index"):
     """Finds the files in which each key occurs; with ``counts``, also how often it occurs in each."""
 
     counts: bool = False
-    documents: bytes = b""  # name of the file, in the job's folder, that lists the names of all documents
+    documents: bytes = b""  # the file in the work directory that lists the names of all documents
 
     def files_read(self, task: int) -> list[FilesRead]:
         return [((self.documents,), WHOLE)] if self.documents else []
 
 
 class FirstRows(msgspec.Struct, frozen=True, array_like=True):
-    """The first ``limit`` rows after some steps. The order has the name of each column, and whether that descends."""
+    """The first ``limit`` rows after ``steps``, sorted by ``order``: pairs of (column name, is descending)."""
 
     steps: tuple[RowStep, ...]
     order: tuple[tuple[str, bool], ...]
@@ -262,14 +270,14 @@ class FirstRows(msgspec.Struct, frozen=True, array_like=True):
 
 
 class GroupRows(Computation, frozen=True, tag="group"):
-    """Groups rows: map tasks keep the states of each group, and reduce tasks make the results.
+    """Groups rows: map tasks compute each group's aggregate states, and reduce tasks compute the results.
 
-    A reduce task may group the rows that functions make there, as a map task would.
+    A reduce task may also group the rows that its own user functions produce, as a map task would.
 
     Attributes:
-        columns, steps: then, which columns of the rows it takes, and what it does with them before.
-        projections: the steps on the row of a scalar aggregate.
-        first: a reduce task may leave out the other groups.
+        columns, steps: in that case, the columns to take from those rows, and the steps to apply before grouping.
+        projections: the steps applied to the single row of a scalar aggregation.
+        first: a top-N that follows. A reduce task may omit the groups outside it.
     """
 
     grouping: Grouping
@@ -280,24 +288,24 @@ class GroupRows(Computation, frozen=True, tag="group"):
 
 
 class GroupPartitions(Computation, frozen=True, tag="partitions"):
-    """Reads a range of partitions of column files. The operator after it finishes the groups of each."""
+    """Reads partitions ``[start, stop)`` of column files. The next operator finalizes each partition's groups."""
 
     start: int
     stop: int
 
 
 class FindSessions(Computation, frozen=True, tag="sessions"):
-    """Makes groups of sessions of merged pieces; the operator before it has grouped rows into these.
+    """Merges partial sessions into sessions. The preceding operator has grouped the rows into partial sessions.
 
     Attributes:
-        gap: microseconds.
+        gap: the session gap in microseconds.
     """
 
     gap: int
 
 
 class RunOperators(Computation, frozen=True, tag="functions"):
-    """Runs the operators of the plan in ``code``: those of map tasks, or with a :class:`RunSource` of reduce tasks."""
+    """Runs the plan in ``code``: its reduce operators if the source is a :class:`RunSource`, else its map operators."""
 
     code: Code
 
@@ -307,22 +315,23 @@ class WriteRows(Computation, frozen=True, tag="write rows"):
 
 
 class BuildTable(Computation, frozen=True, tag="build"):
-    """Builds the table of a join from column files, unless it takes more than ``bytes_max``."""
+    """Builds a join's hash table from column files, unless it would exceed ``bytes_max``."""
 
     join: Lookup
     bytes_max: int
 
 
 class AnalyticTask(Computation, frozen=True, tag="analytic"):
-    """A phase of window functions or of a single join; see :mod:`mrcore.stages.analytic.tasks`.
+    """One phase of window functions, or of a join with one match per row; see :mod:`mrcore.stages.analytic.tasks`.
 
-    The right rows of a join are the only side of the source.
+    A join's right input is the only entry in the source's ``sides``.
 
     Attributes:
-        step: a :data:`mrcore.engine.analytic.steps.AnalyticStep` in MessagePack, whose module other jobs do not load.
-        runs, right_runs: the run files of the phase before, of which it reads the partition with its number.
-        sizes, right_rows: how many rows a task that evaluates gets of each range, and of the right run files.
-        is_right: a task that distributes takes the right rows.
+        step: a :data:`mrcore.engine.analytic.steps.AnalyticStep`, encoded as MessagePack so that other jobs need not
+            import its module.
+        runs, right_runs: the previous phase's run files. The task reads the partition with its own number.
+        sizes, right_rows: for an evaluating task, its row count in each range, and in the right run files.
+        is_right: for a distributing task, whether it reads the right input.
     """
 
     phase: str
@@ -341,11 +350,12 @@ class KeyedTask(Computation, frozen=True, tag="keyed"):
     """A phase of ``process()`` or of a join by time; see :mod:`mrcore.stages.keyed.tasks`.
 
     Attributes:
-        step: a :data:`mrcore.engine.keyed.steps.AnyKeyedStep` in MessagePack, whose module other jobs do not load.
-        input: the number of the one that the task distributes.
-        tracks_latest: the clock among its steps tells the time of the last event.
-        runs: the run files of that phase, of which a task that evaluates reads the partition with its number.
-        code: has the user's function, if there is one.
+        step: a :data:`mrcore.engine.keyed.steps.AnyKeyedStep`, encoded as MessagePack so that other jobs need not
+            import its module.
+        input: the index of the input that the task distributes.
+        tracks_latest: the task's clock step must report the greatest event time.
+        runs: the run files of the distribution phase. An evaluating task reads the partition with its own number.
+        code: the file with the user function, if there is one.
     """
 
     phase: str
@@ -360,7 +370,7 @@ class KeyedTask(Computation, frozen=True, tag="keyed"):
 
 
 class FindRows(Computation, frozen=True, tag="find rows"):
-    """Finds where the rows of spans of CSV end. The first span begins with a row, unless the task ``guesses``."""
+    """Finds where the last row of each CSV span ends. The first span starts at a row, unless ``guesses`` is set."""
 
     guesses: bool = False
 
@@ -376,7 +386,7 @@ class MergeLines(Computation, frozen=True, tag="merge"):
 
 
 class DivideElements(Computation, frozen=True, tag="divide"):
-    """Copies elements, in their order, into a run file whose partitions get so many each."""
+    """Copies elements in order into a run file, with ``counts[i]`` elements in partition ``i``."""
 
     counts: tuple[int, ...]
 
@@ -385,9 +395,9 @@ class CopyText(Computation, frozen=True, tag="copy"):
     """Copies the bytes of the spans, one after the other, to the target.
 
     Attributes:
-        is_last: they end a file. A compressed one then gets its trailer.
-        records, payload: what they hold, for the task's result.
-        types: the column types of each span, if they are whole files of a Python job's lines.
+        is_last: the spans are the end of a file, so a compressed file gets its trailer.
+        records, payload: the record count and payload bytes of the spans, to report in the task's result.
+        types: the column types of each span, if the spans are whole files of lines from a Python job.
     """
 
     is_last: bool = False
@@ -400,8 +410,9 @@ class CorpusTask(Computation, frozen=True, tag="corpus"):
     """Runs a function of :mod:`mrcore.stages.corpus.tasks`, which decodes the arguments.
 
     Attributes:
-        reads: its inputs beside the source: a name, files in the job's folder, and their partition, or ``WHOLE``.
-        code: the model of the user's that it calls, if any.
+        reads: the inputs in addition to the source, each as (name, files in the work directory, partition or
+            ``WHOLE``).
+        code: the file with the user's model that the task calls, if any.
     """
 
     function: str
@@ -414,14 +425,15 @@ class CorpusTask(Computation, frozen=True, tag="corpus"):
 
 
 class StreamingTask(Computation, frozen=True, tag="streaming"):
-    """Runs the programs of a Hadoop Streaming job. The other fields are what they are told.
+    """Runs the programs of a Hadoop Streaming job. The fields after ``job`` are passed on to the programs.
 
     Attributes:
-        job: a :class:`mrcore.stages.hadoop.job.StreamingJob` in MessagePack, whose module other jobs do not load.
-        number: of the task, as Hadoop counts them.
-        maps: how many map tasks the job has.
-        output, input: URLs of the job's output and of the file of a map task.
-        start, length: the bytes of its split.
+        job: a :class:`mrcore.stages.hadoop.job.StreamingJob`, encoded as MessagePack so that other jobs need not import
+            its module.
+        number: the task's number in Hadoop's numbering.
+        maps: the number of map tasks in the job.
+        output, input: the URLs of the job's output and of a map task's input file.
+        start, length: the byte range of a map task's split.
     """
 
     job: bytes
@@ -434,11 +446,11 @@ class StreamingTask(Computation, frozen=True, tag="streaming"):
 
 
 class CustomTask(Computation, frozen=True, tag="custom"):
-    """A task of a kind of stage that has no struct of its own here, so that a new kind needs no change of this module.
+    """A generic task, with which a new kind of stage needs no struct in this module.
 
     Attributes:
         folder: the kind's key in :data:`mrcore.stages.KINDS`.
-        arguments: whatever its driver tells its tasks. Only the files of the task's source reach other machines.
+        arguments: opaque data from the kind's driver. Only the files in the task's source are sent to other machines.
     """
 
     folder: str
@@ -449,17 +461,19 @@ class CustomTask(Computation, frozen=True, tag="custom"):
 
 
 class Buckets(msgspec.Struct, frozen=True, array_like=True, repr_omit_defaults=True):
-    """The buckets of a distribution shuffle: the same key ranges in each hash partition
-    (``csrc/shuffle/mr_distribute.h``).
+    """The buckets of a distribution shuffle, in which every hash partition is divided into the same key ranges.
+
+    See ``csrc/shuffle/mr_distribute.h``.
 
     Attributes:
         hashed: the number of hash partitions.
-        splitters: the keys at which the ranges begin, except the first.
-        positions: for each splitter the input and offset from which on an equal key is in its range; empty: all are.
-        cuts: the ranges at which the partitions of the run file begin in each hash partition, except the first.
-        run_bytes: a task writes a run whenever it holds so many bytes of records, or earlier if it lacks memory.
-        hash_ranges: if not 0, there are no splitters, but so many equal ranges of a hash, which becomes a prefix of
-            each key. Reduce tasks can then only count the keys.
+        splitters: the first key of every range except the first.
+        positions: for each splitter, the input and offset from which keys equal to it belong to its range. If empty,
+            all equal keys do.
+        cuts: the indexes of the ranges that start a new run file partition within each hash partition, excluding 0.
+        run_bytes: a task writes a run whenever it has buffered this many bytes, or earlier if it lacks memory.
+        hash_ranges: if not 0, the number of equal hash ranges to use instead of splitters. The hash becomes a prefix of
+            each key, so reduce tasks can then only count the keys.
     """
 
     hashed: int
@@ -479,14 +493,15 @@ class ShuffleWrite(msgspec.Struct, frozen=True, array_like=True, tag="shuffle"):
     """A run file with segments for each partition.
 
     Attributes:
-        splitters: keys at which ranges begin; None: a hash divides the keys into partitions.
-        sample_splitters_online: the task chooses up to ``partitions`` ranges from its first keys, because nothing is
-            known of a stream before it is read.
-        known: unused; the specs in coordinator logs have the fields by their positions.
-        samples: the task indexes the file and samples at least so many keys, so that reduce tasks can read key ranges.
-        buckets: the records are only distributed to these; None: the segments are sorted.
-        compress: whether blocks are compressed where that makes them much smaller.
-        reports_sizes: whether the result of a sort's task has the bytes of each partition.
+        splitters: the keys at which the ranges begin; None for hash partitioning.
+        sample_splitters_online: the task chooses up to ``partitions`` ranges from its first keys, because a pipe cannot
+            be sampled in advance.
+        known: unused, but kept because the specs in coordinator logs encode the fields by position.
+        samples: if not 0, the task indexes the file and samples at least this many keys, so that reduce tasks can read
+            key ranges.
+        buckets: the buckets into which the records are distributed without sorting; None to sort the segments.
+        compress: whether to compress the blocks that shrink substantially.
+        reports_sizes: whether a sort task's result includes the size of each partition.
     """
 
     partitions: int
@@ -500,16 +515,16 @@ class ShuffleWrite(msgspec.Struct, frozen=True, array_like=True, tag="shuffle"):
 
 
 class FileRange(msgspec.Struct, frozen=True, array_like=True):
-    """Bytes of a job's single output file, which a task on the driver's machine writes directly."""
+    """A byte range of a job's single output file, which a task on the driver's machine writes directly."""
 
     path: bytes  # absolute
-    name: bytes  # of the output, for messages
+    name: bytes  # the output's name, for error messages
     device: int  # with the inode, identifies the file that the driver has opened
     inode: int
     offset: int
     size: int
     is_durable: bool  # the driver will sync the file
-    writers: int = 0  # most tasks that write to the file at once; 0: unknown
+    writers: int = 0  # the maximum number of tasks that write to the file concurrently; 0 if unknown
 
 
 class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
@@ -520,22 +535,22 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
             ``csv``, ``tabs``, ``jsonl`` or ``typed lines``: rows, as :mod:`mrcore.kernels.values.columns` writes them;
             ``records``: merged counts or states of groups (``csrc/shuffle/mr_record.h``), one after the other;
             ``keys``: counted keys as lines, without their counts; ``files``: a list of the files of a corpus task.
-        head: text before the first row.
+        head: the header written before the first row.
         is_result: the file is a part of the job's result, not an intermediate file.
-        top: write only so many counted keys, the largest counts first; None: all.
-        limit: a task with users' functions ends after so many elements; None: it has no limit.
-        table: the file is one of Parquet or Arrow; functions make its rows as lines of CSV.
-        folders: columns whose values are the names of folders: there is a file for each combination of values, and a
-            list of them (:mod:`mrcore.storage.outputs.part_list`). The rows come sorted by these columns.
-        text: what happens to the text on its way into the file; None: nothing.
-        into: the text goes there, and the task leaves no file of its own.
-        samples: of keyed lines, as for :class:`ShuffleWrite`.
-        columns: rows of these go into a column file (:mod:`mrcore.storage.intermediate.column_file`); functions make
-            them as lines of CSV. Keyed lines stay lines until they are merged.
-        measures_text: the payload of a column file of groups is the size that they have as CSV.
+        top: write only this many counted keys, largest count first; None for all.
+        limit: a task with user functions stops after this many elements; None for no limit.
+        table: the format, if the file is Parquet or Arrow. Python functions supply its rows as CSV lines.
+        folders: the Hive partition columns. The task writes a file for each combination of their values, and a list of
+            these files (:mod:`mrcore.storage.outputs.part_list`). The rows arrive sorted by these columns.
+        text: the escaping and compression to apply; None for neither.
+        into: a range of the job's output file to write to, instead of a separate file.
+        samples: the number of keys to sample from keyed lines, as for :class:`ShuffleWrite`.
+        columns: the columns, if the output is a column file (:mod:`mrcore.storage.intermediate.column_file`). Python
+            functions supply its rows as CSV lines. Keyed lines remain lines until they are merged.
+        measures_text: report the payload of a column file of groups as the size that they would have as CSV.
         partition_by: the columns by which a column file is partitioned.
-        seed: with ``samples``, chooses the keys that are sampled.
-        last_rows: a column file needs to have only so many last rows; 0: all.
+        seed: the seed for choosing the sampled keys.
+        last_rows: a column file needs to keep only this many trailing rows; 0 for all.
     """
 
     form: str = "lines"
@@ -581,7 +596,7 @@ class PartWrite(msgspec.Struct, frozen=True, array_like=True, tag="part"):
 class SketchWrite(msgspec.Struct, frozen=True, array_like=True, tag="sketch"):
     """The registers of a HyperLogLog."""
 
-    counts_all: bool = False  # the number of all keys instead, in 8 bytes
+    counts_all: bool = False  # write the total number of keys instead, in 8 bytes
 
 
 class NumberOnly(msgspec.Struct, frozen=True, array_like=True, tag="number"):
@@ -616,19 +631,19 @@ class TaskSpec(msgspec.Struct, frozen=True):
     """A task: what it reads, what it computes, and where the result goes.
 
     Attributes:
-        task: its number among the map tasks, or the reduce tasks, of its step.
-        memory: bytes that it may hold, without what users' functions hold.
-        sync: its output must be on the disk when it is done.
-        folder: a :class:`mrcore.storage.outputs.marked_folder.MarkedFolder`, into which a worker on another machine
-            moves the output if it can; None: the output stays in the job's folder.
-        sync_after_s: an output that is complete sooner than this after the task's start is not synced.
-        upload: the URL of a folder into which the output is uploaded (:mod:`mrcore.engine.store_tasks`).
-        is_uploaded: an earlier run has done that, so the task does nothing. The driver has its result.
+        task: the task's number among the map tasks, or the reduce tasks, of its step.
+        memory: its memory budget in bytes, excluding the memory of user functions.
+        sync: whether the output must be synced to disk before the task finishes.
+        folder: a :class:`mrcore.storage.outputs.marked_folder.MarkedFolder` into which a remote worker moves the output
+            if it can; if None, the output stays in the work directory.
+        sync_after_s: the output is not synced if the task completes it in fewer seconds than this.
+        upload: the URL prefix to which the output is uploaded (:mod:`mrcore.engine.store_tasks`).
+        is_uploaded: an earlier run has uploaded the output, so the task does nothing. The driver has its result.
     """
 
     task: int
     source: Source
-    operators: tuple[TaskKind, ...]  # one, or functions and what groups their rows
+    operators: tuple[TaskKind, ...]  # a single operator, or user functions followed by the grouping of their rows
     target: Target
     memory: int
     sync: bool = True
@@ -649,12 +664,12 @@ class TaskSpec(msgspec.Struct, frozen=True):
 
     @property
     def spans(self) -> tuple[Span, ...]:
-        """The pieces of text that the task reads, if any."""
+        """The spans of text or rows that the task reads, if any."""
         return self.source.spans if isinstance(self.source, TextSource | RowSource) else ()
 
     @property
     def unaligned_rows(self) -> RowSource | None:
-        """The rows that the task reads, if its spans may begin inside quotes."""
+        """The task's row source if its spans may start inside quotes, and otherwise None."""
         rows = self.source.rows if isinstance(self.source, TextSource) else self.source
         if not isinstance(rows, RowSource) or (rows.spans and rows.spans[0].messages is not None):
             return None
@@ -672,19 +687,19 @@ class TaskSpec(msgspec.Struct, frozen=True):
 
     @property
     def code(self) -> Code | None:
-        """The users' functions that the task calls; None if it calls none."""
+        """The file with the user functions that the task calls; None if it calls none."""
         return getattr(self.operator, "code", None)
 
 
 class RowRange(msgspec.Struct, frozen=True, array_like=True):
-    """The offsets of a span's first row, or 0 at the start of the file, and of the first row behind the span."""
+    """The byte offsets of a span's first row (0 at the start of the file) and of the first row after the span."""
 
     first: int
     end: int
 
 
 class TaskResult(msgspec.Struct, frozen=True):
-    """What a finished attempt wrote and did."""
+    """The output file and the statistics of a finished attempt."""
 
     task: int
     output: bytes
@@ -694,32 +709,33 @@ class TaskResult(msgspec.Struct, frozen=True):
     records_out: int
     check: str = ""  # XXH3-64 of the output file, as 16 hexadecimal digits; empty: there is no file
     tokens: int = 0
-    spills: int = 0  # how often the memory of a map task was full
-    passes: int = 0  # how often a record was merged, at most
+    spills: int = 0  # the number of times that a map task filled its memory
+    passes: int = 0  # the maximum number of merge passes over any record
     merged_bytes: int = 0  # bytes written by the passes before the last
-    memory: int = 0  # most bytes held at a time, as far as mrcore counts them
-    splitters: tuple[bytes, ...] | None = None  # those that a map task chose
-    key_type: str = ""  # type of the keys of a Python map task's pairs, in letters; empty: there were no pairs
-    counters: tuple[tuple[str, int], ...] = ()  # name and value of each counter of a user's functions
+    memory: int = 0  # the peak memory in bytes, as tracked by mrcore
+    splitters: tuple[bytes, ...] | None = None  # the splitters that a map task chose
+    key_type: str = ""  # the key type of a Python map task's pairs, in codec notation; empty if there were no pairs
+    counters: tuple[tuple[str, int], ...] = ()  # the name and value of each user-defined counter
     types: tuple[str | None, ...] = ()  # type of each column in the lines of a Python job
-    payload: int = 0  # uncompressed bytes of the elements in a run file; a stage has the same sum for any splits
+    payload: int = 0  # uncompressed bytes of the elements in a run file; a stage's sum does not depend on the splits
     skipped: int = 0  # number of records, elements or groups that were skipped
-    left_out: SkipReport | None = None  # which rows and records they were
-    row_ranges: tuple[RowRange, ...] = ()  # of the spans of text rows that are only parts of their files
-    doubt: str = ""  # why the task has stopped, if a wrong guess of the driver, such as its first row, may be the cause
-    folder: str = ""  # of the job's output in which the file belongs, or its name without a last /; set by the driver
-    pruned: int = 0  # row groups that it did not read, because no row in them could be wanted
+    left_out: SkipReport | None = None  # the details of the skipped rows and records
+    row_ranges: tuple[RowRange, ...] = ()  # the row boundaries of each text span that covers only part of its file
+    doubt: str = ""  # the error that stopped the task, if a wrong guess, such as its first row, may have caused it
+    # The file's subdirectory in the output, or its whole name if there is no trailing /; set by the driver.
+    folder: str = ""
+    pruned: int = 0  # the row groups skipped because none of their rows could match
     raw_bytes: int = 0  # bytes of shuffled pairs, or of the values in a column file, before they were compressed
-    findings: tuple[Finding, ...] = ()  # what the user is told about the data that it read
-    samples: tuple[KeySample, ...] | None = None  # of its run file, if that has indexes
-    keys: KeyRange | None = None  # as in its spec
-    sizes: tuple[int, ...] = ()  # of each partition: bytes of the lines of a sort, or rows of a column file
-    uploaded: int | None = None  # bytes that it has written to a store; its output is then a receipt for them
-    summary: bytes = b""  # of a corpus task: a mrcore.corpus.task.Summary, if its output cannot list one
+    findings: tuple[Finding, ...] = ()  # warnings for the user about the data that the task read
+    samples: tuple[KeySample, ...] | None = None  # the key samples of the run file, if it has indexes
+    keys: KeyRange | None = None  # the key range from the spec
+    sizes: tuple[int, ...] = ()  # per partition: the bytes of a line sort, or the rows of a column file
+    uploaded: int | None = None  # the bytes uploaded to an object store; the output is then a receipt
+    summary: bytes = b""  # a corpus task's mrcore.corpus.task.Summary, if its output cannot include it
 
     @property
     def written(self) -> int:
-        """Bytes of its output, or of what the receipt stands for."""
+        """The size of the output in bytes, or of the uploaded objects if the output is a receipt."""
         return self.bytes_out if self.uploaded is None else self.uploaded
 
 

@@ -1,11 +1,11 @@
-"""What a task does with stores: it fetches its input ahead, and uploads the parts of the job's result.
+"""Object store support for tasks: read-ahead of the input, and upload of the result's parts.
 
 After the upload, the task's output is a *receipt*, a small file that lists the objects::
 
     file := "mrstaged" msgpack         an array of FolderPart, each named by its URL
 
-Executors treat it as any other output: they commit that of one attempt, keep it for ``--resume``, and bring it to the
-driver. Each attempt uploads under new names, so one that has lost touches nothing that counts.
+Executors treat a receipt like any other output: they commit one attempt's receipt, keep it for ``--resume``, and
+deliver it to the driver. Each attempt uploads under new names, so a losing attempt never affects the committed objects.
 """
 
 from __future__ import annotations
@@ -41,10 +41,11 @@ if TYPE_CHECKING:
     from mrcore.storage.stores.read_ahead import Range
 
 MARK = b"mrstaged"
-MARGIN = 65 << 10  # around a span, in which its first and last records are looked for
-WHOLE_BYTES = 256 << 10  # a columnar object of this size is fetched by one request
-FOOTERS_SHARE = 4  # of the read-ahead of columnar objects; their column chunks take twice as much, and its excess
-_PARALLEL_BYTES = 512 << 10  # parts of this size are uploaded in parallel
+MARGIN = 65 << 10  # extra bytes fetched on each side of a span, to find its first and last record boundaries
+WHOLE_BYTES = 256 << 10  # a columnar object up to this size is fetched in one request
+# Footers get a quarter of the read-ahead memory; column chunks get half, and may exceed that by the last quarter.
+FOOTERS_SHARE = 4
+_PARALLEL_BYTES = 512 << 10  # a task's parts are uploaded in parallel if none is larger than this
 
 
 def run_with_stores(run: Callable[[TaskSpec, TaskEnv], TaskResult], spec: TaskSpec, env: TaskEnv) -> TaskResult:
@@ -52,17 +53,17 @@ def run_with_stores(run: Callable[[TaskSpec, TaskEnv], TaskResult], spec: TaskSp
     rows = spec.source.rows if isinstance(spec.source, TextSource) else spec.source
     is_columnar = isinstance(rows, RowSource) and isinstance(rows.form, Columnar)
     ranges = _ranges_of(spec, is_columnar=is_columnar)
-    held = read_ahead_bytes(spec.memory) if ranges else 0
-    window = held // FOOTERS_SHARE if is_columnar else held
+    reserved_bytes = read_ahead_bytes(spec.memory) if ranges else 0
+    window = reserved_bytes // FOOTERS_SHARE if is_columnar else reserved_bytes
     try:
-        with expecting([[one] for one in ranges], window):
+        with expecting([[byte_range] for byte_range in ranges], window):
             sync = spec.sync and not spec.upload
-            result = run(msgspec.structs.replace(spec, memory=spec.memory - held, sync=sync), env)
+            result = run(msgspec.structs.replace(spec, memory=spec.memory - reserved_bytes, sync=sync), env)
     finally:
         clear_cache()
     if not spec.upload or not result.check or result.doubt:
         return result
-    env.drop()  # the upload takes the memory
+    env.drop()  # free memory for the upload
     try:
         return _upload(spec, result, env)
     except BaseException:
@@ -71,38 +72,40 @@ def run_with_stores(run: Callable[[TaskSpec, TaskEnv], TaskResult], spec: TaskSp
 
 
 def _ranges_of(spec: TaskSpec, *, is_columnar: bool) -> list[Range]:
-    """Returns what the task reads first of each object: all of its span of text, or a footer."""
+    """Returns the byte ranges to prefetch from each object: the whole span for text, or a columnar file's footer."""
     ranges: list[Range] = []
     for span in spec.spans:
-        if (one := find_object(span.copy)) is None:
+        if (stored := find_object(span.copy)) is None:
             continue
-        start, stop = (0, one.size) if span.packing else (span.start - MARGIN, span.stop + MARGIN)
+        start, stop = (0, stored.size) if span.packing else (span.start - MARGIN, span.stop + MARGIN)
         if is_columnar:
             from mrcore.formats.parquet.parquet_footer import TAIL_BYTES
 
-            start = one.size - (WHOLE_BYTES if one.size <= WHOLE_BYTES else TAIL_BYTES)
-            stop = one.size
-        if ranges and ranges[-1][0] == one and ranges[-1][1] <= start <= ranges[-1][2]:
+            start = stored.size - (WHOLE_BYTES if stored.size <= WHOLE_BYTES else TAIL_BYTES)
+            stop = stored.size
+        # Merge with the previous range if they overlap.
+        if ranges and ranges[-1][0] == stored and ranges[-1][1] <= start <= ranges[-1][2]:
             start = ranges.pop()[1]
-        ranges.append((one, start, stop))
+        ranges.append((stored, start, stop))
     return ranges
 
 
 def expect_chunks(
-    one: StoredObject, footer: Footer, groups: Sequence[RowGroup], leaves: Sequence[Leaf]
+    stored: StoredObject, footer: Footer, groups: Sequence[RowGroup], leaves: Sequence[Leaf]
 ) -> contextlib.AbstractContextManager[None]:
-    """Announces the chunks of some columns in row groups of a Parquet object."""
-    if one.size <= WHOLE_BYTES:
+    """Returns a context that prefetches the given columns' chunks in the given row groups of a Parquet object."""
+    if stored.size <= WHOLE_BYTES:
         return contextlib.nullcontext()
     window = 2 * min([ahead.window for ahead in announced.get()], default=0)
     chunks = [[footer.chunk(group, leaf) for leaf in leaves] for group in groups]
-    ranges = [[(one, chunk.start, chunk.start + chunk.size) for chunk in some] for some in chunks]
+    ranges = [[(stored, chunk.start, chunk.start + chunk.size) for chunk in group_chunks] for group_chunks in chunks]
     return expecting(ranges, window or READ_AHEAD_LEAST)
 
 
 def _upload(spec: TaskSpec, result: TaskResult, env: TaskEnv) -> TaskResult:
-    whole = FolderPart(os.path.basename(env.output), "", result.records_out, result.bytes_out, result.check)
-    parts = read_list(env.output) if getattr(spec.target, "is_list", False) else [whole]
+    """Uploads a task's output files, replaces the output with a receipt, and returns the updated result."""
+    single_part = FolderPart(os.path.basename(env.output), "", result.records_out, result.bytes_out, result.check)
+    parts = read_list(env.output) if getattr(spec.target, "is_list", False) else [single_part]
 
     def upload(part: FolderPart) -> FolderPart:
         return upload_part(beside(env.output, part), part, spec.upload)
@@ -119,9 +122,9 @@ def _upload(spec: TaskSpec, result: TaskResult, env: TaskEnv) -> TaskResult:
     return msgspec.structs.replace(result, bytes_out=receipt.size, check=receipt.check, uploaded=uploaded)
 
 
-def upload_part(path: bytes, part: FolderPart, folder: str) -> FolderPart:
-    """Uploads a file under a new name in a folder; returns the part with that URL as its name."""
-    url = f"{folder}{os.urandom(16).hex()}.tmp"  # no pattern for data files matches it
+def upload_part(path: bytes, part: FolderPart, prefix: str) -> FolderPart:
+    """Uploads a file under a random name below the URL ``prefix``, and returns the part with its URL as its name."""
+    url = f"{prefix}{os.urandom(16).hex()}.tmp"  # the .tmp suffix keeps globs for data files from matching it
     with contextlib.ExitStack() as stack:
         with reading(path):
             file = stack.enter_context(open(path, "rb"))

@@ -45,7 +45,7 @@ COMMON_RUNNERS: dict[type, str] = {
     MergeLines: "mrcore.engine.shuffle.line_merge.run_line_merge",
     DivideElements: "mrcore.engine.python.divide_task.run_divide",
 }
-"""The functions for the tasks that a stage of any kind may have. Each is imported when its first task runs."""
+"""The functions that run the tasks common to all kinds of stage. Each is imported on first use."""
 _FOLDER_OF_TAG: dict[object, str] = {tag: folder for folder, kind in stages.KINDS.items() for tag in kind.tags}
 
 
@@ -77,7 +77,7 @@ def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
     except MemoryError as error:
         raise BudgetError(f"out of memory: {_phase_of(spec)} task {spec.task}: lower --memory or -j") from error
     except OSError as error:
-        if error.errno in (errno.ENOSPC, errno.EDQUOT):  # of a library that writes, such as pyarrow
+        if error.errno in (errno.ENOSPC, errno.EDQUOT):  # raised by a library that writes files itself, such as pyarrow
             raise write_error(env.output, error) from error
         raise
     finally:
@@ -85,7 +85,7 @@ def run_task(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def _with_intermediate_files(spec: TaskSpec, env: TaskEnv) -> TaskSpec:
-    """Returns a spec whose spans say where this process finds the files that an earlier stage has left."""
+    """Returns the spec with its spans of intermediate files resolved to local paths."""
     from mrcore.engine.copy_task import checked_path
     from mrcore.engine.needs import with_spans
 
@@ -93,15 +93,17 @@ def _with_intermediate_files(spec: TaskSpec, env: TaskEnv) -> TaskSpec:
 
 
 def _runner_of(spec: TaskSpec) -> Runner:
-    """Returns the function that runs a task: one of the common ones, or ``run`` of its kind of stage."""
+    """Returns the function that runs a task: a common runner, or the ``run`` function of its kind of stage."""
     operator = spec.operator
     if type(operator) in COMMON_RUNNERS:
         module, _, name = COMMON_RUNNERS[type(operator)].rpartition(".")
         return cast("Runner", getattr(importlib.import_module(module), name))
-    folder = operator.folder if isinstance(operator, CustomTask) else _FOLDER_OF_TAG[operator.__struct_config__.tag]
-    if folder not in stages.KINDS:
-        raise UsageError(f"unknown kind of stage: {folder!r}: install the same mrcore on the driver and the workers")
-    return cast("Runner", stages.load(folder, "tasks").run)
+    stage_kind = operator.folder if isinstance(operator, CustomTask) else _FOLDER_OF_TAG[operator.__struct_config__.tag]
+    if stage_kind not in stages.KINDS:
+        raise UsageError(
+            f"unknown kind of stage: {stage_kind!r}: install the same mrcore on the driver and the workers"
+        )
+    return cast("Runner", stages.load(stage_kind, "tasks").run)
 
 
 def _phase_of(spec: TaskSpec) -> str:

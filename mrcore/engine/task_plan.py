@@ -1,8 +1,8 @@
-"""The part of a stage that its tasks get: operators, and which of them the kernels run. It travels in a file.
+"""The task plan: the operators that a stage's tasks run, and their native replacements. It is sent as a file.
 
-The file is MessagePack with two parts: the plan, in which each object of the user's is a number, and the pickle of the
-list of these objects. A plan without such objects has no pickle. Each task reads the file anew, so that nothing that a
-function keeps in its object or closure passes from one task to the next. Globals do: see
+The file is MessagePack with two parts: the plan, in which each user object is replaced by an index, and the pickled
+list of those objects. A plan without user objects has no pickle. Each task reads the file again, so state that a
+function keeps in its object or closure does not carry over to the next task. Globals do carry over; see
 :mod:`mrcore.engine.udf.definitions`.
 """
 
@@ -28,20 +28,20 @@ if TYPE_CHECKING:
 
 
 class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What the map tasks of one source do, and the reduce tasks of its stage.
+    """The operators of one source's map tasks, and of its stage's reduce tasks.
 
     Attributes:
-        operators: of a map task, behind its scan.
-        reducer: None if the stage has no shuffle.
-        partitioner: ``partitioner(key, partitions)``; None: keys are hashed.
-        after: the operators of a reduce task, behind the reducer.
-        encoding: of the text; None: its lines are bytes.
+        operators: the operators that a map task runs after its scan.
+        reducer: the operator that reduces each key; None if the stage has no shuffle.
+        partitioner: a function ``partitioner(key, partitions)``; None for hash partitioning.
+        after: the operators that a reduce task runs after the reducer.
+        encoding: the text encoding; None if lines are bytes.
         verify: test whether aggregates and combiners have the properties that they declare.
-        columns: how many the lines of a text output have; -1: the operators make whole lines.
-        writing, pairing, feeding: at most one of them: what the kernels do in place of ``operators``.
-        row_shuffle: if the records of the shuffle are flat rows, their layouts.
-        merging: what the kernels do in place of ``after``.
-        sources: if map tasks are to translate ``operators``, one for each; None for a function that is built in.
+        columns: the number of columns in each line of a text output; -1 if the operators produce whole lines.
+        writing, pairing, feeding: native replacements for ``operators``. At most one is set.
+        row_shuffle: the layouts of the shuffled records, if they are flat rows.
+        merging: the native replacement for ``after``.
+        sources: the source code of each operator, if map tasks should translate them; None for a built-in function.
     """
 
     operators: tuple[Operator, ...] = ()
@@ -66,20 +66,20 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def has_batches(self) -> bool:
-        """Whether a function gets what is scanned in batches, of rows or of lines."""
+        """Whether the first function receives the scanned rows or lines in batches."""
         return any(operator.method == "map_batches" for operator in self.operators[:1])
 
     @property
     def calls_user(self) -> bool:
-        """Whether a map or a reduce task runs code of the user's."""
+        """Whether a map or a reduce task runs user code."""
         operators = [*self.operators, *filter(None, [self.reducer]), *self.after]
         return self.partitioner is not None or any(operator.calls_user for operator in operators)
 
     @property
     def steps_behind_hooks(self) -> int:
-        """How many last steps of a map task get the elements that ``teardown`` yields."""
-        hooked = self._hooked_index()
-        return 0 if hooked is None else len(self.operators) - hooked - 1
+        """The number of trailing map steps that also receive the elements yielded by ``teardown``."""
+        hooked_index = self._hooked_index()
+        return 0 if hooked_index is None else len(self.operators) - hooked_index - 1
 
     def compile(self) -> Program:
         """Returns the Python implementation of all operators, with the hooks of map tasks."""
@@ -87,11 +87,12 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
         batches = steps.pop(0)[1] if steps and steps[0][0] == "batches" else None
         setup = None
         teardown = None
-        if (hooked := self._hooked_index()) is not None:
-            function = cast("PythonFunction", self.operators[hooked])
+        if (hooked_index := self._hooked_index()) is not None:
+            function = cast("PythonFunction", self.operators[hooked_index])
             setup = function.setup
             teardown = function.teardown
-        elif self.reducer is not None and self.reducer.combine is not None:  # whose map() has run in an earlier stage
+        # The class's map() ran in an earlier stage, but its combiner still needs setup().
+        elif self.reducer is not None and self.reducer.combine is not None:
             setup = self.reducer.setup
         return Program(
             steps=tuple(steps),
@@ -108,29 +109,30 @@ class TaskPlan(msgspec.Struct, frozen=True, omit_defaults=True):
         )
 
     def _hooked_index(self) -> int | None:
-        """Returns the position of the ``map`` of a class with hooks. The planner gives a task at most one."""
+        """Returns the index of the operator with setup or teardown hooks, or None. A task has at most one."""
         for index, operator in enumerate(self.operators):
             if isinstance(operator, PythonFunction) and (operator.setup or operator.teardown):
                 return index
         return None
 
     def _shuffle(self) -> Shuffle | None:
+        """Returns the Python functions of the stage's shuffle, or None if it has no shuffle."""
         if (reducer := self.reducer) is None:
             return None
         aggregate: Any = None if reducer.aggregate is None else python_step(reducer.aggregate)[1]
         reduce = unwrap(reducer.reduce)
-        place = unwrap(self.partitioner)
+        partitioner = unwrap(self.partitioner)
         if fields := reducer.order.grouping_fields:
             from mrcore.engine.python.secondary_sort import OfOneKey
             from mrcore.kernels.python.key_groups import GroupPartitioner
 
             reduce = None if reduce is None else OfOneKey(reduce, fields)
-            place = GroupPartitioner(fields, place)
-        return Shuffle(aggregate, unwrap(reducer.combine), reduce, reducer.is_ungrouped, place)
+            partitioner = GroupPartitioner(fields, partitioner)
+        return Shuffle(aggregate, unwrap(reducer.combine), reduce, reducer.is_ungrouped, partitioner)
 
 
 class EncodedPlan:
-    """A plan as MessagePack, and the objects of the user's that it refers to by their positions."""
+    """A plan encoded as MessagePack, and the list of user objects that it refers to by index."""
 
     def __init__(self, plan: TaskPlan) -> None:
         self.user_objects: list[Any] = []
@@ -140,18 +142,19 @@ class EncodedPlan:
         except UnicodeEncodeError:
             self.data = msgspec.msgpack.encode(_escape_surrogates(fields))
 
-    def _number_of(self, held: UserObject) -> int:
-        self.user_objects.append(held.value)
+    def _number_of(self, user_object: UserObject) -> int:
+        """Adds a user object to the list, and returns the index that represents it in the encoded plan."""
+        self.user_objects.append(user_object.value)
         return len(self.user_objects) - 1
 
     def write(self, path: bytes, pickler: ProgramPickler | None) -> Code:
-        """Writes the file, and returns what a task must know of it.
+        """Writes the plan file, and returns the reference with which a task loads it.
 
         Args:
-            pickler: the same for all stages of a job; None if the job has no object of the user's.
+            pickler: the pickler shared by all stages of the job; None if the job has no user objects.
 
         Raises:
-            SerializationError: something cannot be pickled; the error names it.
+            SerializationError: an object cannot be pickled; the error names it.
         """
         pickled = b""
         places: tuple[bytes, ...] = ()
@@ -166,7 +169,10 @@ class EncodedPlan:
 
 
 def _escape_surrogates(value: Any) -> Any:
-    """Turns the strs in lists and dicts into extensions. MessagePack has no lone surrogates, as file names may."""
+    """Recursively replaces strings with MessagePack extension values.
+
+    File names may contain lone surrogates, which MessagePack strings cannot represent.
+    """
     if isinstance(value, str):
         return msgspec.msgpack.Ext(0, value.encode("utf-8", "surrogatepass"))
     if isinstance(value, dict):
@@ -191,8 +197,8 @@ def read_plan(code: Code, path: bytes, definitions: LoadedDefinitions | None = N
         definitions: see :func:`mrcore.engine.udf.pickling.load_program`.
 
     Raises:
-        SerializationError: a module of the user's is missing here.
-        CorruptionError: the file is damaged.
+        SerializationError: one of the user's modules is missing on this machine.
+        CorruptionError: the file is corrupt.
     """
     data, pickled = msgspec.msgpack.decode(read_part(path, code.size, code.check), type=tuple[bytes, bytes])
     user_objects: list[Any] = []
@@ -203,8 +209,8 @@ def read_plan(code: Code, path: bytes, definitions: LoadedDefinitions | None = N
         find_modules(code.places)
         user_objects = load_program(pickled, definitions)
 
-    def decode(wanted: type, value: Any) -> Any:
-        if wanted is UserObject:
+    def decode(expected_type: type, value: Any) -> Any:
+        if expected_type is UserObject:
             return UserObject(user_objects[value])
         module, _, name = OPERATORS[value[0]].struct.rpartition(".")  # a struct is a list that begins with its tag
         return msgspec.convert(value, getattr(importlib.import_module(module), name), dec_hook=decode)

@@ -1,10 +1,10 @@
-"""Tells whether a tool watches the user's functions, which must then really be called."""
+"""Detects debuggers, profilers and coverage tools, under which user functions must run as ordinary Python calls."""
 
 from __future__ import annotations
 
 import sys
 
-_MONITORING_TOOLS = 6  # the ids that sys.monitoring has
+_MONITORING_TOOLS = 6  # the number of tool IDs in sys.monitoring
 
 
 def is_traced() -> bool:

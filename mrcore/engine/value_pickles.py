@@ -14,25 +14,26 @@ repair_flag_pickles()  # here, because every process that pickles users' values 
 
 
 def dumps(value: object) -> bytes:
-    """Returns the pickle of a value that a user's function made.
+    """Pickles a value produced by a user function, including the code of any lambdas and local classes in it.
 
     Raises:
         SerializationError: a part cannot be pickled; the error names it.
     """
     try:
         return pickle.dumps(value, 5)
-    except Exception:  # a lambda, or a class that a function defined
+    except Exception:  # for example a lambda, or a class defined inside a function
         from mrcore.engine.udf.by_value import dump_state
         from mrcore.engine.udf.pickling import dump_with_code
 
         if RUNNING.code is not None:
-            with contextlib.suppress(Exception):  # the next attempt names the part to blame
+            # On failure, dump_with_code() below reports which part cannot be pickled.
+            with contextlib.suppress(Exception):
                 return dump_state(value, RUNNING.code)
         return dump_with_code(value, f"a value of type {type(value).__name__}")
 
 
 def dumps_by_name(value: object) -> bytes:
-    """Does what ``pickle.dumps`` does, with its errors, but knows the stored copies of classes in a replay."""
+    """Pickles like ``pickle.dumps``, with the same errors, but also accepts stored copies of classes in a replay."""
     try:
         return pickle.dumps(value, 5)
     except pickle.PicklingError:
@@ -42,7 +43,7 @@ def dumps_by_name(value: object) -> bytes:
 
 
 def loads(data: bytes) -> Any:
-    """Returns a pickle's value. Raises what its class raises, but no StopIteration: that would silently end a group."""
+    """Unpickles a value. A StopIteration from its class becomes a RuntimeError, or it would silently end a group."""
     try:
         return CopyUnpickler(io.BytesIO(data)).load() if RUNNING.copies else pickle.loads(data)
     except StopIteration as error:

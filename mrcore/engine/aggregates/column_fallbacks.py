@@ -1,4 +1,4 @@
-"""Python aggregates that treat a column as the kernels do, where the public classes differ: in decimals and NaN."""
+"""Python aggregates that match the kernels' handling of decimals and NaN, where the public classes differ."""
 
 from __future__ import annotations
 
@@ -17,37 +17,37 @@ if TYPE_CHECKING:
 
 
 class Total(Several):
-    """The sum or mean of a column, whose values may be decimals. These are stored as their sum and their number.
+    """The sum or mean of a column that may contain decimals, whose state is then a (sum, count) pair.
 
     Args:
-        numbers: does it for ints and floats.
+        numbers: the aggregate to use for ints and floats.
     """
 
     def __init__(self, numbers: Sum | Mean) -> None:
         self._numbers = numbers
 
     def fold(self, values: Iterable[Any]) -> Iterable[Any]:
-        """Returns the state of some values."""
-        held = list(values)
-        return [(_sum(held), len(held))] if type(held[0]) is Decimal else self._numbers.fold(held)
+        """Returns the aggregate state of a non-empty sequence of values."""
+        items = list(values)
+        return [(_sum(items), len(items))] if type(items[0]) is Decimal else self._numbers.fold(items)
 
     def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
-        """Returns the state of the values of both."""
-        held = [*state, *later]
-        if held and type(held[0]) is tuple:
-            return [(_sum([one for one, _ in held]), sum(count for _, count in held))]
-        return list(self._numbers.fold(held)) if held else held
+        """Merges two aggregate states, and returns the result."""
+        partials = [*state, *later]
+        if partials and type(partials[0]) is tuple:
+            return [(_sum([subtotal for subtotal, _ in partials]), sum(count for _, count in partials))]
+        return list(self._numbers.fold(partials)) if partials else partials
 
     def result(self, states: Iterable[Any]) -> Any:
-        """Returns the sum of decimals as a decimal, and their mean as the nearest float."""
-        held = list(states)
-        if type(held[0]) is not tuple:
-            return self._numbers.result(held)
-        total = _sum([one for one, _ in held])
+        """Returns the final value. For decimals, the sum is a decimal and the mean is the nearest float."""
+        partials = list(states)
+        if type(partials[0]) is not tuple:
+            return self._numbers.result(partials)
+        total = _sum([subtotal for subtotal, _ in partials])
         if isinstance(self._numbers, Sum):
             return total
         numerator, denominator = total.as_integer_ratio()
-        return numerator / (denominator * sum(count for _, count in held))
+        return numerator / (denominator * sum(count for _, count in partials))
 
 
 def _sum(values: list[Decimal]) -> Decimal:
@@ -56,36 +56,36 @@ def _sum(values: list[Decimal]) -> Decimal:
 
 
 class Extreme(Several):
-    """The least or the largest value of a column; NaN is above all others, as native code has it."""
+    """The minimum or maximum of a column. As in native code, NaN is greater than every other value."""
 
     def __init__(self, extreme: Min | Max) -> None:
         self._choose: Callable[..., Any] = min if isinstance(extreme, Min) else max
 
     def fold(self, values: Iterable[Any]) -> list[Any]:
-        """Returns one value."""
+        """Returns a list that contains only the minimum or maximum of the values."""
         return [self._choose(values, key=rank)]
 
     def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
-        """Returns the value of both."""
+        """Returns the state with the minimum or maximum of both states."""
         return self.fold([*state, *later])
 
     def result(self, states: Iterable[Any]) -> Any:
-        """Returns the value of all states."""
+        """Returns the minimum or maximum over all states."""
         return plain(self.fold(states)[0])
 
 
 class Largest(Several):
-    """The largest values of a column; NaN is above all others."""
+    """The ``k`` largest values of a column. NaN is greater than every other value."""
 
     def __init__(self, top: TopK) -> None:
         self._limit = top.k
 
     def fold(self, values: Iterable[Any]) -> list[Any]:
-        """Returns them, largest first."""
+        """Returns the ``k`` largest values, largest first."""
         return [plain(value) for value in heapq.nlargest(self._limit, values, rank)]
 
     def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
-        """Returns the largest values of both."""
+        """Returns the ``k`` largest values of both states."""
         return self.fold([*state, *later])
 
     result = fold

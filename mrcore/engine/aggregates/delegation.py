@@ -16,10 +16,13 @@ if TYPE_CHECKING:
 
 _BINARY = ("add", "sub", "mul", "truediv", "floordiv", "mod", "pow", "and", "or")
 _OPERATORS = (*_BINARY, *[f"r{name}" for name in _BINARY], "lt", "le", "gt", "ge", "neg", "abs", "invert", "round")
-_PROBED = ("folder", "other", "exact")  # optional attributes that the engine asks for, which must not cause an import
+# Optional attributes that the engine probes for; looking them up must not import Expr.
+_PROBED = ("folder", "other", "exact")
 
 
 def _operator(name: str) -> Callable[..., Any]:
+    """Returns a method that converts an aggregate to an expression and applies the operator method ``name``."""
+
     def call(aggregate: object, *operands: Any) -> Any:
         return getattr(mrcore.Expr._of_aggregate(aggregate), name)(*operands)
 
@@ -27,7 +30,10 @@ def _operator(name: str) -> Callable[..., Any]:
 
 
 def _is_expression(aggregate: Any) -> bool:
-    """Whether it can aggregate rows. A user's subclass cannot, and may have its own use for names such as ``last``."""
+    """Whether an aggregate can be used as a column expression.
+
+    A user's subclass cannot, and may use attribute names such as ``last`` for its own purposes.
+    """
     is_built_in = type(aggregate).__module__.startswith("mrcore.")
     return is_built_in and (vars(aggregate).get("column") is not None or aggregate.ones)
 

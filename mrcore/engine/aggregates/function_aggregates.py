@@ -1,4 +1,4 @@
-"""Aggregates that are made of the user's own functions."""
+"""Aggregates built from user functions."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class Aggregate(Folded):
             if not callable(function) and not (function is None and name == "finish"):
                 raise UsageError(f"Aggregate({name}=...) is not a function: {function!r}")
         self._zero = zero
-        # These are called for each value and each key, so no method of ours is wrapped around them.
+        # Assigned directly, without wrapper methods, because they are called for every value and key.
         self.add = add  # type: ignore[method-assign]
         self.merge = merge  # type: ignore[method-assign]
         if finish is not None:
@@ -59,7 +59,7 @@ class Aggregate(Folded):
         self.exact = exact
 
     def zero(self) -> Any:
-        """Returns the state of no values."""
+        """Returns a fresh initial state."""
         if type(self._zero) in (int, float, str):  # for most keys, deepcopy() would take longer than the fold
             return self._zero
         return self._zero() if callable(self._zero) else copy.deepcopy(self._zero)
@@ -69,7 +69,7 @@ class Aggregate(Folded):
 
 
 class Reduce(Several):
-    """Combines values, two at a time, with a function of the user's: ``function(a, b)``, which must be associative.
+    """Combines values pairwise with a user function, ``function(a, b)``, which must be associative.
 
     The state is a list of one value, or an empty list.
 
@@ -77,7 +77,7 @@ class Reduce(Several):
         function: ``b`` comes after ``a`` in input order.
     """
 
-    # nothing is promised but that it is associative, and exact
+    # The function is only assumed to be associative and exact.
     commutative = False
     idempotent = False
     exact = True
@@ -91,19 +91,19 @@ class Reduce(Several):
 
     def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
         """Returns both states combined."""
-        both = [*state, *later]
-        return self.fold(both) if both else both
+        values = [*state, *later]
+        return self.fold(values) if values else values
 
     def finish(self, state: list[Any], /) -> Any:
         """Returns the value; None if there is none."""
         return state[0] if state else None
 
     def fold(self, values: Iterable[Any], /) -> list[Any]:
-        """Returns a list of the one value that all values combine to."""
+        """Reduces the values, and returns the result as a one-element list."""
         return [functools.reduce(self.function, values)]
 
     def result(self, stored: Iterable[Any], /) -> Any:
-        """Returns the value that all stored values combine to."""
+        """Reduces all stored partial results to the final value."""
         return functools.reduce(self.function, stored)
 
     def __repr__(self) -> str:

@@ -16,9 +16,9 @@ if TYPE_CHECKING:
 
 
 class TopK(Several, ColumnAggregate):
-    """The ``k`` largest values as a list, largest first; equal values keep their order. NaN is refused.
+    """The ``k`` largest values as a list, largest first; equal values keep their order.
 
-    So is NaN inside a tuple or a list. In a column of rows, NaN is the largest value.
+    For the values of pairs, NaN is an error, even inside a tuple or a list. In a column, NaN is the largest value.
 
     Args:
         column: the column to aggregate; omit it for the values of pairs.
@@ -55,7 +55,7 @@ class TopK(Several, ColumnAggregate):
         self.key = key
 
     def add(self, state: list[Any], value: Any, /) -> list[Any]:
-        """Returns the largest values, counting this one."""
+        """Returns the ``k`` largest values of the state and the new value."""
         return self._largest([*state, value])
 
     def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
@@ -67,13 +67,14 @@ class TopK(Several, ColumnAggregate):
         return self._largest(values)
 
     def _largest(self, values: Iterable[Any]) -> list[Any]:
+        """Returns the ``k`` largest values, and raises an error if a sort key contains NaN."""
         from mrcore.kernels.python.fold import holds_nan
 
         def compared(value: Any) -> Any:
-            found = value if self.key is None else self.key(value)
-            if holds_nan(found):
+            sort_key = value if self.key is None else self.key(value)
+            if holds_nan(sort_key):
                 refuse_nan("TopK")
-            return found
+            return sort_key
 
         if self.key is None:
             return heapq.nlargest(self.k, (value for value in values if not holds_nan(value) or compared(value)))
@@ -92,7 +93,7 @@ class TopK(Several, ColumnAggregate):
 
 
 def refuse_nan(aggregate: str) -> NoReturn:
-    """Raises the error of an aggregate that has to put NaN into an order."""
+    """Raises the error for a NaN in an aggregate that has to order its values."""
     from mrcore.kernels.python.chain import unordered_error
 
     raise unordered_error(aggregate, "NaN")
