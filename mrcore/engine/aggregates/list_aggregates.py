@@ -70,15 +70,15 @@ class TopK(Several, ColumnAggregate):
         """Returns the ``k`` largest values, and raises an error if a sort key contains NaN."""
         from mrcore.kernels.python.fold import holds_nan
 
-        def compared(value: Any) -> Any:
+        def checked_key(value: Any) -> Any:
             sort_key = value if self.key is None else self.key(value)
             if holds_nan(sort_key):
                 refuse_nan("TopK")
             return sort_key
 
         if self.key is None:
-            return heapq.nlargest(self.k, (value for value in values if not holds_nan(value) or compared(value)))
-        return heapq.nlargest(self.k, values, compared)
+            return heapq.nlargest(self.k, (value for value in values if not holds_nan(value) or checked_key(value)))
+        return heapq.nlargest(self.k, values, checked_key)
 
     def finish(self, state: list[Any], /) -> list[Any]:
         """Returns the state, which is the result."""
