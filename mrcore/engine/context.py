@@ -1,7 +1,8 @@
-"""The ``ctx`` of users' functions: tells them where a record comes from, and takes their counts and messages.
+"""The ``ctx`` object of user functions: the location of the current record, counters, status and logging.
 
-The methods of a class get it as an argument. The functions of a dataset call :func:`context`, because a second
-parameter would change the meaning of those that have one with a default, such as ``bytes.split``.
+The methods of a job class receive it as an argument. Functions passed to dataset methods call :func:`context` instead,
+because passing a second argument would change the meaning of functions with an optional second parameter, such as
+``bytes.split``.
 """
 
 from __future__ import annotations
@@ -21,9 +22,9 @@ if TYPE_CHECKING:
     from mrcore.engine.environment import TaskEnv
     from mrcore.engine.spec import TaskSpec
 
-TEXT_MAX = 4096  # characters of a log line or a status
+TEXT_MAX = 4096  # the maximum characters in a log line or a status
 COUNT_MAX = (1 << 63) - 1
-# characters of a counter's name, and counters of a task: as many as a message holds
+# The maximum length of a counter name and the maximum counters per task, chosen so that all fit in one message.
 NAME_MAX = 256
 COUNTERS_MAX = 2000
 
@@ -35,7 +36,7 @@ RESERVED = frozenset(
         "row_groups_skipped", "rows_late", "rows_repeated", "rows_untimed", "spills",
     }
 )  # fmt: skip
-"""Names of mrcore's own counters, which a result has together with those of the functions."""
+"""The names of the built-in counters, which share a result's ``counters`` with user-defined ones."""
 _OTHER_KEY = Kind(
     "keys_left_out",
     "a JSON key was dropped: it is not a column, because the first rows lack it",
@@ -44,7 +45,7 @@ _OTHER_KEY = Kind(
 
 _NO_FILE = Kind(
     "files_unknown",
-    "ctx.input has no file and no offset behind a shuffle, limit(), cache(), checkpoint(), a corpus step or a dataset "
+    "ctx.input has no file and no offset after a shuffle, limit(), cache(), checkpoint(), a corpus step or a dataset "
     "that is used twice",
     "read it in a function before that step, and keep it in the element",
 )
@@ -53,9 +54,9 @@ _NO_FILE = Kind(
 def context() -> Context:
     """Returns the :class:`Context` of the task that is calling a function, with counters and the record's file.
 
-    It works in all functions of a batch job, and in whatever they call. Counters count the calls of the attempts whose
-    output is used, so retries add nothing. A note says if the plan repeats or leaves out calls, as ``sample()`` does.
-    What the trial calls of ``map_batches()`` and ``verify()`` count is dropped.
+    It works in every user function of a batch job, and in any code that they call. Counters include only the attempts
+    whose output is used, so retries add nothing. A note is shown if the plan repeats or omits calls, as ``sample()``
+    does. Counts from the trial calls of ``map_batches()`` and ``verify()`` are discarded.
 
     Raises:
         UsageError: no task of a batch job is running in this thread.
@@ -70,8 +71,9 @@ def context() -> Context:
     current = _CURRENT.get()
     if current is None:
         raise UsageError(
-            "mr.context() outside a task of a batch job: call it in a function of map(), filter() or their like, and "
-            "pass it on to that function's own threads; the functions of streams, process() and corpus steps have none"
+            "cannot call mr.context() outside a task of a batch job: call it in a function passed to map(), "
+            "filter() or a similar method, and pass the result to any threads that the function starts; functions "
+            "in streams, process() and corpus steps have no context"
         )
     current._is_handed_out = True
     return current
@@ -99,7 +101,7 @@ class Counter:
 
         Raises:
             TypeError: ``n`` is not an int.
-            OverflowError: the sum would leave int64.
+            OverflowError: the sum would overflow int64.
         """
         if type(n) is not int:
             raise TypeError(f"a counter takes ints, got {type(n).__name__}")
@@ -109,18 +111,19 @@ class Counter:
 
 
 class _EndedCounter(Counter):
-    """A counter that a function has kept beyond its task. What it added would be lost."""
+    """A counter whose task has ended. Adding to it raises an error, because the count would be lost."""
 
     __slots__ = ()
 
     def add(self, n: int = 1) -> None:
         raise UsageError(
-            "a counter of a task that has ended: call mr.context() anew, and keep it in no global or cache"
+            "cannot add to a counter of a task that has ended: call mr.context() again, and do not keep the context "
+            "or its counters in a global or a cache"
         )
 
 
 class RecordInput:
-    """The location of the current record, as ``ctx.input`` has it.
+    """The location of the current record, available as ``ctx.input``.
 
     Attributes:
         file: the record's file, as the job's inputs name it; ``-`` for standard input. It is None if the record does
@@ -140,11 +143,11 @@ class RecordInput:
 
     def __init__(self, at: Callable[[], int], path: str | None = None) -> None:
         self._at = at
-        self.path = path  # for the engine, which knows the made-up paths of intermediate files, too
+        self.path = path  # engine only: unlike file, it may be the virtual path of an intermediate file
         self.file = path
         """The record's file, as the job's inputs name it; ``-`` for standard input.
 
-        It is None if the record does not come straight from a file: in a reduce task, behind any other step that stores
+        It is None if the record does not come straight from a file: in a reduce task, after any other step that stores
         elements, and for ``from_items()``.
         """
 
@@ -152,19 +155,19 @@ class RecordInput:
     def offset(self) -> int:
         """Offset of the record's first byte in the file; approximate for tokens of a pattern or of Unicode words.
 
-        In Parquet and Arrow it is the row's number, and for ``from_items()`` the index. A batch has that of its first
-        record. In ``map_partitions()``, file and offset are those of the record that was read last. It is 0 if
-        there is neither a file nor an index.
+        In Parquet and Arrow it is the row number, and for ``from_items()`` the item's index. For a batch it is the
+        offset of the first record. In ``map_partitions()``, the file and the offset refer to the most recently read
+        record. It is 0 if there is neither a file nor an index.
         """
         return self._at()
 
     @property
     def position(self) -> int:
-        """The offset, also in an intermediate file (for the engine)."""
+        """The record's offset, even if it is in an intermediate file (for the engine)."""
         return self._at()
 
     def locate_by(self, at: Callable[[], int]) -> Callable[[], int]:
-        """Replaces the function that tells the offset, and returns the former one (for the engine)."""
+        """Replaces the function that supplies the offset, and returns the previous function (for the engine)."""
         former = self._at
         self._at = at
         return former
@@ -174,7 +177,7 @@ class RecordInput:
 
 
 class _LeftInput(RecordInput):
-    """The location of an element that an earlier stage has left. A function that asks for it expects a file."""
+    """The location of an element from an earlier stage. Reading its file or offset warns that there is none."""
 
     __slots__ = ()
 
@@ -189,7 +192,7 @@ class _LeftInput(RecordInput):
     @property
     def offset(self) -> int:
         report(_NO_FILE, 0)
-        return 0  # that in the intermediate file would depend on the workers
+        return 0  # the offset in the intermediate file would depend on the number of workers
 
 
 class Context:
@@ -201,7 +204,7 @@ class Context:
         input: file and offset of the current record, in a map task.
         traceparent: the W3C trace context of this attempt, for creating child spans; empty if the job is not traced.
         other_key: for JSON rows, the first key that was dropped because it is not a column, and its location.
-        spec, env: of the task, for functions of mrcore's own; None in a trial call or a stream.
+        spec, env: the task's spec and environment, for built-in functions; None in a trial call or a stream.
 
     Example:
         >>> class LinesByFile(mr.MapReduce):
@@ -224,7 +227,7 @@ class Context:
         self._counters: dict[str, Counter] = {}
         self.other_key = ""
         self._partition = self.input
-        self._is_handed_out = False  # by context()
+        self._is_handed_out = False  # whether context() has returned this object
         self._counter_class = Counter
         self.spec: TaskSpec | None = None
         self.env: TaskEnv | None = None
@@ -269,17 +272,17 @@ class Context:
         return counter
 
     def count(self, name: str, n: int) -> None:
-        """Adds to a counter of mrcore's own (for the engine)."""
+        """Adds to a built-in counter (for the engine)."""
         self._counters.setdefault(name, Counter()).add(n)
 
     def leave_out_key(self, key: str) -> None:
-        """Sets :attr:`other_key`, and tells the user (for the engine)."""
+        """Records in :attr:`other_key` that a JSON key was dropped, and warns the user (for the engine)."""
         self.other_key = key
         if key:
             report(_OTHER_KEY, 0, key)
 
     def report_flattened(self, what: str, remedy: str, returned: object) -> None:
-        """Tells the user that a function's result became several elements, perhaps by mistake (for the engine)."""
+        """Warns that a function's result was flattened into several elements, perhaps by mistake (for the engine)."""
         kind = Kind("flattened", what, f"{remedy}, or return a list if this is intended")
         report(kind, 0, lambda: example_of(returned))
 
@@ -307,42 +310,43 @@ class Context:
         """Sets the file of the records that follow (for the engine).
 
         Args:
-            continues: it continues the last one.
-            is_left: an earlier stage has left the records.
+            at: returns the offset of the current record.
+            continues: the file continues the previous file, as in a rotated log.
+            is_left: the records were materialized by an earlier stage.
         """
         self.input = (_LeftInput if is_left else RecordInput)(at, None if path is None else os.fsdecode(path))
         self._partition = self._partition if continues else self.input
         now_reading(path)
 
     def partition(self) -> RecordInput:
-        """Returns the first of the files that the present one continues, or that one itself (for the engine)."""
+        """Returns the first file of the current chain of continued files, such as a rotated log (for the engine)."""
         return self._partition
 
     @contextlib.contextmanager
     def as_current(self) -> Iterator[Context]:
-        """Makes :func:`context` return it in the body, after which functions can count no more (for the engine)."""
+        """Makes :func:`context` return this object inside the block, then closes its counters (for the engine)."""
         token = _CURRENT.set(self)
         try:
             yield self
         finally:
             _CURRENT.reset(token)
-            if self._is_handed_out:  # changing the class keeps a test out of each call of add()
+            if self._is_handed_out:  # swapping the class avoids a check in every call of add()
                 self._counter_class = _EndedCounter
                 for counter in self._counters.values():
                     counter.__class__ = _EndedCounter
 
     def on_trial(self) -> Context:
         """Returns a context for trial calls: same record, own counters, no reports (for the engine)."""
-        other = Context(self.task, self.phase, lambda kind, text: None, self.traceparent)
-        other.input = self.input
-        other._partition = self._partition
-        return other
+        trial_context = Context(self.task, self.phase, lambda kind, text: None, self.traceparent)
+        trial_context.input = self.input
+        trial_context._partition = self._partition
+        return trial_context
 
     def counts(self) -> tuple[tuple[str, int], ...]:
         """Returns the counters' names and values, sorted by name (for the engine).
 
         Raises:
-            UserCodeError: a function set a counter's value to something else than an int.
+            UserCodeError: a function assigned a value that is not an int to a counter.
         """
         for name, counter in self._counters.items():
             if type(counter.value) is not int:

@@ -1,4 +1,4 @@
-"""A task that copies files of the job into a part: it joins pieces, or compresses or places a range of them."""
+"""The copy task, which concatenates pieces into a part, or compresses or writes one range of an output."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def run_copy(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Writes the target's head and the content of the spans; see :func:`mrcore.engine.task.run_task`."""
+    """Runs a copy task: writes the target's header and then each span, converting column types where they differ."""
     env.drop()
     operator = spec.operator
     target = spec.target
@@ -53,7 +53,10 @@ def run_copy(spec: TaskSpec, env: TaskEnv) -> TaskResult:
 
 
 def checked_path(name: bytes, expected_size: int, env: TaskEnv) -> bytes:
-    """Returns the path of a file in the job's folder. If it was lost, a function may have made it with other bytes."""
+    """Returns the path of a file in the work directory, or raises CorruptionError if its size is unexpected.
+
+    The size can change if the file was lost and a user function recomputed it with different content.
+    """
     path = env.file(name)
     with reading(path):
         size = os.path.getsize(path)

@@ -1,4 +1,4 @@
-"""The environment of a task in its process: files, disk budget, callbacks for progress, and memory to be reused."""
+"""A task's environment in its process: file locations, disk budget, progress callbacks and reusable memory."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.budget import DiskBudget
 
     class Kept(Protocol):
-        """An object whose memory the next task can reuse, if its scheme is the same."""
+        """An object whose memory the next task can reuse if it needs an equal configuration (``scheme``)."""
 
         @property
         def scheme(self) -> object: ...
@@ -34,27 +34,27 @@ if TYPE_CHECKING:
 
 
 class TaskEnv:
-    """What a process keeps from task to task, and the callbacks by which a task reports.
+    """The state that a process keeps between tasks, and the callbacks through which a task reports.
 
     Args:
         progress: called with the number of input bytes consumed since the last call, at least every few MiB; may raise
             to stop the task.
-        note: called with a kind, ``log`` or ``status``, and a text of the user's function.
-        skip: the names of records that a task with users' functions skips (:mod:`mrcore.engine.record_page`).
-        page: the page on which such a task names the record at work.
+        note: called with a kind, ``log`` or ``status``, and a text from a user function.
+        skip: the records that a task with user functions must skip, as identified in :mod:`mrcore.engine.record_page`.
+        page: the shared page on which such a task publishes its current record.
 
     Attributes:
         skip, page: may be set before each task.
-        contain: called after users' functions are loaded and before any is called; limits the memory that they may map.
-        folder: the folder of the job's files.
-        is_apart: whether the folder is this machine's own, and has copies of what tasks need, for the names that their
-            specs have (:mod:`mrcore.engine.needs`).
+        contain: limits the memory that user functions may map; called after they are loaded and before they run.
+        folder: the directory of the job's files.
+        is_apart: whether ``folder`` is a remote worker's own directory, which holds copies of the files that specs name
+            (:mod:`mrcore.engine.needs`).
         output: the path of the file that the attempt writes.
         runs: the paths of the run files that the step's map tasks wrote, in task order.
         disk: the job's budget for intermediate files, if it has one.
-        left_out: is told what the task at work leaves out.
-        definitions: keeps the globals of the user's script for the job's next task; None: each task loads its own.
-        traceparent: names the span of the attempt at work, for users' functions; empty: the job has no trace.
+        left_out: collects the rows that the current task skips.
+        definitions: keeps the globals of the user's script for the job's next task; if None, each task loads its own.
+        traceparent: the trace context of the current attempt, for user functions; empty if the job is not traced.
     """
 
     def __init__(
@@ -81,12 +81,15 @@ class TaskEnv:
         self.traceparent = ""
 
     def take(self, kind: Callable[[S], K], scheme: S) -> K:
-        """Returns an empty ``kind``, if possible in memory used before. Give it back only if the task had no error."""
-        kept = self._kept
+        """Returns an empty ``kind(scheme)``, reusing the previous task's object if it matches.
+
+        Return it with :meth:`give` only if the task succeeded.
+        """
+        reusable = self._kept
         self._kept = None
-        if kept is not None and type(kept) is kind and kept.scheme == scheme:
-            return kept  # type: ignore[return-value]  # it is a K: `kind` is its class
-        del kept  # its memory must be free before the next one takes as much
+        if reusable is not None and type(reusable) is kind and reusable.scheme == scheme:
+            return reusable  # type: ignore[return-value]  # it is a K: `kind` is its class
+        del reusable  # free its memory before allocating the replacement
         return kind(scheme)
 
     def give(self, sink: Kept) -> None:
@@ -94,16 +97,19 @@ class TaskEnv:
         self._kept = sink
 
     def free_kept(self) -> None:
-        """Frees the object that :meth:`give` has kept, but not those of :meth:`share`."""
+        """Frees the object saved by :meth:`give`, but not the objects cached by :meth:`share`."""
         self._kept = None
 
     def share(self, kind: str, scheme: object, make: Callable[[], T]) -> T:
-        """Returns what ``make`` returned for this scheme, which several tasks read. There is one of each kind."""
+        """Returns a read-only object that is cached across tasks, calling ``make`` if ``scheme`` has changed.
+
+        One object is cached for each ``kind``.
+        """
         if kind not in self._shared or self._shared[kind][0] != scheme:
-            self._shared.pop(kind, None)  # its memory must be free before the next one takes as much
+            self._shared.pop(kind, None)  # free its memory before allocating the replacement
             self._shared[kind] = scheme, make()
-        found: T = self._shared[kind][1]
-        return found
+        cached: T = self._shared[kind][1]
+        return cached
 
     def drop(self) -> None:
         """Frees the memory that is kept for the next map task, for example because a reduce task begins."""
@@ -111,25 +117,25 @@ class TaskEnv:
         self._shared.clear()
 
     def file(self, name: bytes) -> bytes:
-        """Returns the path of a file that a spec names: one in the job's folder, or one that an earlier job left."""
+        """Returns the local path of a file that a spec names, which belongs to this job or to an earlier job."""
         return os.path.join(self.folder, name_apart(name) if self.is_apart else name)
 
     def located(self, span: Span) -> Span:
-        """Returns a span with the path of its file here, if an earlier stage wrote that; else the span itself."""
+        """Returns the span with its local path if an earlier stage wrote its file, and otherwise unchanged."""
         return msgspec.structs.replace(span, path=self.file(span.path)) if span.document == NO_DOCUMENT else span
 
     def run_file(self, name: bytes, partition: int, keys: KeyRange | None = None) -> bytes:
-        """Returns the path of a run file that has a partition or a range of it: the file, or a slice of it."""
+        """Returns the path from which to read a partition or key range: the whole run file, or a fetched slice."""
         path = self.file(name)
         if not self.is_apart or os.path.lexists(path):
             return path
-        if keys is not None and keys.bounds and os.path.lexists(of_range := slice_name(path, partition, keys.bounds)):
-            return of_range
+        if keys is not None and keys.bounds and os.path.lexists(range_path := slice_name(path, partition, keys.bounds)):
+            return range_path
         return slice_name(path, partition)
 
 
 def traceparent_of(trace: Trace | None, attempt: AttemptId) -> str:
-    """Returns the W3C ``traceparent`` of an attempt's span, whose id is that of :mod:`mrcore.telemetry.spans`."""
+    """Returns the W3C ``traceparent`` of an attempt, with the same span ID as in :mod:`mrcore.telemetry.spans`."""
     if trace is None:
         return ""
     trace_id, job, is_sampled = trace
@@ -137,11 +143,11 @@ def traceparent_of(trace: Trace | None, attempt: AttemptId) -> str:
 
 
 def name_apart(name: bytes) -> bytes:
-    """Returns the name that a copy of a file has in a folder apart, from the name or path that a spec has for it."""
+    """Returns the name of a file's copy in a remote worker's directory, given its name or path in a spec."""
     return name if b"/" not in name else b"copy-" + xxh3_128_hexdigest(name).encode()
 
 
 def slice_name(path: bytes, partition: int, keys: tuple[bytes, bytes | None] | None = None) -> bytes:
     """Returns the name, or path, of a slice of a run file (:mod:`mrcore.storage.intermediate.run_slices`)."""
-    of_keys = b"" if keys is None else b"-" + xxh3_128_hexdigest(msgspec.msgpack.encode(keys)).encode()
-    return b"%s@%d%s" % (path, partition, of_keys)
+    range_suffix = b"" if keys is None else b"-" + xxh3_128_hexdigest(msgspec.msgpack.encode(keys)).encode()
+    return b"%s@%d%s" % (path, partition, range_suffix)

@@ -1,11 +1,11 @@
 """Works around early releases of Python 3.11, such as Debian 12's 3.11.2, which cannot unpickle some ``enum.Flag``s.
 
-They pickle a combination of flags as ``a | b``, also where ``b`` is a bit without a name, and loading then raises
-TypeError. They also make a new object each time for such a combination, which is then unequal to the pickled one. Later
-releases pickle every flag by its value, and keep one object for each value.
+Those releases pickle a combination of flags as ``a | b`` even if ``b`` is an unnamed bit, and loading it then raises
+TypeError. They also create a new object for such a combination each time, which is unequal to the pickled one. Later
+releases pickle every flag by value, and keep one object per value.
 
-Values reach ``pickle`` in many places, and inside objects of any class, so the methods of ``Flag`` itself are replaced.
-Pickles that loaded before keep their bytes.
+Flags reach ``pickle`` in many places and inside arbitrary objects, so the methods of ``Flag`` itself are patched.
+Pickles that already loaded correctly keep the same bytes.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ def repair_flag_pickles() -> None:
     make_combination = vars(enum.Flag)["_missing_"].__func__
 
     def reduce_flag(flag: enum.Flag, protocol: int) -> Any:
-        intern_flag(flag)  # it may be older than this repair
+        intern_flag(flag)  # the flag may have been created before the patch
         with contextlib.suppress(TypeError, ValueError, AttributeError):
             rebuild, arguments = faulty_reduce(flag, protocol)
             if rebuild(*arguments) == flag:
@@ -39,5 +39,5 @@ def repair_flag_pickles() -> None:
 
 
 def intern_flag(flag: enum.Flag) -> enum.Enum:
-    """Makes a flag the object that its class returns for its value, unless it has one; returns that object."""
+    """Returns the canonical object for a flag's value, registering ``flag`` as that object if there is none."""
     return type(flag)._value2member_map_.setdefault(flag._value_, flag)

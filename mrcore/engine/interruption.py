@@ -1,4 +1,4 @@
-"""Interrupts: how a running attempt is stopped, and how a process disregards or delays signals that ask it to end."""
+"""Signal handling: stopping a running attempt, and ignoring or deferring termination signals."""
 
 from __future__ import annotations
 
@@ -14,42 +14,43 @@ ASKING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 """Signals that ask a program to end. Terminals and supervisors send them to a whole process group."""
 
 INTERRUPT = signal.SIGURG
-"""The signal that the listening thread of a worker sends to the main thread. It does nothing if a user's function
-removes our handler."""
+"""The signal that a worker's listener thread sends to the main thread to stop an attempt.
+
+SIGURG is ignored by default, so it is harmless if a user function removes the handler.
+"""
 
 
 class Interrupted(BaseException):
-    """Raised in the thread that runs an attempt, wherever that is, when the attempt is no longer wanted."""
+    """Raised asynchronously in the thread that runs an attempt, when the attempt is cancelled."""
 
 
 def take_no_notice(number: int, frame: FrameType | None) -> None:
-    """Does nothing: the handler of a signal that another process handles.
+    """Does nothing; the handler for a signal that another process deals with.
 
-    The signal is not ignored instead, because programs that are started here would inherit that. They do not inherit a
-    handler.
+    It is used instead of ``SIG_IGN``, which child programs would inherit. They do not inherit a handler.
     """
 
 
 @contextlib.contextmanager
 def uninterrupted(signals: tuple[signal.Signals, ...] = ASKING) -> Iterator[None]:
-    """Delays signals to this thread until the body is left, so that the cleanup knows what it began.
+    """Defers signals to this thread until the block exits, so that cleanup code never sees half-finished setup.
 
-    The body must be short. If other threads do not block these signals, they may still arrive earlier.
+    The block must be short. A signal may still arrive earlier if other threads do not block it.
     """
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, ())
+    previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, ())
     try:
         signal.pthread_sigmask(signal.SIG_BLOCK, signals)
         yield
     finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+        signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
 
 
 @contextlib.contextmanager
 def interruptible() -> Iterator[None]:
-    """Lets signals through during a long wait inside :func:`uninterrupted`. The body cleans up after itself."""
-    before = signal.pthread_sigmask(signal.SIG_BLOCK, ())
+    """Unblocks termination signals for a long wait inside :func:`uninterrupted`. The block must clean up itself."""
+    previous_mask = signal.pthread_sigmask(signal.SIG_BLOCK, ())
     try:
         signal.pthread_sigmask(signal.SIG_UNBLOCK, ASKING)
         yield
     finally:
-        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+        signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)

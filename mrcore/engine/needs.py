@@ -1,12 +1,12 @@
-"""What a task needs at the place where it runs: files that its spec names, and the job's input.
+"""Lists the files that a task needs, and rewrites its spec for the machine that runs it.
 
-A spec has the same bytes wherever its task runs. On the machine of the job's driver, all that it names is in the job's
-folder, and input is where the user says. A worker on another machine has a folder of its own. It looks up here what a
-task needs, brings that into its folder (:meth:`mrcore.engine.environment.TaskEnv.file` has the names), and reads
-input that it cannot open under its own path from a copy.
+A spec has the same bytes wherever its task runs. On the driver's machine, the files that it names are in the job's work
+directory, and the input is at the user's paths. A remote worker has its own directory. It uses this module to list a
+task's files, and fetches them under the names that :meth:`mrcore.engine.environment.TaskEnv.file` expects. If it cannot
+open an input by its original path, it reads a copy.
 
-Files are of three kinds, which only their names tell apart: outputs of earlier tasks of the job; files that the driver
-wrote, such as programs; and files that an earlier job left, which have a path instead of a name.
+There are three kinds of files, distinguished only by their names: outputs of the job's earlier tasks; files written by
+the driver, such as task plans; and files left by an earlier job, which have a path instead of a bare name.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ class Need(NamedTuple):
     """A file that a task reads.
 
     Attributes:
-        name: as in the spec.
-        partition: the only one of a run file that the task reads; WHOLE: it may read all of the file.
+        name: the file's name in the spec.
+        partition: the single partition of a run file that the task reads, or WHOLE if it may read the entire file.
     """
 
     name: bytes
@@ -38,7 +38,7 @@ class Need(NamedTuple):
 
 
 def needs_of(spec: TaskSpec) -> list[Need]:
-    """Returns the files that a spec names, each once. What the step's map tasks write for a reduce task has no name."""
+    """Returns the distinct files that a spec names. A reduce spec does not name the map outputs of its own step."""
     partitions: dict[bytes, int] = {}
     for files, partition in _file_lists(spec):
         for name in _names_of(files):
@@ -48,16 +48,16 @@ def needs_of(spec: TaskSpec) -> list[Need]:
 
 
 def names_in(specs: Iterable[TaskSpec]) -> list[bytes]:
-    """Returns the names of the files that any of some specs needs, each once.
+    """Returns the distinct names of all files that the specs need.
 
-    Cost: a list of files that several specs share, as the same object, is read once.
+    A file list that several specs share as the same object is scanned only once.
     """
     lists = {id(files): files for spec in specs for files, _ in _file_lists(spec)}
     return list(dict.fromkeys(name for files in lists.values() for name in _names_of(files)))
 
 
 def _file_lists(spec: TaskSpec) -> Iterator[tuple[FileList, int]]:
-    """Yields each list of files in a spec, and the partition that the task reads of them."""
+    """Yields each list of files in a spec, with the partition that the task reads from those files."""
     for operator in spec.operators:
         yield from operator.files_read(spec.task)
     if spec.code is not None:
@@ -76,6 +76,7 @@ def _file_lists(spec: TaskSpec) -> Iterator[tuple[FileList, int]]:
 
 
 def _names_of(files: FileList) -> Iterator[bytes]:
+    """Yields the names of the job's own files in a list of names or spans, skipping spans of the user's input."""
     for file in files:
         if isinstance(file, bytes):
             yield file
@@ -86,7 +87,7 @@ def _names_of(files: FileList) -> Iterator[bytes]:
 
 
 def inputs_of(spec: TaskSpec) -> list[Span]:
-    """Returns the spans of the job's input files that a task reads. The sides of joins are never among them."""
+    """Returns the spans of the job's input files that a task reads. These never include a join's build side."""
     return [span for span in spec.spans if _is_input(span)]
 
 
@@ -94,31 +95,32 @@ def _is_input(span: Span) -> bool:
     return span.document != NO_DOCUMENT and not span.left and span.messages is None
 
 
-def with_inputs(spec: TaskSpec, place: Callable[[Span], Span]) -> TaskSpec:
-    """Returns a spec whose spans of input are those that ``place`` returns for them: where a machine has the text."""
-    return with_spans(spec, lambda span: place(span) if _is_input(span) else span)
+def with_inputs(spec: TaskSpec, relocate: Callable[[Span], Span]) -> TaskSpec:
+    """Returns the spec with each input span replaced by ``relocate(span)``, its location on a given machine."""
+    return with_spans(spec, lambda span: relocate(span) if _is_input(span) else span)
 
 
 def with_spans(spec: TaskSpec, change: Callable[[Span], Span]) -> TaskSpec:
-    """Returns a spec with other spans in its source."""
+    """Returns the spec with ``change`` applied to each span of its source."""
     source = spec.source
     if not isinstance(source, TextSource | RowSource):
         return spec
     return msgspec.structs.replace(spec, source=_placed(source, change))
 
 
-def with_modules(spec: TaskSpec, place: Callable[[tuple[bytes, ...]], tuple[bytes, ...]]) -> TaskSpec:
-    """Returns a spec whose functions import their modules from the places that ``place`` returns for the program's."""
+def with_modules(spec: TaskSpec, relocate: Callable[[tuple[bytes, ...]], tuple[bytes, ...]]) -> TaskSpec:
+    """Returns the spec with the import paths of its user functions replaced by ``relocate(paths)``."""
     if spec.code is None or not spec.code.places:
         return spec
     first, *others = spec.operators
-    code = msgspec.structs.replace(spec.code, places=place(spec.code.places))
+    code = msgspec.structs.replace(spec.code, places=relocate(spec.code.places))
     return msgspec.structs.replace(spec, operators=(msgspec.structs.replace(first, code=code), *others))
 
 
-def _placed(source: TextSource | RowSource, place: Callable[[Span], Span]) -> TextSource | RowSource:
-    spans = tuple(map(place, source.spans))
+def _placed(source: TextSource | RowSource, change: Callable[[Span], Span]) -> TextSource | RowSource:
+    """Returns the source with ``change`` applied to its spans, including those of a nested row source."""
+    spans = tuple(map(change, source.spans))
     if isinstance(source, RowSource):
         return msgspec.structs.replace(source, spans=spans)
-    rows = None if source.rows is None else _placed(source.rows, place)
+    rows = None if source.rows is None else _placed(source.rows, change)
     return msgspec.structs.replace(source, spans=spans, rows=rows)

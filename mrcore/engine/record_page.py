@@ -1,28 +1,28 @@
-"""Names the record at work on a page that another process can read after this one has died.
+"""Publishes a worker's current record in shared memory, so that its parent can identify it after a crash.
 
-The page is memory that a worker shares with its parent. The worker writes there the name of each record that it gives
-to a user's function. If the function kills the process, the parent reads from the page which record was at work. A name
-is a path and an offset; ``TaskEnv.skip`` and ``UserCodeError.record`` have names of the same form.
+The worker writes to the page the identifier of each record that it passes to a user function. If the function kills the
+process, the parent reads from the page which record caused it. An identifier is a path and an offset, as in
+``TaskEnv.skip`` and ``UserCodeError.record``.
 
 ===========================  ====================================  ================================
 record                       path                                  offset
 ===========================  ====================================  ================================
-a record of text             its file, as in the span              that of its first byte in the file; approximate
+a text record                its file, as in the span              its first byte in the file; approximate
                                                                    for tokens of a pattern or of Unicode words
-a batch of records of text   their file                            that of the batch's first record
+a batch of text records      their file                            the offset of the batch's first record
 an element                   the file of its source                its index in the task's input
-a group of a reduce task     ``key`` and its encoded key           the number of the partition
+a group of a reduce task     ``key`` and its encoded key           the partition number
                              (:mod:`mrcore.kernels.python.reduce`)
 ===========================  ====================================  ================================
 
-Grammar, with integers in the machine's byte order, because both processes are on one machine::
+The layout uses native byte order, because both processes are on the same machine::
 
-    page  := state:u64 offset:u64 size:u32 path unused      RECORD_PAGE_BYTES together
+    page  := state:u64 offset:u64 size:u32 path unused      RECORD_PAGE_BYTES in total
     state := 0 (no file is open) | 1
-             size is that of path, 0 while there is none; offset is 2**64 - 1 while no record is at work
+             size is the length of path, or 0 without a path; offset is 2**64 - 1 without a current record
 
-Only one process writes. It uses plain stores in such an order that the page names either the right record or none at
-every moment. Native code stores the offset of each record, or the path of each group; everything else is written once
+Only one process writes. It uses plain stores, ordered so that at every moment the page identifies either the right
+record or none. Native code stores the offset of each record, or the path of each group; everything else is written once
 per file. The page must stay mapped while a task runs.
 """
 
@@ -48,13 +48,14 @@ _OPEN = 1
 _NO_RECORD = -1  # as int64
 _OFFSET_MAX = (1 << 63) - 1
 PATH_BYTES_MAX = RECORD_PAGE_BYTES - _PATH
-"""Longer paths are clipped; no system can open one."""
+"""Longer paths are truncated. No operating system can open such a path anyway."""
 
 
 class RecordPage:
-    """A page over a writable buffer of :data:`RECORD_PAGE_BYTES`, which begins at a multiple of 8 bytes.
+    """Stores the current record's path and offset in a writable, 8-byte aligned buffer of :data:`RECORD_PAGE_BYTES`.
 
-    The page, and each feed that has its cell, hold the buffer, so a mapping cannot be closed before they are gone.
+    The page and every record feed that uses its ``cell`` hold a view of the buffer, so a memory mapping cannot be
+    closed until they are freed.
     """
 
     __slots__ = ("_bytes", "_state", "cell", "name")
@@ -64,9 +65,9 @@ class RecordPage:
         assert len(self._bytes) == RECORD_PAGE_BYTES and not self._bytes.readonly
         self._state = self._bytes[:_OFFSET].cast("Q")
         self.cell = self._bytes[_OFFSET:_SIZE].cast("q")
-        """Where a feed stores the offset of the record at work."""
+        """The slot in which a record feed stores the offset of the current record."""
         self.name = self._bytes[_SIZE:]
-        """Where a reducer stores the path of the group at work, after the path's size."""
+        """The area in which a reducer stores the size and the path of the current group."""
 
     @classmethod
     def private(cls) -> RecordPage:
@@ -74,7 +75,7 @@ class RecordPage:
         return cls(bytearray(RECORD_PAGE_BYTES))
 
     def open(self, path: bytes, offset: int = _NO_RECORD) -> None:
-        """Sets the path of the records that follow. If no offset is given, none of them is at work yet."""
+        """Sets the path of the records that follow. Without an offset, there is no current record yet."""
         self.close()
         path = path[:PATH_BYTES_MAX]
         self._bytes[_PATH : _PATH + len(path)] = path
@@ -83,12 +84,12 @@ class RecordPage:
         self._state[0] = _OPEN
 
     def close(self) -> None:
-        """Notes that no record is at work."""
+        """Marks the page as having no current record."""
         self._state[0] = 0
         self.cell[0] = _NO_RECORD
 
     def read(self) -> Record | None:
-        """Returns the record at work, or None. Raises nothing, whatever bytes are on the page."""
+        """Returns the current record's path and offset, or None. Never raises, even if the page is corrupt."""
         state, offset, size = _PAGE.unpack_from(self._bytes)
         if state != _OPEN or offset > _OFFSET_MAX or not 0 < size <= PATH_BYTES_MAX:
             return None

@@ -1,13 +1,15 @@
-"""Finds the classes and functions that stored state names, among those of the code that runs in this thread.
+"""Resolves the classes and functions named in stored state to those of the code running in this thread.
 
-A class in a state must be the very class that the code uses, or ``isinstance``, ``==`` of dataclasses and ``is`` of
-enums fail after a restart. Pickle finds classes in their modules, which is not enough in two cases:
+A class in a stored state must be the same object that the code uses. Otherwise ``isinstance``, dataclass equality and
+enum identity fail after a restart. Pickle looks up classes in their modules, which is not enough in two cases:
 
-- A *local* definition, made inside a function, is in no module. It is found among those that the code reaches.
-- A replay runs *stored copies* of definitions that were edited since (:mod:`mrcore.engine.python.code_copies`). They
-  take the place of the edited ones in this thread only, because the user's other threads go on using the modules.
+- A *local* definition, created inside a function, is in no module. It is looked up among the definitions reachable from
+  the running code.
+- A replay runs *stored copies* of definitions that have since been edited (:mod:`mrcore.engine.python.code_copies`).
+  They replace the edited definitions only in this thread, because the user's other threads still use the modules.
 
-States name :func:`named_definition` and :func:`local_definition`, so these belong to a stored format.
+Stored states refer to :func:`named_definition` and :func:`local_definition` by name, so these functions are part of a
+stored format.
 """
 
 from __future__ import annotations
@@ -28,7 +30,10 @@ if TYPE_CHECKING:
 
 
 class LocalDefinitions(Protocol):
-    """See :class:`mrcore.engine.python.local_definitions.RunningCode`."""
+    """Looks up classes and functions that were defined inside functions.
+
+    Implemented by :class:`mrcore.engine.python.local_definitions.RunningCode`.
+    """
 
     pickles: dict[object, bytes]
 
@@ -43,12 +48,12 @@ class _Running(threading.local):
 
 
 RUNNING = _Running()
-"""Belongs to the thread, because pickles are made and loaded deep inside kernels and aggregates."""
+"""Thread-local rather than passed as an argument, because pickling happens deep inside kernels and aggregates."""
 
 
 @contextlib.contextmanager
 def replaying(copies: Copies) -> Iterator[None]:
-    """Has stored copies take the place of the modules' definitions in this thread's pickles."""
+    """Returns a context in which this thread's pickles use stored copies instead of the modules' definitions."""
     RUNNING.copies = copies
     try:
         yield
@@ -57,7 +62,7 @@ def replaying(copies: Copies) -> Iterator[None]:
 
 
 class CopyUnpickler(pickle.Unpickler):
-    """Prefers the stored copies, if this thread has any."""
+    """An unpickler that prefers this thread's stored copies of classes and functions to their current definitions."""
 
     def find_class(self, module: str, name: str) -> Any:
         """Returns the definition of a qualified name."""
@@ -72,6 +77,6 @@ def named_definition(module: str, qualname: str) -> Any:
 
 
 def local_definition(module: str, qualname: str, pickled: bytes) -> Any:
-    """Returns a local definition of the running code; if that has none of this name, the one in a pickle."""
+    """Returns the running code's local class or function with this name, or else unpickles ``pickled``."""
     definition = None if RUNNING.code is None else RUNNING.code.find(module, qualname)
     return pickle.loads(pickled) if definition is None else definition

@@ -1,8 +1,8 @@
-"""What a task reports of the rows and records that it left out, so that the user can see which they were.
+"""A task's report of the malformed rows and records that it skipped, so that the user can find them.
 
-A report has a limit in bytes. It holds the first rows of the task up to that limit, so the first rows of the whole job
-are the same however its input is cut into splits. A task does not know how many rows of a file come before its span. It
-counts its own, and :func:`numbered` adds them up.
+A report holds the task's first skipped rows up to a byte limit, so the first skipped rows of the whole job do not
+depend on the splits. A task does not know how many rows of a file precede its span. It numbers rows within the span,
+and :func:`numbered` converts these numbers to positions in the file.
 """
 
 from __future__ import annotations
@@ -17,22 +17,24 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-REPORT_BYTES = 256 << 10  # of the rows that a job lists; a task's result may have four times as many
-TEXT_BYTES = 1000  # of a row's text
-OFFSET = "offset"  # the unit of a message
-ROW_BYTES = 32  # of a row beside its texts
+# The size limit of a job's list of skipped rows; a task's whole result may be four times as large.
+REPORT_BYTES = 256 << 10
+TEXT_BYTES = 1000  # a row's text is truncated to this size
+OFFSET = "offset"  # the ``unit`` of a skipped message
+ROW_BYTES = 32  # the size counted for a row in addition to its strings
 
 
 class SkippedRow(msgspec.Struct, frozen=True, array_like=True):
-    """A row that was left out.
+    """A malformed row that a task skipped.
 
     Attributes:
-        at: offset of its first byte in the text of the file.
-        byte: offset of the fault; -1: it is that in a text that the user does not have.
-        before: how many rows, or lines of JSON, begin before it, first in its span and later in its file; -1: unknown.
-        unit: ``row`` or ``line``, as ``before`` counts. Of a message it is ``offset``; then ``path`` is the URL of
-            its partition, and ``at`` its offset.
-        text: its first bytes.
+        at: the offset of the row's first byte in the text of the file.
+        byte: the offset of the error, or -1 if it refers to an intermediate text that the user does not have.
+        before: the number of preceding rows or JSON lines, or -1 if unknown. A task counts them within its span, and
+            :func:`numbered` makes the count relative to the file.
+        unit: what ``before`` counts, ``row`` or ``line``. For a message it is ``offset``; then ``path`` is the URL of
+            the partition, and ``at`` is the message's offset.
+        text: the row's first bytes.
     """
 
     path: bytes
@@ -46,24 +48,24 @@ class SkippedRow(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def size(self) -> int:
-        """Bytes that count against the limit."""
+        """The bytes that the row counts against a report's size limit."""
         return ROW_BYTES + len(self.path) + len(self.column) + len(self.reason) + len(self.text)
 
     def as_dict(self) -> dict[str, Any]:
         """Returns the row as users see it; ``docs/reference/formats/output.md`` describes the keys."""
-        made: dict[str, Any] = {"file": _text(shown_name(self.path))} if self.path else {}
+        fields: dict[str, Any] = {"file": _text(shown_name(self.path))} if self.path else {}
         if self.unit == OFFSET:
             source, _, partition = _text(self.path).rpartition("/")
             is_number = partition.isascii() and partition.isdigit()
-            made = {"source": source, "partition": int(partition) if is_number else partition, "offset": self.at}
+            fields = {"source": source, "partition": int(partition) if is_number else partition, "offset": self.at}
         if self.before >= 0:
-            made[self.unit] = self.before + 1
+            fields[self.unit] = self.before + 1
         if self.byte >= 0:
-            made["byte"] = self.byte
+            fields["byte"] = self.byte
         if self.column:
-            made["column"] = self.column
-        made["reason"] = self.reason
-        return made | ({"text": _text(self.text)} if self.text else {})
+            fields["column"] = self.column
+        fields["reason"] = self.reason
+        return fields | ({"text": _text(self.text)} if self.text else {})
 
 
 def _text(data: bytes) -> str:
@@ -71,12 +73,12 @@ def _text(data: bytes) -> str:
 
 
 class SkipReport(msgspec.Struct, frozen=True, array_like=True):
-    """What a task left out.
+    """The rows that a task skipped, with the counts needed to number them within their files.
 
     Attributes:
-        goes_on: the path of the first span, if that begins behind the first row of its file; else empty.
+        goes_on: the path of the task's first span if it starts after the first row of its file; otherwise empty.
         last: the path of the last span.
-        rows: how many rows, or lines, begin in the last span; -1: it was not read to its end.
+        rows: the number of rows or lines that begin in the last span, or -1 if it was not read to its end.
     """
 
     skipped: tuple[SkippedRow, ...]
@@ -86,10 +88,10 @@ class SkipReport(msgspec.Struct, frozen=True, array_like=True):
 
 
 class SkipLog:
-    """Collects what a task leaves out, span by span."""
+    """Collects the rows that a task skips, span by span."""
 
     def __init__(self) -> None:
-        self._skipped: list[tuple[int, SkippedRow]] = []  # with the number of the span
+        self._skipped: list[tuple[int, SkippedRow]] = []  # (span number, row)
         self._size = 0
         self._spans = 0
         self._goes_on = b""
@@ -98,11 +100,11 @@ class SkipLog:
 
     @property
     def is_full(self) -> bool:
-        """Whether no row behind those that are known has room in the report."""
+        """Whether the report has reached its size limit, so that later rows would not be listed."""
         return self._size > REPORT_BYTES
 
     def begin(self, path: bytes, *, goes_on: bool) -> None:
-        """Begins a span."""
+        """Starts a span of the file ``path``. ``goes_on`` means that it starts after the file's first row."""
         if not self._spans and goes_on:
             self._goes_on = path
         self._spans += 1
@@ -110,24 +112,24 @@ class SkipLog:
         self._rows = -1
 
     def end(self, rows: int) -> None:
-        """Ends the span, which was read completely and has so many rows or lines."""
+        """Ends the current span, which was read completely and contains ``rows`` rows or lines."""
         self._rows = rows
 
     def add(self, row: SkippedRow) -> None:
-        """Adds a row of the span."""
+        """Records a skipped row of the current span."""
         self._skipped.append((self._spans, row))
         self._size += row.size
 
     def report(self) -> SkipReport | None:
-        """Returns the report; None if the task read no rows and left out no record."""
+        """Returns the report, or None if the task read no rows and skipped no record."""
         if not self._spans and not self._skipped:
             return None
-        self._skipped.sort(key=lambda one: (one[0], one[1].at))
+        self._skipped.sort(key=lambda entry: (entry[0], entry[1].at))
         return SkipReport(tuple(first_rows(row for _, row in self._skipped)), self._goes_on, self._last, self._rows)
 
 
 def first_rows(skipped: Iterable[SkippedRow]) -> Iterator[SkippedRow]:
-    """Yields as many rows as a report may have."""
+    """Yields the leading rows that fit in a report's size limit."""
     size = 0
     for row in skipped:
         size += row.size
@@ -137,16 +139,16 @@ def first_rows(skipped: Iterable[SkippedRow]) -> Iterator[SkippedRow]:
 
 
 def numbered(reports: Iterable[SkipReport]) -> Iterator[SkippedRow]:
-    """Yields the rows of all reports, which are in the order of the tasks, with their numbers in their files."""
-    # the file that the last task read last, and how many of its rows were read; -1: unknown
-    path = b""
-    before = 0
+    """Yields the rows of the reports, given in task order, with row numbers relative to their files."""
+    # The last file of the previous task, and the number of its rows read so far (-1 if unknown).
+    previous_path = b""
+    rows_read = 0
     for report in reports:
-        first = (before if path == report.goes_on else -1) if report.goes_on else 0
+        first_row = (rows_read if previous_path == report.goes_on else -1) if report.goes_on else 0
         for row in report.skipped:
-            start = first if row.path == report.goes_on else 0
+            start = first_row if row.path == report.goes_on else 0
             number = -1 if min(start, row.before) < 0 else start + row.before
             yield msgspec.structs.replace(row, before=number)
-        start = first if report.last == report.goes_on else 0
-        path = report.last
-        before = -1 if min(start, report.rows) < 0 else start + report.rows
+        start = first_row if report.last == report.goes_on else 0
+        previous_path = report.last
+        rows_read = -1 if min(start, report.rows) < 0 else start + report.rows
