@@ -144,7 +144,12 @@ def numbered(reports: Iterable[SkipReport]) -> Iterator[SkippedRow]:
     previous_path = b""
     rows_read = 0
     for report in reports:
-        first_row = (rows_read if previous_path == report.goes_on else -1) if report.goes_on else 0
+        if not report.goes_on:
+            first_row = 0
+        elif previous_path == report.goes_on:
+            first_row = rows_read
+        else:
+            first_row = -1
         for row in report.skipped:
             start = first_row if row.path == report.goes_on else 0
             number = -1 if min(start, row.before) < 0 else start + row.before
