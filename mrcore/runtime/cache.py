@@ -1,10 +1,12 @@
 """Keeps the elements of ``Dataset.cache()`` on disk for later jobs of the program.
 
-The first job that makes the elements leaves them in a cell, which the dataset's plan holds. Later plans read the cell
-and do not compute the elements again (:func:`mrcore.plan.physical.lower.graph_of`). The files are removed with the last
-plan that refers to the cell, and at the end of the program; the next job sweeps those of a program that was killed.
+The first job that computes the elements stores them in a :class:`CacheCell`, which the dataset's plan holds. Later
+plans read the cell instead of recomputing them (:func:`mrcore.plan.physical.lower.graph_of`). The files are removed
+together with the last plan that refers to the cell, or when the program exits. If the program is killed, the next job
+removes them.
 
-Functions may read the variables and data files that are sent with a job, so jobs share a cell only if these are equal.
+User functions may read the environment variables and data files attached to a job, so jobs share a cell only if their
+attachments are equal.
 """
 
 from __future__ import annotations
@@ -29,15 +31,15 @@ if TYPE_CHECKING:
 
 
 class CacheCell:
-    """Holds the elements of one dataset, once a job has made them."""
+    """Holds the cached elements of one dataset, once a job has computed them."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._stored: Stored | None = None
-        self._variant: tuple[bytes, CacheCell] | None = None  # of the last job, if that had variables or files
+        self._variant: tuple[bytes, CacheCell] | None = None  # the last job's digest and cell, if it had attachments
 
     def for_job(self, attachments: bytes) -> CacheCell:
-        """Returns the cell for a job whose variables and data files have this digest; empty: it has none."""
+        """Returns the cell for a job whose variables and data files have this digest, which is empty for none."""
         with self._lock:
             if not attachments:
                 self._variant = None
@@ -47,14 +49,14 @@ class CacheCell:
 
     @property
     def latest(self) -> CacheCell:
-        """What :meth:`for_job` has returned last."""
+        """The cell that :meth:`for_job` returned most recently."""
         variant = self._variant
         return self if variant is None else variant[1]
 
     @property
     def stored(self) -> Stored | None:
-        """The elements for later jobs; None if no job has made them yet, or if an input has changed since."""
-        if self._stored is not None and not all(found.is_current() for found in self._stored.found):
+        """The cached elements, or None if they have not been computed yet or an input has changed since."""
+        if self._stored is not None and not all(listing.is_current() for listing in self._stored.found):
             self._stored = None
         return self._stored
 
@@ -66,20 +68,20 @@ class CacheCell:
         tmp: bytes,
         columns: tuple[Column, ...] = (),
     ) -> None:
-        """Takes over the files of a job that is done. Does nothing if there is no room for them.
+        """Moves a finished job's files into the cache. The cache stays empty if that fails, as on a full disk.
 
         Args:
-            parser: None if the parts are no text.
-            found: the inputs that the elements come from.
-            tmp: the directory under which the cell keeps the files.
-            columns: of rows in column files.
+            parser: parses the lines of text parts; None if the parts are not text.
+            found: the inputs from which the elements were computed.
+            tmp: the directory under which the cached files are kept.
+            columns: the schema, if the parts are column files.
         """
         with self._lock:
-            if self._stored is not None:  # another job was faster
+            if self._stored is not None:  # a concurrent job has already filled the cell
                 return
             try:
                 folder = OwnedFolder(tmp)
-            except MrcoreError:  # the job is done; without a cache the next one makes the elements again
+            except MrcoreError:  # the job has succeeded anyway, and the next one recomputes the elements
                 return
             try:
                 kept = tuple(
@@ -100,6 +102,7 @@ class CacheCell:
 
 
 def _moved(path: bytes, target: bytes) -> bytes:
+    """Renames a file to ``target``, or copies it if that is on another file system. Returns ``target``."""
     if os.lstat(path).st_dev == os.lstat(os.path.dirname(target)).st_dev:
         publish(path, target)
     else:

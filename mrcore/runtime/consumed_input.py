@@ -1,4 +1,4 @@
-"""Leaves a file that is standard input consumed when a job or a command has read it."""
+"""Marks a file redirected to standard input as consumed after a job or command has read it."""
 
 from __future__ import annotations
 
@@ -13,12 +13,13 @@ if TYPE_CHECKING:
 
 
 def consume_standard_input(inputs: Iterable[Input]) -> None:
-    """Calls :func:`mrcore.storage.inputs.standard_input.consume` if standard input is among the inputs that were
-    read.
+    """Advances the file offset of standard input past the bytes read, if it is among ``inputs``.
+
+    See :func:`mrcore.storage.inputs.standard_input.consume`.
     """
     whole_file = standard_input.name_for_all()
     for source in inputs:
-        if source.path == STDIN:  # read like a pipe, from an offset; its size is at most that of a sample
+        if source.path == STDIN:  # read like a pipe, from an offset, so source.size covers at most a sample
             standard_input.consume()
         elif source.path == whole_file:
             standard_input.consume(source.size)

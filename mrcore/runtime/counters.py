@@ -11,7 +11,7 @@
 ``spills``           times that a map task spilled to disk because its memory was full
 ``fetched_bytes``    bytes that reduce tasks read
 ``merged_bytes``     bytes that reduce tasks wrote and read again, in intermediate merge passes
-``merge_passes``     most passes that a record went through
+``merge_passes``     the maximum number of merge passes that any record went through
 ``records_skipped``  records and groups that were skipped because tasks failed on them, and malformed rows
 ===================  ==================================================================================
 
@@ -37,49 +37,51 @@ if TYPE_CHECKING:
     from mrcore.engine.skipped_rows import SkipReport
     from mrcore.engine.spec import TaskResult
 
-_MOST = ("merge_passes",)  # the largest value counts, not the sum
-_OF_ENGINE = ("rows_late", "rows_repeated", "rows_untimed")  # what the engine counts in the context of functions
+_MOST = ("merge_passes",)  # combined by maximum rather than by sum
+_OF_ENGINE = ("rows_late", "rows_repeated", "rows_untimed")  # built in, though reported like user counters
 
 
 def add_counters(total: MutableMapping[str, int], counters: Mapping[str, int]) -> None:
     """Adds counters to a total."""
     for name, value in counters.items():
-        before = total.get(name, 0)
-        total[name] = max(before, value) if name in _MOST else before + value
+        previous = total.get(name, 0)
+        total[name] = max(previous, value) if name in _MOST else previous + value
 
 
 class Counters:
     """Sums the counters of tasks.
 
     Attributes:
-        memory_peak: the most bytes that a task held.
-        left_out: the reports of all tasks about rows and records that they left out, stage by stage.
-        findings: what they have found in the data.
+        memory_peak: the peak memory of any one task, in bytes.
+        left_out: the tasks' reports of skipped rows and records, in stage order.
+        findings: the anomalies that tasks found in the data.
         python_rows: how many rows fell back to Python, for the map tasks and for the reduce tasks of each stage.
-        translation: how many records translated functions took, and how many fell back; empty without such functions.
-        notes: what the user is told if functions count.
+        translation: how many records were processed by translated user functions, and how many fell back; empty if no
+            function was translated.
+        notes: notices to show if any user function increments a counter.
     """
 
     def __init__(self) -> None:
         self._found: dict[str, int] = {}
-        self._of_functions: dict[str, int] = {}  # apart, so that mrcore adds nothing to one that is called "tokens"
+        # Kept separate, so that a built-in counter is not added to a user counter of the same name, such as "tokens".
+        self._of_functions: dict[str, int] = {}
         self.notes: Sequence[str] = ()
         self.left_out: list[SkipReport] = []
         self.memory_peak = 0
         self.findings = Findings()
         self.python_rows: list[int] = []
         self.translation: dict[str, int] = {}
-        self._faults = {"records_skipped"}  # the names of the counters of what is wrong with the data
+        self._faults = {"records_skipped"}  # the names of the counters that report bad data
 
     def add_maps(self, maps: Sequence[TaskResult], *, native: bool, reads_input: bool) -> None:
-        """Counts the map tasks of a stage."""
+        """Adds the counters of a stage's map tasks."""
         self._add("map_tasks", len(maps))
         if reads_input:
             self._add("bytes_in", sum(result.bytes_in for result in maps))
         if native:
             self._add("tokens", sum(result.tokens for result in maps))
             self._add("map_records", sum(result.records_out for result in maps))
-            if any(result.skipped for result in maps):  # rows, if the text is in one of their columns
+            if any(result.skipped for result in maps):  # malformed rows, if the text comes from a column
                 self._add("records_skipped", sum(result.skipped for result in maps))
         else:
             if reads_input:
@@ -91,7 +93,7 @@ class Counters:
         self._add_all(maps, native=native)
 
     def add_row_maps(self, maps: Sequence[TaskResult]) -> None:
-        """Counts the map tasks of a stage that groups rows in native code."""
+        """Adds the counters of the map tasks of a stage that groups rows in native code."""
         self._add("map_tasks", len(maps))
         self._add("bytes_in", sum(result.bytes_in for result in maps))
         self._add("records_in", sum(result.records_in for result in maps))
@@ -102,11 +104,11 @@ class Counters:
         self._add_all(maps, native=True)
 
     def add_own(self, counters: Mapping[str, int]) -> None:
-        """Adds what the driver has counted."""
+        """Adds counters that the driver collected itself."""
         add_counters(self._found, counters)
 
     def add_reduces(self, parts: Sequence[TaskResult], *, native: bool) -> None:
-        """Counts the reduce tasks of a stage."""
+        """Adds the counters of a stage's reduce tasks."""
         self._add("reduce_tasks", len(parts))
         self._add("merge_passes", max((part.passes for part in parts), default=0))
         self._add("merged_bytes", sum(part.merged_bytes for part in parts))
@@ -115,25 +117,27 @@ class Counters:
 
     @contextlib.contextmanager
     def only_faults(self) -> Iterator[None]:
-        """Surrounds a stage whose work is left out of the counters. Its faults and its functions' counts are kept."""
-        before = dict(self._found)
+        """Discards the built-in counts added within the block, except counts of bad data. User counters are kept."""
+        snapshot = dict(self._found)
         yield
-        self._found = before | {name: value for name, value in self._found.items() if name in self._faults and value}
+        self._found = snapshot | {name: value for name, value in self._found.items() if name in self._faults and value}
 
     def counted(self, records_out: int, bytes_out: int) -> dict[str, int]:
-        """Returns all counters, with the records and bytes that went out."""
+        """Returns the built-in and user counters, together with the given output totals."""
         return self._found | self._of_functions | {"records_out": records_out, "bytes_out": bytes_out}
 
     def _add(self, name: str, value: int) -> None:
         add_counters(self._found, {name: value})
 
     def _add_of_function(self, name: str, value: int) -> None:
+        """Adds to a user-defined counter. The first call also queues ``notes`` for display."""
         if not self._of_functions:
             for text in self.notes:
                 self.findings.add(Kind("", text), 0, "")
         self._of_functions[name] = self._of_functions.get(name, 0) + value
 
     def _add_all(self, results: Sequence[TaskResult], *, native: bool) -> None:
+        """Adds the statistics that map and reduce tasks share: memory, skipped rows, named counters and findings."""
         self.memory_peak = max([self.memory_peak, *(result.memory for result in results)])
         self.left_out += [result.left_out for result in results if result.left_out is not None]
         if pruned := sum(result.pruned for result in results):
@@ -148,11 +152,11 @@ class Counters:
                 else:
                     self._add_of_function(name, value)
             self.findings.merge(result.findings)
-            for found in result.findings:
-                if found.kind == PYTHON_ROWS:
-                    self.python_rows[-1] += found.count
-                elif found.kind in (TRANSLATED_RECORDS, FALLBACK_RECORDS):
-                    add_counters(self.translation, {found.kind.counter: found.count})
-                elif found.count:
-                    self._faults.add(found.kind.counter)
-                    self._add(found.kind.counter, found.count)
+            for finding in result.findings:
+                if finding.kind == PYTHON_ROWS:
+                    self.python_rows[-1] += finding.count
+                elif finding.kind in (TRANSLATED_RECORDS, FALLBACK_RECORDS):
+                    add_counters(self.translation, {finding.kind.counter: finding.count})
+                elif finding.count:
+                    self._faults.add(finding.kind.counter)
+                    self._add(finding.kind.counter, finding.count)

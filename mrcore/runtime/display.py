@@ -1,7 +1,7 @@
-"""Shows how far a job is in one line of a terminal, and above it what users' functions log.
+"""Shows a job's progress on one terminal line, with the log messages of user functions above it.
 
-A separate thread draws the line ten times a second, so that a blocked terminal does not delay the job, and the clock in
-the line runs on while nothing else happens.
+A separate thread redraws the line ten times a second, so that a blocked terminal does not delay the job, and the
+elapsed time advances even when there are no events.
 """
 
 from __future__ import annotations
@@ -30,19 +30,20 @@ if TYPE_CHECKING:
     from mrcore.runtime.progress.notebook_bar import NotebookBar
 
 INTERVAL_S = 0.1
+# How long to wait for the operating system thread to disappear after join().
 _EXIT_MS = 50
 STATUS_MAX = 40  # characters of a function's status that are shown
 
 
 class Display:
-    """Shows a job while its body runs; a context manager.
+    """A context manager that displays a job's progress and log messages.
 
     Args:
-        control: passes on the job's events.
-        out: the terminal for the progress line; None: no line, only what functions log, to standard error.
-        after_s: seconds for which the job must have run before the line appears.
-        bar: shows the progress in a notebook, where there is no line.
-        prints: shows in a notebook what functions print.
+        control: the source of the job's events.
+        out: the terminal for the progress line. With None, only log messages are shown, on standard error.
+        after_s: how many seconds the job must run before its progress is shown.
+        bar: the progress bar that replaces the line in a notebook.
+        prints: shows the printed output of user functions in a notebook.
     """
 
     def __init__(
@@ -65,10 +66,11 @@ class Display:
         control.without_threads = self._paused
 
     def _read(self, event: JobEvent) -> None:
+        """Queues a log message or a redraw for the display thread."""
         if isinstance(event, Noted) and event.kind in ("log", "evicted"):
             self._notes.put(event.text)
         elif isinstance(event, StageBegan | Noted) and self.line is not None:
-            self._notes.put("")  # draws the line at once
+            self._notes.put("")  # an empty string requests an immediate redraw
 
     def __enter__(self) -> Display:
         if self.line is not None:
@@ -81,8 +83,8 @@ class Display:
         self._stack.close()
         if self._prints is not None:
             self._prints.show(has_ended=True)
-        if self._bar is not None and (now := self._meter.now()).seconds >= self._after_s:
-            self._bar.end(now, clock(now.seconds), has_failed=error[0] is not None)
+        if self._bar is not None and (progress := self._meter.now()).seconds >= self._after_s:
+            self._bar.end(progress, clock(progress.seconds), has_failed=error[0] is not None)
 
     def _start(self) -> None:
         thread = threading.Thread(target=self._show, name="mrcore-display", daemon=True)
@@ -97,10 +99,11 @@ class Display:
 
     @contextlib.contextmanager
     def _paused(self) -> Iterator[None]:
-        task = f"/proc/self/task/{self._thread and self._thread.native_id}"
+        """Stops the display thread for the duration of the block, so that the process can fork."""
+        thread_path = f"/proc/self/task/{self._thread and self._thread.native_id}"
         self._stop()
-        for _ in range(_EXIT_MS):  # join() returns a moment before the system's thread is gone
-            if not os.path.exists(task):
+        for _ in range(_EXIT_MS):  # join() returns shortly before the operating system thread is gone
+            if not os.path.exists(thread_path):
                 break
             time.sleep(0.001)
         try:
@@ -109,7 +112,7 @@ class Display:
             self._start()
 
     def settle(self) -> None:
-        """Waits until all logged text is printed, and removes the line for good, because results may follow it."""
+        """Waits until all log messages are printed, then closes the progress line so that results can be printed."""
         printed = threading.Event()
         self._notes.put(printed)
         printed.wait()
@@ -117,6 +120,10 @@ class Display:
             self.line.close()
 
     def _show(self) -> None:
+        """Runs the display thread, which redraws periodically and processes the queue.
+
+        A queued string is printed, an empty string forces a redraw, an event is set, and None ends the thread.
+        """
         self._draw()
         while True:
             try:
@@ -132,49 +139,51 @@ class Display:
             if not text:
                 self._draw()
                 continue
-            with contextlib.suppress(OSError, ValueError):  # nobody reads standard error: the job continues
+            with contextlib.suppress(OSError, ValueError):  # a closed standard error must not fail the job
                 prefix = "" if text.startswith(("mrcore: warning: ", "mrcore: note: ")) else "mrcore: log: "
                 print(prefix + shown(text), file=sys.stderr, flush=True)
 
     def _draw(self) -> None:
+        """Refreshes the progress line or notebook bar, and a notebook's printed output."""
         if self._prints is not None:
             self._prints.show()
-        now = self._meter.now()
-        if self.line is not None and now.seconds >= self._after_s:
-            self.line.show(f"mrcore: {progress_text(now)}")
-        if self._bar is not None and now.seconds >= self._after_s:
-            self._bar.show(now, progress_text(now))
+        progress = self._meter.now()
+        if self.line is not None and progress.seconds >= self._after_s:
+            self.line.show(f"mrcore: {progress_text(progress)}")
+        if self._bar is not None and progress.seconds >= self._after_s:
+            self._bar.show(progress, progress_text(progress))
 
 
-def progress_text(now: Progress) -> str:
-    """Returns one line that says how far a job is."""
-    last = shown(now.status)[:STATUS_MAX] or shown(now.operators)
-    return ", ".join(_parts(now)) + (f"; {last}" if last else "")
+def progress_text(progress: Progress) -> str:
+    """Returns a one-line summary of a job's progress."""
+    detail = shown(progress.status)[:STATUS_MAX] or shown(progress.operators)
+    return ", ".join(_parts(progress)) + (f"; {detail}" if detail else "")
 
 
-def _parts(now: Progress) -> Iterator[str]:
-    if now.stage:
-        yield f"{now.stage} {int(100 * now.share)} % ({now.number} of {now.stages})"
-    yield clock(now.seconds)
-    if now.bytes_in:
-        yield f"{now.bytes_in / 1e6:,.0f} MB, {now.bytes_in / 1e6 / max(now.seconds, 1e-9):,.0f} MB/s"
-    if now.seconds_left is not None and not now.slow:
-        yield f"{clock(now.seconds_left)} left"
-    if now.workers:
-        yield f"{now.workers} workers" if now.workers > 1 else "1 worker"
-    if now.failed:
-        yield f"{now.failed} failed attempts" if now.failed > 1 else "1 failed attempt"
-    if now.slow:
-        yield slow_text(now.slow[0])
+def _parts(progress: Progress) -> Iterator[str]:
+    """Yields the comma-separated fields of the progress line."""
+    if progress.stage:
+        yield f"{progress.stage} {int(100 * progress.share)} % ({progress.number} of {progress.stages})"
+    yield clock(progress.seconds)
+    if progress.bytes_in:
+        yield f"{progress.bytes_in / 1e6:,.0f} MB, {progress.bytes_in / 1e6 / max(progress.seconds, 1e-9):,.0f} MB/s"
+    if progress.seconds_left is not None and not progress.slow:
+        yield f"{clock(progress.seconds_left)} left"
+    if progress.workers:
+        yield f"{progress.workers} workers" if progress.workers > 1 else "1 worker"
+    if progress.failed:
+        yield f"{progress.failed} failed attempts" if progress.failed > 1 else "1 failed attempt"
+    if progress.slow:
+        yield slow_text(progress.slow[0])
 
 
-def slow_text(at: RecordAtWork) -> str:
-    """Returns how long a function has been at one record, and which one."""
-    return f"{clock(at.seconds)} at {shown(at.path)}, {unit_of(at.path)} {at.offset}"
+def slow_text(record: RecordAtWork) -> str:
+    """Describes a slow record: how long a user function has spent on it, and its position in the input."""
+    return f"{clock(record.seconds)} at {shown(record.path)}, {unit_of(record.path)} {record.offset}"
 
 
 def clock(seconds: float) -> str:
-    """Returns a duration in short form."""
+    """Formats a duration as ``42 s``, ``3:05`` or ``2 h 10 min``."""
     whole = round(seconds)
     if whole < 60:
         return f"{whole} s"

@@ -1,13 +1,13 @@
-"""Runs a job: its stages one after the other, then the commit of their results.
+"""Runs a job: executes its stages in order, then commits their results.
 
-The job's inputs are cut into splits. Each map task of a stage writes what it makes of its split into a run file, with
-sorted segments for each partition; each reduce task merges its partition of all run files. Later stages read what a
-stage left, and the driver removes it when no stage needs it any more. The output of an end goes to its sink, or to the
-caller; sinks publish all results of a job or none. Records pass through this process only where several parts have to
-become one.
+The job's inputs are divided into splits. Each map task writes its output to a run file, with sorted segments for each
+partition. Each reduce task merges its partition of all run files. Later stages read a stage's output, which the driver
+removes once no stage needs it. The output of an *end*, a stage that produces one of the job's results, goes to its sink
+or to the caller. Sinks publish either all results of a job or none. Records pass through the driver only when several
+parts must be combined into one.
 
-:mod:`mrcore.plan` decides what the stages are and how large, :mod:`mrcore.runtime.stages.runner` turns each into steps
-of tasks, and an executor runs these.
+:mod:`mrcore.plan` decides the stages and their sizes, :mod:`mrcore.runtime.stages.runner` turns each stage into steps
+of tasks, and an executor runs the steps.
 """
 
 from __future__ import annotations
@@ -58,12 +58,13 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.external import JobRefusals
     from mrcore.runtime.skipped import Skipped
 
-RERUNS_MAX = 3  # each is for other files
-_EVENT_TIME_COUNTERS = ("rows_late", "rows_untimed")  # of mrcore.engine.rows.untimed, which most jobs do not load
+RERUNS_MAX = 3  # how often a job may restart because an input grew; each restart is for different files
+# Duplicated from mrcore.engine.rows.untimed, so that most jobs need not import that module.
+_EVENT_TIME_COUNTERS = ("rows_late", "rows_untimed")
 
 
 class Rerun(JobCancelledError):
-    """Ends a run that has to be planned again. The history shows it as cancelled."""
+    """Aborts a run that must be planned again. The history shows the run as cancelled."""
 
 
 def run_graph(
@@ -74,7 +75,7 @@ def run_graph(
     *,
     report_sink: Sink | None = None,
 ) -> JobResult:
-    """Runs a graph with one end; see :func:`run_ends`."""
+    """Runs a stage graph that has a single output, and returns its result; see :func:`run_ends`."""
     (result,) = run_ends(graph, options, (sink,) if report_sink is None else (sink, report_sink), control)
     return result
 
@@ -82,18 +83,20 @@ def run_graph(
 def run_ends(
     graph: StageGraph, options: Options, sinks: Sequence[Sink | None], control: JobControl | None = None
 ) -> JobResults:
-    """Runs a graph and commits the output of its ends to their sinks: of all ends or of none.
+    """Runs a stage graph and commits the outputs of its end stages to their sinks, either all or none.
 
-    If an end has no sink, the result holds its elements or its number. When this raises, no output is published, and no
-    process or work file is left, except the files with which a later run can resume the job.
+    For an end without a sink, the result holds its elements or its number. If this function raises an exception, no
+    output is published and no process or work file remains, except the files that a later run needs to resume the job.
 
     Args:
-        sinks: one for each end. Another one may follow for the reports of a corpus job, and is committed with the rest.
+        sinks: one sink per end, optionally followed by a sink for the reports of a corpus job, which is committed with
+            the others.
 
     Raises:
-        MrcoreError: its class says whose fault the failure is.
+        MrcoreError: the job failed. The subclass identifies the cause.
     """
     control = control or JobControl()
+    # A resumed job must use the input snapshots and the slot count of the run that it resumes.
     earlier = earlier_identity(SinkGroup(graph.ends, sinks), options)
     snapshots, slots = (Snapshots(), None) if earlier is None else (Snapshots(earlier.snapshots), earlier.slots)
     if any(messages_of(files.paths) is not None for files in graph.inputs):
@@ -117,6 +120,7 @@ def run_ends(
             from mrcore.runtime.spooled_inputs import without_pipes
 
             graph, options = stack.enter_context(without_pipes(graph, options, control, sinks))
+        # Restart the job if a growing input requires it. The last run reports an error instead.
         results = None
         for _ in range(RERUNS_MAX):
             with contextlib.suppress(Rerun):
@@ -129,7 +133,10 @@ def run_ends(
 
 
 def _with_skips_of_cuts(graph: StageGraph, options: Options) -> Options:
-    """Lets a job up to the cut of a stream skip as many rows as the stream has, unless the user has set a limit."""
+    """Returns options that let a job over a stream's source offsets skip as many bad rows as the stream did.
+
+    A skip limit set by the user is left unchanged.
+    """
     cuts = [files.cut for files in graph.inputs if files.cut]
     if not cuts or options.retries.skip_bad != 0:
         return options
@@ -145,27 +152,29 @@ def _run_ends(
     options: Options,
     sinks: Sequence[Sink | None],
     control: JobControl,
-    more: Sink | None,
+    skipped_sink: Sink | None,
     snapshots: Snapshots,
     slots: int | None = None,
     *,
     may_rerun: bool = False,
 ) -> JobResults:
-    """Does what :func:`run_ends` says, beside another sink that the job must not read from.
+    """Plans, runs and commits a job once, and returns one result per end stage; see :func:`run_ends`.
 
     Args:
-        slots: of the run that this one resumes.
+        skipped_sink: the sink for skipped rows. It is only checked for overlap with the inputs and the other sinks.
+        slots: the slot count for which the resumed run was planned, if any.
 
     Raises:
-        Rerun: only with ``may_rerun``. Nothing of this run is left.
+        Rerun: an input grew and the job must be planned again. Raised only with ``may_rerun``, and leaves nothing of
+            this run behind.
     """
     clock = Clock()
     with PausedGC():
         sizing = size_graph(graph, options, snapshots, slots)
-    if any(sink is not None for sink in (*sinks, more)):
+    if any(sink is not None for sink in (*sinks, skipped_sink)):
         from mrcore.runtime.sinks.separation import check_apart
 
-        check_apart([path for files in graph.inputs for path in files.paths], sizing.inputs, [*sinks, more])
+        check_apart([path for files in graph.inputs for path in files.paths], sizing.inputs, [*sinks, skipped_sink])
     group = SinkGroup(graph.ends, sinks, options.cluster)
 
     def identity() -> Identity:
@@ -173,6 +182,7 @@ def _run_ends(
 
         return identity_of(graph, options, sizing.inputs, LEGACY if sizing.is_legacy else sizing.slots)
 
+    # If an earlier run has completed the same job, reuse its output.
     if group.is_resumable:
         from mrcore.runtime.finished import find_finished
 
@@ -185,15 +195,16 @@ def _run_ends(
         json_words.note_json_inputs(word_inputs)
     control.say(Planned(sizing.input_bytes, sum([stage.kind.phases(stage) for stage in graph.stages])))
     control.check()
-    about = _about(graph, sizing)
-    with JobScope(about, options, group, sizing.inputs, snapshots, identity, control, graph) as execution:
+    description = _about(graph, sizing)
+    with JobScope(description, options, group, sizing.inputs, snapshots, identity, control, graph) as execution:
         steps = StageSteps(graph, options, sizing, sinks, execution, clock)
+        # A commit to object stores is recorded before it starts, so that a later run can finish an interrupted one.
         records_commit = len(group.stores) == len(sinks) and all(stage.cell is None for stage in graph.stages)
         if records_commit:
             from mrcore.runtime.pending_commit import find_commit, finish_commit, record_commit
 
             if (pending := find_commit(steps)) is not None:
-                if options.cluster is not None:  # so that its workers drop the job's files at the end
+                if options.cluster is not None:  # connect, so that the workers remove the job's files at the end
                     _enter_cluster(steps)
                 return finish_commit(steps, pending)
         try:
@@ -208,6 +219,7 @@ def _run_ends(
             mark_misfit(error, graph, steps.stage, can_rerun=_can_rerun(steps, sinks))
             error._job_id = execution.id if control.record is None else ""
             raise
+        # All stages have run. Total the counters and report anomalies in the data.
         counters = [steps.counters.counted(delivery.records, delivery.bytes) for delivery in steps.deliveries.values()]
         findings = [*steps.counters.findings.take()]
         if findings or any(map(counters[0].get, _EVENT_TIME_COUNTERS)):
@@ -220,25 +232,29 @@ def _run_ends(
         for finding in findings:
             if finding.kind.is_told:
                 note(finding.text())
-        jobs = [
+        # Commit the outputs together with their descriptions and counters.
+        descriptions = [
             describe(graph) | {"reducers": part_counts[end]} | describe_folders(graph.stages[end]) for end in graph.ends
         ]
         skipped = skipped_of(steps.counters.left_out, counters[0].get("records_skipped", 0))
         refusals = _share_refusals(sinks, options, skipped)
         if records_commit:
-            record_commit(steps, jobs, counters, skipped)
+            record_commit(steps, descriptions, counters, skipped)
         if steps.report_sink is None:
-            outputs = execution.commit(jobs, counters, skipped)
-        else:  # the reports are described as the records are
-            outputs = execution.commit(jobs * 2, counters * 2, skipped)[:1]
-        if refusals is not None and (refused := refusals.skipped.total - skipped.total):
+            outputs = execution.commit(descriptions, counters, skipped)
+        else:  # the reports get the same description and counters as the main output
+            outputs = execution.commit(descriptions * 2, counters * 2, skipped)[:1]
+        # Rows that external systems rejected during the commit count as skipped.
+        if refusals is not None and (refused_rows := refusals.skipped.total - skipped.total):
             skipped = refusals.skipped
-            steps.counters.add_own({"records_skipped": refused})
-            counters = [steps.counters.counted(sent.records, sent.bytes) for sent in steps.deliveries.values()]
+            steps.counters.add_own({"records_skipped": refused_rows})
+            counters = [
+                steps.counters.counted(delivery.records, delivery.bytes) for delivery in steps.deliveries.values()
+            ]
         _fill_caches(steps)  # before the scope ends, because that removes the files
-        used = {"memory_peak": steps.counters.memory_peak, "tmp_peak": execution.disk.peak}
-        used |= getattr(steps.executor, "network_bytes", {})
-        used |= steps.counters.translation
+        resource_usage = {"memory_peak": steps.counters.memory_peak, "tmp_peak": execution.disk.peak}
+        resource_usage |= getattr(steps.executor, "network_bytes", {})
+        resource_usage |= steps.counters.translation
         execution.done(
             steps.counters.counted(
                 sum(delivery.records for delivery in steps.deliveries.values()),
@@ -250,9 +266,9 @@ def _run_ends(
     return JobResults(
         JobResult(
             tuple(os.fsdecode(path) for path in paths),
-            counted,
+            end_counters,
             clock.seconds(),
-            used,
+            resource_usage,
             steps.sizing,
             readers_of(graph.stages[end], delivery.types or [()] * len(paths))[: len(paths)],
             execution.id,
@@ -260,12 +276,12 @@ def _run_ends(
             number=delivery.number,
             skipped=skipped.rows,
         )
-        for (end, delivery), paths, counted in zip(steps.deliveries.items(), outputs, counters, strict=True)
+        for (end, delivery), paths, end_counters in zip(steps.deliveries.items(), outputs, counters, strict=True)
     )
 
 
 def _share_refusals(sinks: Sequence[object], options: Options, skipped: Skipped) -> JobRefusals | None:
-    """Gives the sinks that write to other systems one limit for the rows that they refuse; None if there are none."""
+    """Gives all external sinks one shared limit on rejected rows and returns it, or None without such sinks."""
     if not any(getattr(sink, "is_external", False) for sink in sinks):
         return None
     from mrcore.runtime.sinks.external import ExternalSink, JobRefusals
@@ -278,7 +294,7 @@ def _share_refusals(sinks: Sequence[object], options: Options, skipped: Skipped)
 
 
 def _word_inputs(graph: StageGraph, sizing: Sizing) -> list[Input]:
-    """Returns the inputs whose plain text is divided into words."""
+    """Returns the plain text inputs that the job tokenizes into words."""
     inputs: list[Input] = []
     for (index, number), splits in sizing.splits.items():
         read = graph.stages[index].sources[number].read
@@ -291,10 +307,12 @@ def _word_inputs(graph: StageGraph, sizing: Sizing) -> list[Input]:
 
 
 def _run_checked(steps: StageSteps) -> list[int]:
-    """Runs all stages, and checks the inputs. If one has changed, that is the error, whatever tasks made of it.
+    """Runs all stages, then verifies that the inputs have not changed.
+
+    A changed input is reported in preference to any task error that it may have caused.
 
     Returns:
-        The number of parts that each stage has made.
+        The number of parts that each stage produced.
     """
     try:
         if steps.options.cluster is not None:
@@ -308,7 +326,7 @@ def _run_checked(steps: StageSteps) -> list[int]:
             raise _located(error, steps.graph, steps.sizing) or error from error
         raise
     except OSError as error:
-        if error.errno in (errno.ENOSPC, errno.EDQUOT):  # of a library that writes, such as pyarrow
+        if error.errno in (errno.ENOSPC, errno.EDQUOT):  # from a library that writes files, such as pyarrow
             raise write_error(steps.execution.work.path, error) from error
         raise
     steps.execution.check_inputs()
@@ -316,18 +334,19 @@ def _run_checked(steps: StageSteps) -> list[int]:
 
 
 def _run_stages(steps: StageSteps, runner: StageRunner) -> list[int]:
+    """Starts the local executor if needed, runs the stages in order, and returns each stage's number of parts."""
     graph = steps.graph
     if steps.options.cluster is None:
         sizing = steps.sizing
-        places = None if runner.plan_files is None else runner.plan_files.places
-        # Later stages have as many tasks as the output of earlier ones calls for.
-        tasks_most = runner.tasks(0).tasks_most() if len(graph.stages) == 1 else 1 << 20
+        module_paths = None if runner.plan_files is None else runner.plan_files.places
+        # The task counts of later stages depend on earlier outputs, so assume a large number.
+        tasks_max = runner.tasks(0).tasks_most() if len(graph.stages) == 1 else 1 << 20
         steps.enter(
             steps.execution.executor(
                 sizing.workers,
-                tasks_most,
+                tasks_max,
                 streams=sizing.has_streams,
-                places=places,
+                places=module_paths,
                 graph=graph,
                 needs_pyarrow=sizing.needs_pyarrow,
             )
@@ -337,7 +356,8 @@ def _run_stages(steps: StageSteps, runner: StageRunner) -> list[int]:
         steps.read = _read_later(steps)
     part_counts = []
     for index in range(len(graph.stages)):
-        # Like the reports of corpus steps, the counters begin where the last intermediate files are read.
+        # Stages that only write intermediate files are not counted. Like the reports of corpus steps, the counters
+        # start at the stage that reads the last of these files.
         counting = steps.counters.only_faults() if index < graph.writers else contextlib.nullcontext()
         with steps.running(index), counting:
             part_counts.append(runner.run(index))
@@ -348,7 +368,7 @@ def _run_stages(steps: StageSteps, runner: StageRunner) -> list[int]:
 
 
 def _enter_cluster(steps: StageSteps) -> None:
-    """Opens the job on its cluster, and plans the tasks for the slots there, unless an earlier run has done so."""
+    """Opens the job on its cluster and sizes the tasks for its slots, unless an earlier run's plan is reused."""
     scope = steps.execution
     executor = scope.cluster_executor(streams=steps.sizing.has_streams)
     if not scope.has_earlier_plan:
@@ -358,19 +378,19 @@ def _enter_cluster(steps: StageSteps) -> None:
 
 
 def _read_later(steps: StageSteps) -> set[int]:
-    """Returns the stages whose output this run needs: the ends, and what unfinished stages read."""
+    """Returns the stages whose output a resumed run needs: the end stages, and the inputs of unfinished stages."""
     stages = steps.graph.stages
-    read = set(steps.graph.ends)
-    # This process samples the intermediate files of corpus steps, also for a stage that is done.
-    read.update([index for index, stage in enumerate(stages) if isinstance(stage.emit, Records)])
+    needed = set(steps.graph.ends)
+    # The driver samples the intermediate files of corpus steps, even for a stage that is already done.
+    needed.update([index for index, stage in enumerate(stages) if isinstance(stage.emit, Records)])
     for index in range(len(stages) - 1, -1, -1):
-        if index in read and not steps.numbers.is_stage_done(index):
-            read.update(stages[index].reads)
-    return read
+        if index in needed and not steps.numbers.is_stage_done(index):
+            needed.update(stages[index].reads)
+    return needed
 
 
 def _can_rerun(steps: StageSteps, sinks: Sequence[Sink | None]) -> bool:
-    """Whether all input can be read again, and all output taken back."""
+    """Whether the job can restart: all inputs can be read again, and no output has been written irrevocably."""
     from mrcore.runtime.sinks.single import DescriptorSink, DeviceSink
 
     return not steps.sizing.has_streams and not any(
@@ -381,7 +401,7 @@ def _can_rerun(steps: StageSteps, sinks: Sequence[Sink | None]) -> bool:
 
 
 def _about(graph: StageGraph, sizing: Sizing) -> dict[str, object]:
-    """Returns what the history says of a job."""
+    """Returns the description of a job that is stored in the job history."""
     return describe(graph) | {
         "inputs": len(sizing.inputs),
         "input_bytes": sizing.input_bytes,
@@ -399,7 +419,7 @@ def _known(
     control: JobControl,
     clock: Clock,
 ) -> JobResults:
-    """Returns the results of a job that an earlier run has completed. Those outside of directories are made again."""
+    """Returns the results of a job that an earlier run completed, recomputing those not stored in a directory."""
     clock.lap("plan")
     missing = [end for end, output in zip(graph.ends, finished, strict=True) if output is None]
     left = [sink for sink, output in zip(sinks, finished, strict=True) if output is None]
@@ -422,7 +442,7 @@ def _known(
 
 
 def _fill_caches(steps: StageSteps) -> None:
-    """Moves the output of cached stages into their cells, now that the job is done."""
+    """Moves the outputs of stages marked with ``Dataset.cache()`` into their caches, after the job has finished."""
     if all(stage.cell is None for stage in steps.graph.stages):
         return
     inputs = _inputs_of(steps.graph, steps.sizing)
@@ -454,14 +474,14 @@ def _inputs_of(graph: StageGraph, sizing: Sizing) -> list[Found]:
 
 
 def _located(error: BadRecordError, graph: StageGraph, sizing: Sizing) -> BadRecordError | None:
-    """Returns the error with file and byte, if native code read text that is not in its encoding; None for others."""
+    """Returns a version of a native text decoding error that names the file and byte offset, or else None."""
     from mrcore.engine.functions.native_lines import OTHER_ENCODING
 
     for (index, number), splits in sizing.splits.items():
         text = graph.stages[index].sources[number].read
         if not isinstance(text, Text) or not str(error).startswith(f"not {text.encoding}: "):
             continue
-        if graph.stages[index].parser is None:  # Python has read the text, and its error names the place
+        if graph.stages[index].parser is None:  # Python decoded the text, so the error already has the location
             continue
         from mrcore.formats.text.encodings import find_undecodable
 

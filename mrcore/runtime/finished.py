@@ -1,7 +1,8 @@
-"""Recognizes output that is complete already: a run that resumes its job has nothing left to do.
+"""Detects that a resumed job's output is already complete, so that nothing has to run.
 
-The output must come from the same job: the sealed file ``_identity``, beside ``_SUCCESS``, says which job made it
-(``docs/reference/formats/identity.md``). The check runs no task, and looks only at the names and sizes of the parts.
+The output must come from the same job, as recorded in the sealed ``_identity`` file next to ``_SUCCESS``
+(``docs/reference/formats/identity.md``). The check runs no task, and inspects only the names and sizes of the part
+files.
 """
 
 from __future__ import annotations
@@ -31,34 +32,36 @@ if TYPE_CHECKING:
 
 
 class Finished(NamedTuple):
-    """The output that an earlier run left in one place."""
+    """The complete output that an earlier run wrote to one sink."""
 
     path: bytes
     parts: list[Part]
-    counters: dict[str, int]  # what that run counted
-    outdated: str = ""  # the mrcore or Python that made it, if this one may make other output
+    counters: dict[str, int]  # the counters of that run
+    outdated: str = ""  # the mrcore or Python version that wrote it, if the current version may give different output
 
 
 def find_finished(
     sinks: SinkGroup, identity: Callable[[], Identity], tmp: bytes | None, graph: StageGraph
 ) -> list[Finished | None] | None:
-    """Returns what this same job left in each place, whatever the size of its splits; None if it has to run.
+    """Returns the output that an earlier run of the same job wrote to each sink, or None if the job must run.
 
-    It has to if it did not end, or if an upgrade may change its result. The sinks then replace what is there.
+    The job must run if the earlier run did not finish, or if an upgrade may change the result. The sinks then replace
+    the existing output. A different split size does not make it a different job.
 
-    In the list, None stands for a result that goes to the caller or into a single file, of which nothing is known.
+    An entry of the list is None for a result that goes to the caller or into a single file, since these leave no
+    record.
 
     Raises:
-        OutputExistsError: another job made the output, it was changed since, or one of several results is missing.
-        CorruptionError: the file ``_identity`` is damaged.
+        OutputExistsError: the output comes from another job or was modified, or one of several outputs is missing.
+        CorruptionError: the ``_identity`` file is corrupt.
     """
     main = None if sinks.main is None else _find(sinks.main, identity, graph)
-    if sinks.main is None or main is None:  # it is committed last: without it there is work to do
+    if sinks.main is None or main is None:  # the main sink commits last, so the job is unfinished without it
         return None
-    found = list[Finished | None]()
+    outputs = list[Finished | None]()
     for sink in sinks.sinks:
-        known = main if sink is sinks.main else None if sink is None else _find(sink, identity, graph)
-        if known is None and sink is not None and sink.is_resumable:
+        output = main if sink is sinks.main else None if sink is None else _find(sink, identity, graph)
+        if output is None and sink is not None and sink.is_resumable:
             raise cannot_resume(
                 sinks.main.path or b"",
                 "it is complete, but another output of the job is missing",
@@ -69,20 +72,25 @@ def find_finished(
                 f"cannot resume: {shown(main.path)}: it is complete, and another sink of the job may have its rows "
                 "already: check that destination, and run its sink alone if it lacks them"
             )
-        found.append(known)
-    outdated = next((one for one in found if one is not None and one.outdated), None)
+        outputs.append(output)
+    outdated = next((finished for finished in outputs if finished is not None and finished.outdated), None)
     if outdated is None:
-        for one in filter(None, map(resumable, sinks.sinks)):
-            one.remove_leftovers(tmp or default_tmp())
-        return found
-    why = "because the upgrade may change the result"
-    note(f"{shown(outdated.path)}: the output was written with {outdated.outdated}: it is recomputed, {why}")
-    for one in filter(None, map(resumable, sinks.sinks)):
-        one.replace_finished()
+        for resumable_sink in filter(None, map(resumable, sinks.sinks)):
+            resumable_sink.remove_leftovers(tmp or default_tmp())
+        return outputs
+    reason = "because the upgrade may change the result"
+    note(f"{shown(outdated.path)}: the output was written with {outdated.outdated}: it is recomputed, {reason}")
+    for resumable_sink in filter(None, map(resumable, sinks.sinks)):
+        resumable_sink.replace_finished()
     return None
 
 
 def _find(sink: Sink, identity: Callable[[], Identity], graph: StageGraph) -> Finished | None:
+    """Returns a sink's complete output from an earlier run of this job, or None if it has no complete output.
+
+    Raises:
+        OutputExistsError: the output's recorded identity is missing or does not match this job.
+    """
     parts = sink.find_finished()
     if sink.path is None or parts is None:
         return None
@@ -96,25 +104,27 @@ def _find(sink: Sink, identity: Callable[[], Identity], graph: StageGraph) -> Fi
     )
 
     with local_copy(os.path.join(sink.path, OUTPUT_IDENTITY)) as path:
-        known = read_identity(path, own=False)
-    if known is None:
+        recorded = read_identity(path, own=False)
+    if recorded is None:
         raise cannot_resume(sink.path, "it is complete, but has no record of its inputs", sink.spelling.overwrite)
-    check_not_narrower(known, graph, sink.path)
-    known = _undivided(known)
-    now = _undivided(identity())
-    older = upgraded_from(known, now)
-    if older:  # the output may be replaced, so all must be the same but the code, and files that are skipped now
-        paths = {state.path for state in now.inputs}
-        inputs = tuple([state for state in known.inputs if state.path in paths])
-        job = {name: known.job.get(name, value) for name, value in now.job.items()}
-        changed = difference(msgspec.structs.replace(now, job=job, inputs=inputs), now)
+    check_not_narrower(recorded, graph, sink.path)
+    recorded = _undivided(recorded)
+    current = _undivided(identity())
+    old_version = upgraded_from(recorded, current)
+    # After an upgrade the output may be replaced, so everything must match except the code and input files that are now
+    # skipped.
+    if old_version:
+        paths = {state.path for state in current.inputs}
+        inputs = tuple([state for state in recorded.inputs if state.path in paths])
+        job = {name: recorded.job.get(name, value) for name, value in current.job.items()}
+        mismatch = difference(msgspec.structs.replace(current, job=job, inputs=inputs), current)
     else:
-        changed = difference(known, now) or changed_code(known, now)
-    if changed is not None:
-        raise cannot_resume(sink.path, changed, sink.spelling.overwrite)
-    is_outdated = older and len(kept_stages(known, now)) < len(now.stages)
+        mismatch = difference(recorded, current) or changed_code(recorded, current)
+    if mismatch is not None:
+        raise cannot_resume(sink.path, mismatch, sink.spelling.overwrite)
+    is_outdated = old_version and len(kept_stages(recorded, current)) < len(current.stages)
     parts = [part for part in parts if part.file not in REPORTS]
-    return Finished(sink.path, parts, known.counters, older if is_outdated else "")
+    return Finished(sink.path, parts, recorded.counters, old_version if is_outdated else "")
 
 
 def _undivided(identity: Identity) -> Identity:

@@ -38,7 +38,7 @@ else:
 STOP_S = 2.0
 """Seconds that an interrupted caller waits for the job's processes to end."""
 EVENTS_KEPT = 10_000
-"""How many events of a job are kept. A late listener gets these, which are the first ones, and then new events."""
+"""How many of a job's first events are kept. A late listener receives these, followed by new events."""
 
 
 class JobHandle(Generic[R]):
@@ -57,7 +57,7 @@ class JobHandle(Generic[R]):
         progress: see :attr:`progress`.
         outputs: paths of its output files, once it has succeeded.
         counters: its counters, once it has succeeded.
-        history: its events so far, except those of consumed bytes; the first 10,000 and the last.
+        history: its events so far, except byte progress events. Only the first 10,000 and the final event are kept.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")
@@ -152,6 +152,7 @@ class JobHandle(Generic[R]):
         return self._result
 
     def _interrupt(self) -> None:
+        """Interrupts the job, and waits up to ``STOP_S`` seconds for it to stop."""
         self.control.stop(KeyboardInterrupt())
         self._done.wait(STOP_S)
 
@@ -188,25 +189,27 @@ class JobHandle(Generic[R]):
 
         follower: queue.SimpleQueue[JobEvent] = queue.SimpleQueue()
         with self.control.lock:
-            known = list(self.history)
+            batch = list(self.history)
             self._followers.append(follower)
-        yield from known
-        while not (known and isinstance(known[-1], Ended)):
+        yield from batch
+        while not (batch and isinstance(batch[-1], Ended)):
             try:
-                known = [follower.get()]
+                batch = [follower.get()]
             except KeyboardInterrupt:
                 self._interrupt()
                 raise
-            yield known[0]
+            yield batch[0]
 
     def _keep(self, event: JobEvent) -> None:
+        """Adds an event to the bounded history, and forwards it to all callers of :meth:`events`."""
         if not isinstance(event, Consumed) and (len(self.history) < EVENTS_KEPT or isinstance(event, Ended)):
             self.history.append(event)
         for follower in self._followers:
             follower.put(event)
 
     def _run(self) -> R:
-        # so that a handle does not keep the job's data in memory
+        """Runs the job in the current thread, records its outcome, and returns its result or raises its error."""
+        # Drop the reference, so that the handle does not keep the job's data in memory.
         work = self._work
         self._work = None
         assert work is not None
@@ -221,14 +224,16 @@ class JobHandle(Generic[R]):
         return result
 
     def _end(self, status: str, error: str) -> None:
+        """Sets the final status, emits the ``Ended`` event and wakes all waiting threads."""
         self.status = status
         self.control.say(Ended(status, error))
         self._done.set()
 
     def _run_apart(self) -> None:
+        """Runs the job on its own thread, and reports an error that no call of :meth:`wait` can raise any more."""
         try:
             self._run()
-        except BaseException as error:  # which wait() raises, unless the program is over, so that nobody can wait
+        except BaseException as error:  # wait() raises it, unless the main program has already ended
             if isinstance(error, MrcoreError) and has_interrupt_ended_program():
                 from mrcore.base.notes import note
 
@@ -240,18 +245,18 @@ class JobHandle(Generic[R]):
         return f"<JobHandle {self.id or '-'}: {self.status}>"
 
     def _repr_html_(self) -> str:
-        """What a notebook shows: how far the job is at this moment."""
+        """Returns the HTML that a notebook shows: the job's name, status and current progress."""
         from html import escape
 
         from mrcore.runtime.display import progress_text
         from mrcore.runtime.progress.notebook_bar import bar_html, share_of
 
-        now = self.progress
+        progress = self.progress
         status = self.status
         name = escape(self.id or "job")
         if url := getattr(self, "url", ""):
             name = f'<a href="{escape(url)}" target="_blank">{name}</a>'
-        bar = bar_html(1.0 if status == "succeeded" else share_of(now), progress_text(now))
+        bar = bar_html(1.0 if status == "succeeded" else share_of(progress), progress_text(progress))
         return f"<div><code>{name}</code> <b>{escape(status)}</b> {bar}</div>"
 
 

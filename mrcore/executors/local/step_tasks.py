@@ -30,29 +30,32 @@ if TYPE_CHECKING:
     from mrcore.wire.cluster_messages import AttemptFailed
 
 FAILURES_MAX = 64
-"""Most failures that are kept, because others may come before the one that ends the job is known."""
+"""How many recent failures are kept. More attempts may fail before the scheduler names the one that ends the job."""
 
 
 class StepTasks:
     """The specs, results and failures of a step, for :class:`mrcore.executors.local.job.LocalJob`.
 
+    Stage 0 is the step's map phase, and stage 1 is its reduce phase.
+
     Args:
-        name: the name of the step in the journal and in names of files.
-        step: what to run.
+        name: the step's name in the journal and in file names.
+        step: the step to run.
         folder: the directory of its files.
-        disk: the budget that counts these files.
-        watcher: is told of consumed bytes.
+        disk: the disk budget that these files count against.
+        watcher: is notified of consumed input bytes.
 
     Attributes:
-        results: by half and task, the results of committed attempts.
-        error: why the step has failed; None while it has not.
-        failures: the last attempts that failed, with their messages.
-        deaths: the last attempts whose process died, with the record that it was at: file and offset.
-        how_lost: how the last process ended.
-        final: the number of the last half.
-        last_answer: the attempt that has answered last, if workers check each other's results.
-        inbox: gets ("result", (half, result)) for each task that is done, for the last half only when its file has the
-            final name; and ("failed", error) if the step fails.
+        results: the results of committed attempts, by (stage, task).
+        error: the error that failed the step, or None.
+        failures: the messages of recently failed attempts.
+        deaths: for recent attempts whose process died, the file and offset of the record being processed.
+        how_lost: describes the most recent exit of a worker process.
+        final: the index of the last stage.
+        last_answer: the attempt that most recently reported a result, if tasks are verified.
+        inbox: the queue to the driver's thread. It receives ("result", (stage, result)) for each completed task, and
+            ("failed", error) if the step fails. A result of the last stage is queued only once its file has its final
+            name.
     """
 
     def __init__(
@@ -73,22 +76,22 @@ class StepTasks:
         self._watcher = watcher
         self._told: set[tuple[int, int]] = set()
         self._merges: Sequence[TaskSpec] | None = None
-        self._streams_read: set[int] = set()  # tasks that read a stream, and were given to a worker
-        self._consumed: dict[AttemptId, int] = {}  # bytes that the watcher knows of
+        self._streams_read: set[int] = set()  # stream-reading tasks that have already been started once
+        self._consumed: dict[AttemptId, int] = {}  # the input bytes of each attempt reported to the watcher so far
 
     @property
     def is_stream(self) -> bool:
         """Whether a task reads a stream, which can be read only once."""
         return any(map(_reads_stream, self.step.tasks))
 
-    # ---- what the coordinator asks for --------------------------------------------------------
+    # ---- coordinator callbacks ----------------------------------------------------------------
 
     def spec(self, job: str, stage: int, task: int, sync_after_s: float | None = None) -> bytes:
-        """Returns the spec of a task for a worker.
+        """Returns the encoded spec of a task. The reduce specs are built from the map results on first use.
 
         Args:
-            sync_after_s: for outputs that only this stage of the job reads; see :class:`mrcore.engine.spec.TaskSpec`.
-                None if the job cannot be resumed.
+            sync_after_s: how long to skip syncing outputs that only this stage of the job reads (see
+                :class:`mrcore.engine.spec.TaskSpec`), or None if the job cannot be resumed.
         """
         if stage == 0:
             spec = self.step.tasks[task]
@@ -100,15 +103,16 @@ class StepTasks:
                 self._merges = self.step.merge.specs([self.results[0, i] for i in range(len(self.step.tasks))])
             spec = self._merges[task]
         if sync_after_s is not None and (stage != self.final or self.step.is_interim):
-            # Interim outputs are synced, too, because the files from which they were made are removed.
+            # Interim outputs are synced too, because the files that they were computed from are removed.
             spec = msgspec.structs.replace(spec, sync=True, sync_after_s=sync_after_s)
         return encode_spec(spec)
 
     def _check_unread(self, task: int) -> None:
+        """Marks a stream-reading task as started. Raises an error on a retry, since a stream can be read only once."""
         if task in self._streams_read:
-            for attempt, said in reversed(self.failures.items()):
-                if attempt[1:3] == (0, task):  # its first error says more than that it cannot be retried
-                    raise error_of(said.error, said.text, said.traceback, said.user_traceback)
+            for attempt, failure in reversed(self.failures.items()):
+                if attempt[1:3] == (0, task):  # the original error is more useful than the refusal to retry
+                    raise error_of(failure.error, failure.text, failure.traceback, failure.user_traceback)
             raise WorkerLostError(
                 f"{self.how_lost or 'an attempt was lost'}, while it read a stream, which cannot be read again: save "
                 "the input to a file, or run the job again"
@@ -116,29 +120,29 @@ class StepTasks:
         self._streams_read.add(task)
 
     def has_file(self, attempt: AttemptId) -> bool:
-        """Whether the attempt has left a file. If not, its output is a number in its result."""
+        """Whether a committed attempt wrote a file. If not, its output is a number in its result."""
         return bool(self.results[attempt.stage, attempt.task].check)
 
     def end_job(self, error: str, attempt: AttemptId | None) -> None:
-        """Notes why the scheduler has given the step up."""
+        """Records the error with which the scheduler ended the step, unless an error is already set."""
         if self.error is None:
             self.error = self._error_of(error, attempt)
 
-    # ---- what has come of tasks ---------------------------------------------------------------
+    # ---- task outcomes ------------------------------------------------------------------------
 
     def fail(self, attempt: AttemptId, message: AttemptFailed) -> None:
-        """Keeps the failure message of an attempt, for the error if the job ends by it."""
+        """Saves an attempt's failure message, in case that failure ends the job."""
         if message.failure is not FailureClass.LOST_WORKER:
             _remember(self.failures, attempt, message)
-        elif message.record is not None:  # a machine of a cluster says it of a process there that has died
+        elif message.record is not None:  # a cluster machine reports that one of its processes died
             self.die(attempt, (message.record.path, message.record.offset))
 
     def die(self, attempt: AttemptId, record: tuple[bytes, int]) -> None:
-        """Keeps the record at which an attempt's process died."""
+        """Saves the file and offset of the record that an attempt was processing when its process died."""
         _remember(self.deaths, attempt, record)
 
     def commit(self, record: AttemptCommitted) -> TaskResult:
-        """Takes the result of a committed attempt as that of its task, and returns it."""
+        """Stores and returns a committed attempt's result. Unless its stage is the last, also delivers it."""
         result = self._result(record.id, record.result, record.counters)
         self.results[record.stage, record.task] = result
         if record.stage != self.final:
@@ -146,7 +150,7 @@ class StepTasks:
         return result
 
     def tell(self, stage: int, task: int) -> None:
-        """Puts a result into the inbox, once."""
+        """Puts a task's result into the driver's inbox, unless it was already delivered."""
         if (stage, task) not in self._told:
             self._told.add((stage, task))
             self.inbox.put(("result", (stage, self.results[stage, task])))
@@ -156,14 +160,14 @@ class StepTasks:
         return (stage, task) in self._told
 
     def count(self, attempt: AttemptId, total: int) -> None:
-        """Takes the total of input bytes that an attempt has consumed, and tells the watcher the difference."""
-        more = total - self._consumed.get(attempt, 0)
-        if more and attempt.stage == 0 and self.step.reads_input:
+        """Updates the total input bytes that an attempt has consumed, and reports the change to the watcher."""
+        delta = total - self._consumed.get(attempt, 0)
+        if delta and attempt.stage == 0 and self.step.reads_input:
             self._consumed[attempt] = total
-            self._watcher.say(Consumed(more))
+            self._watcher.say(Consumed(delta))
 
     def count_done(self, attempt: AttemptId, result: TaskResult) -> None:
-        """Counts all input of a committed attempt, in the measure in which it has reported its progress."""
+        """Reports all input of a committed attempt as consumed, measured in the same way as its progress was."""
         # A step that was taken over from an earlier run has no specs here.
         spec = self.step.tasks[attempt.task] if attempt.stage == 0 and self.step.tasks else None
         planned = [span.planned_bytes for span in spec.spans] if spec is not None and spec.code is not None else []
@@ -171,9 +175,10 @@ class StepTasks:
         self.count(attempt, sum(filter(None, planned)) if is_planned else result.bytes_in)
 
     def _result(self, attempt: AttemptId, data: bytes, counters: dict[str, int]) -> TaskResult:
+        """Decodes a journaled task result, and fills in its output path and counters."""
         result = msgspec.msgpack.decode(data, type=TaskResult)
-        final = attempt.stage == self.final
-        path = self._final_path(attempt.stage, attempt.task) if final else self.path(str(attempt))
+        is_final = attempt.stage == self.final
+        path = self._final_path(attempt.stage, attempt.task) if is_final else self.path(str(attempt))
         return msgspec.structs.replace(result, output=path, counters=tuple(sorted(counters.items())))
 
     def path(self, name: str) -> bytes:
@@ -183,14 +188,14 @@ class StepTasks:
     def _final_path(self, stage: int, task: int) -> bytes:
         return self.path(task_name(self.name, stage, task))
 
-    # ---- what a journal knows -----------------------------------------------------------------
+    # ---- journaled state ----------------------------------------------------------------------
 
     def restore(self, ledger: Ledger) -> None:
-        """Takes the results that the journal knows as committed."""
-        for stage, found in enumerate(self._stages(ledger)):
-            for task, data in found.results.items():
-                attempt = AttemptId(self.name, stage, task, found.attempts[task])
-                counters = {name: column[task] for name, column in found.counters.items() if column[task]}
+        """Loads the results of this step's committed tasks from the ledger."""
+        for stage, stage_ledger in enumerate(self._stages(ledger)):
+            for task, data in stage_ledger.results.items():
+                attempt = AttemptId(self.name, stage, task, stage_ledger.attempts[task])
+                counters = {name: column[task] for name, column in stage_ledger.counters.items() if column[task]}
                 self.results[stage, task] = self._result(attempt, data, counters)
 
     def outputs(self, ledger: Ledger) -> list[tuple[AttemptId, bytes, int, int]]:
@@ -217,21 +222,21 @@ class StepTasks:
         return bool(stages) and all(number >= 0 for number in stages[self.final].attempts)
 
     def done(self, ledger: Ledger, stage: int) -> int:
-        """How many tasks of a half are committed."""
+        """Returns the number of committed tasks in a stage of this step."""
         stages = self._stages(ledger)
         return sum(number >= 0 for number in stages[stage].attempts) if stages else 0
 
     def tell_known(self, ledger: Ledger) -> None:
-        """Puts all committed results into the inbox."""
-        for stage, found in enumerate(self._stages(ledger)):
-            for task, number in enumerate(found.attempts):
+        """Puts all committed results into the driver's inbox, and reports their input as consumed."""
+        for stage, stage_ledger in enumerate(self._stages(ledger)):
+            for task, number in enumerate(stage_ledger.attempts):
                 if number >= 0:
                     attempt = AttemptId(self.name, stage, task, number)
                     self.count(attempt, self.results[stage, task].bytes_in)
                     self.tell(stage, task)
 
     def inputs_left(self) -> list[bytes]:
-        """Returns the files of the first half, which nobody reads once the step is done."""
+        """Returns the paths of the map outputs that the reduce phase reads. They are obsolete once it is done."""
         return [result.output for (stage, _), result in self.results.items() if stage != self.final]
 
     def _stages(self, ledger: Ledger) -> list[StageLedger]:
@@ -246,42 +251,43 @@ class StepTasks:
     # ---- errors -------------------------------------------------------------------------------
 
     def _error_of(self, text: str, attempt: AttemptId | None) -> MrcoreError:
-        """Returns the error of a step that the scheduler has given up: that of the attempt that ended it, if known."""
-        why = text.partition("\n")[0]  # a traceback may follow
+        """Returns the exception for a step that the scheduler failed, preferring the failed attempt's own error."""
+        reason = text.partition("\n")[0]  # a traceback may follow
         if attempt is None:
-            return WorkerLostError(why)
-        said = self.failures.get(attempt)
-        if said is not None:
-            return error_of(said.error, said.text, said.traceback, said.user_traceback)
-        if attempt == self.last_answer:  # it has finished, and its result is why the job cannot go on
-            return UserCodeError(f"{self._shown(attempt)} {why}")
-        return WorkerLostError(f"{why}, while it ran {self._shown(attempt)}")
+            return WorkerLostError(reason)
+        failure = self.failures.get(attempt)
+        if failure is not None:
+            return error_of(failure.error, failure.text, failure.traceback, failure.user_traceback)
+        if attempt == self.last_answer:  # the attempt finished, but its result failed verification
+            return UserCodeError(f"{self._shown(attempt)} {reason}")
+        return WorkerLostError(f"{reason}, while it ran {self._shown(attempt)}")
 
     def _shown(self, attempt: AttemptId) -> str:
-        """Returns the description of an attempt's task for an error."""
+        """Describes an attempt's task and input position for an error message."""
         task = attempt.task
         spec = self.step.tasks[task] if attempt.stage == 0 and self.step.tasks else None
         spans = () if spec is None else spec.spans
         kind = "reduce" if spec is None else self.step.name
         if (record := self.deaths.get(attempt)) is not None:
-            place = f", {unit_of(record[0])} {record[1]}" if spans else ""  # else it is a key
-            where = shown(record[0]) + place
-            return f"{kind} task {task} ({where})"
+            position = f", {unit_of(record[0])} {record[1]}" if spans else ""  # without spans, the record is a key
+            location = shown(record[0]) + position
+            return f"{kind} task {task} ({location})"
         if not spans:
             return f"{kind} task {task}"
         first = spans[0]
         last = spans[-1]
-        where = f"bytes {first.start} to {last.stop}" if len(spans) == 1 else f"from byte {first.start}"
+        location = f"bytes {first.start} to {last.stop}" if len(spans) == 1 else f"from byte {first.start}"
         if first.messages is not None:
-            where = f"from offset {first.messages.offsets_in(first.start, first.stop).start}"
-        return f"{kind} task {task} ({shown(first.path)}, {where})"
+            location = f"from offset {first.messages.offsets_in(first.start, first.stop).start}"
+        return f"{kind} task {task} ({shown(first.path)}, {location})"
 
 
 def _reads_stream(spec: TaskSpec) -> bool:
     return any(span.is_stream for span in spec.spans)
 
 
-def _remember(known: dict[AttemptId, Any], attempt: AttemptId, what: object) -> None:
-    known[attempt] = what
-    if len(known) > FAILURES_MAX:
-        del known[next(iter(known))]
+def _remember(recent: dict[AttemptId, Any], attempt: AttemptId, value: object) -> None:
+    """Adds an entry to ``recent``, dropping the oldest entry if there are more than ``FAILURES_MAX``."""
+    recent[attempt] = value
+    if len(recent) > FAILURES_MAX:
+        del recent[next(iter(recent))]

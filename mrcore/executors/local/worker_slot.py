@@ -1,4 +1,4 @@
-"""A worker process as its job sees it, and what the job gives it."""
+"""A job's bookkeeping for each of its worker processes, and the settings that it passes to them."""
 
 from __future__ import annotations
 
@@ -16,45 +16,46 @@ if TYPE_CHECKING:
 
 
 class JobRecorder:
-    """Keeps the record of a job in the history. This base class keeps none.
+    """Writes a job's entry in the job history. This base class writes nothing.
 
     Attributes:
-        trace: what workers are told of the job's trace; None: it has none.
+        trace: the trace context that is passed to workers, or None if the job is not traced.
     """
 
     trace: Trace | None = None
 
     def tick(self) -> None:
-        """Called several times a second."""
+        """Does periodic work. Called several times a second."""
 
     def log_file(self, worker: str) -> bytes:
-        """Returns the file for what a worker's functions print; empty: the worker has none of its own."""
+        """Returns the path of the log for a worker's printed output, or empty bytes if it has no log."""
         return b""
 
     def printed(self, worker: str, part: tuple[int, int] | None) -> str:
-        """Returns what an attempt printed, if that has to be sent to the history; empty: it need not be.
+        """Returns an attempt's printed output if it must be sent to the history, and otherwise an empty string.
 
         Args:
-            part: the bytes of the file that are the attempt's, from and to; None: its process has died, and all is.
+            part: the attempt's byte range in the worker's log, or None for all of it if the process has died.
         """
         return ""
 
     def cancel_wanted(self) -> bool:
-        """Whether somebody has asked to cancel the job."""
+        """Whether a user has requested that the job be cancelled."""
         return False
 
 
 class WorkerSettings(NamedTuple):
-    """What a job gives its processes.
+    """The settings that a job uses for all its worker processes.
 
     Attributes:
         folder: the directory for outputs.
-        socket_folder: the directory of the job's socket.
-        token: the secret that proves a worker belongs to the job.
-        memory_bytes, slots: with which each process registers.
-        watcher: is told of the job's events.
-        record: the job's record in the history.
-        is_apart: whether ``folder`` is this machine's own; see :class:`mrcore.engine.environment.TaskEnv`.
+        socket_folder: the directory of the job's Unix socket.
+        token: the secret that authenticates the job's workers.
+        memory_bytes, slots: the capacity with which each process registers.
+        watcher: receives the job's events.
+        record: writes the job's entry in the history.
+        is_apart: whether ``folder`` is local to this machine rather than shared; see
+            :class:`mrcore.engine.environment.TaskEnv`.
     """
 
     folder: bytes
@@ -68,7 +69,7 @@ class WorkerSettings(NamedTuple):
 
 
 class WorkerSlot:
-    """A process that works for the job."""
+    """The state that a job keeps for one of its worker processes."""
 
     def __init__(self, name: str, process: WorkerProcess, disk_slot: int) -> None:
         self.name = name
@@ -78,9 +79,9 @@ class WorkerSlot:
         self.connection: LocalConnection | None = None
         self.started = time.monotonic()
         self.heard_ns = 0
-        self.attempts: dict[AttemptId, None] = {}  # attempts that it runs
-        self.stops: dict[AttemptId, float] = {}  # attempts that it must stop, and until when
+        self.attempts: dict[AttemptId, None] = {}  # running attempts
+        self.stops: dict[AttemptId, float] = {}  # the deadline by which each cancelled attempt must stop
         self.broken: float | None = None  # when its connection ended, if it did
-        self.record: tuple[bytes, int] | None = None  # at which it was when we looked last
+        self.record: tuple[bytes, int] | None = None  # the input record being processed at the last check
         self.record_since = 0.0
-        self.told_s = 0  # seconds at that record that were reported
+        self.told_s = 0  # seconds spent on that record, as last reported
