@@ -83,22 +83,16 @@ class CacheCell:
                 folder = OwnedFolder(tmp)
             except MrcoreError:  # the job has succeeded anyway, and the next one recomputes the elements
                 return
+            stored_parts: list[StoredPart] = []
             try:
-                kept = tuple(
-                    StoredPart(
-                        _moved(part.path, folder.file(f"part-{number}")),
-                        part.size,
-                        part.payload,
-                        part.partitions,
-                        part.raw_bytes,
-                        part.rows,
-                    )
-                    for number, part in enumerate(parts)
-                )
+                for number, part in enumerate(parts):
+                    path = _moved(part.path, folder.file(f"part-{number}"))
+                    stored = StoredPart(path, part.size, part.payload, part.partitions, part.raw_bytes, part.rows)
+                    stored_parts.append(stored)
             except MrcoreError:
                 folder.remove()
                 return
-            self._stored = Stored(kept, parser, folder, tuple(found), columns)
+            self._stored = Stored(tuple(stored_parts), parser, folder, tuple(found), columns)
 
 
 def _moved(path: bytes, target: bytes) -> bytes:

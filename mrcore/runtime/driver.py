@@ -263,8 +263,9 @@ def _run_ends(
             steps.counters.translation,
         )
     clock.lap("commit")
-    return JobResults(
-        JobResult(
+    results: list[JobResult] = []
+    for (end, delivery), paths, end_counters in zip(steps.deliveries.items(), outputs, counters, strict=True):
+        result = JobResult(
             tuple(os.fsdecode(path) for path in paths),
             end_counters,
             clock.seconds(),
@@ -276,8 +277,8 @@ def _run_ends(
             number=delivery.number,
             skipped=skipped.rows,
         )
-        for (end, delivery), paths, end_counters in zip(steps.deliveries.items(), outputs, counters, strict=True)
-    )
+        results.append(result)
+    return JobResults(results)
 
 
 def _share_refusals(sinks: Sequence[object], options: Options, skipped: Skipped) -> JobRefusals | None:
@@ -393,11 +394,16 @@ def _can_rerun(steps: StageSteps, sinks: Sequence[Sink | None]) -> bool:
     """Whether the job can restart: all inputs can be read again, and no output has been written irrevocably."""
     from mrcore.runtime.sinks.single import DescriptorSink, DeviceSink
 
-    return not steps.sizing.has_streams and not any(
-        isinstance(sink, DeviceSink) or (isinstance(sink, DescriptorSink) and (delivery.bytes or delivery.records))
-        for sink, delivery in zip(sinks, steps.deliveries.values(), strict=False)
-        if sink is not None and sink.path != os.devnull.encode()
-    )
+    if steps.sizing.has_streams:
+        return False
+    for sink, delivery in zip(sinks, steps.deliveries.values(), strict=False):
+        if sink is None or sink.path == os.devnull.encode():
+            continue
+        if isinstance(sink, DeviceSink):
+            return False
+        if isinstance(sink, DescriptorSink) and (delivery.bytes or delivery.records):
+            return False
+    return True
 
 
 def _about(graph: StageGraph, sizing: Sizing) -> dict[str, object]:
@@ -421,13 +427,17 @@ def _known(
 ) -> JobResults:
     """Returns the results of a job that an earlier run completed, recomputing those not stored in a directory."""
     clock.lap("plan")
-    missing = [end for end, output in zip(graph.ends, finished, strict=True) if output is None]
-    left = [sink for sink, output in zip(sinks, finished, strict=True) if output is None]
-    rerun = iter(_run_ends(graph.only(missing), options, left, control, None, Snapshots()) if missing else ())
-    return JobResults(
-        next(rerun)
-        if output is None
-        else JobResult(
+    missing_ends = [end for end, output in zip(graph.ends, finished, strict=True) if output is None]
+    missing_sinks = [sink for sink, output in zip(sinks, finished, strict=True) if output is None]
+    recomputed: list[JobResult] = []
+    if missing_ends:
+        recomputed = list(_run_ends(graph.only(missing_ends), options, missing_sinks, control, None, Snapshots()))
+    results: list[JobResult] = []
+    for end, output in zip(graph.ends, finished, strict=True):
+        if output is None:
+            results.append(recomputed.pop(0))
+            continue
+        result = JobResult(
             tuple(os.path.join(os.fsdecode(output.path), part.file) for part in output.parts),
             output.counters,
             clock.seconds(),
@@ -437,8 +447,8 @@ def _known(
             was_complete=True,
             skipped=read_skipped(output.path),
         )
-        for end, output in zip(graph.ends, finished, strict=True)
-    )
+        results.append(result)
+    return JobResults(results)
 
 
 def _fill_caches(steps: StageSteps) -> None:

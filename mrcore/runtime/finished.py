@@ -60,7 +60,13 @@ def find_finished(
         return None
     outputs = list[Finished | None]()
     for sink in sinks.sinks:
-        output = main if sink is sinks.main else None if sink is None else _find(sink, identity, graph)
+        output: Finished | None
+        if sink is sinks.main:
+            output = main
+        elif sink is None:
+            output = None
+        else:
+            output = _find(sink, identity, graph)
         if output is None and sink is not None and sink.is_resumable:
             raise cannot_resume(
                 sinks.main.path or b"",

@@ -170,9 +170,13 @@ class StepTasks:
         """Reports all input of a committed attempt as consumed, measured in the same way as its progress was."""
         # A step that was taken over from an earlier run has no specs here.
         spec = self.step.tasks[attempt.task] if attempt.stage == 0 and self.step.tasks else None
-        planned = [span.planned_bytes for span in spec.spans] if spec is not None and spec.code is not None else []
-        is_planned = bool(planned) and None not in planned
-        self.count(attempt, sum(filter(None, planned)) if is_planned else result.bytes_in)
+        total = result.bytes_in
+        if spec is not None and spec.code is not None:
+            # Tasks that run Python code report their progress in planned bytes, where those are known.
+            planned = [span.planned_bytes for span in spec.spans]
+            if planned and None not in planned:
+                total = sum(filter(None, planned))
+        self.count(attempt, total)
 
     def _result(self, attempt: AttemptId, data: bytes, counters: dict[str, int]) -> TaskResult:
         """Decodes a journaled task result, and fills in its output path and counters."""
@@ -203,18 +207,16 @@ class StepTasks:
         stages = self._stages(ledger)
         if not stages:
             return []
-        wanted = [self.final] if self.is_done(ledger) else range(len(stages))
-        return [
-            (
-                AttemptId(self.name, stage, task, number),
-                self.results[stage, task].output,
-                stages[stage].sizes[task],
-                stages[stage].checks[task],
-            )
-            for stage in wanted
-            for task, number in enumerate(stages[stage].attempts)
-            if number >= 0
-        ]
+        needed_stages = [self.final] if self.is_done(ledger) else range(len(stages))
+        outputs: list[tuple[AttemptId, bytes, int, int]] = []
+        for stage in needed_stages:
+            stage_ledger = stages[stage]
+            for task, number in enumerate(stage_ledger.attempts):
+                if number >= 0:
+                    attempt = AttemptId(self.name, stage, task, number)
+                    path = self.results[stage, task].output
+                    outputs.append((attempt, path, stage_ledger.sizes[task], stage_ledger.checks[task]))
+        return outputs
 
     def is_done(self, ledger: Ledger) -> bool:
         """Whether every final output is committed."""
