@@ -1,6 +1,4 @@
-"""Event time in batches of rows (``csrc/streaming/mr_windows.h``): the clock of a partition, and the windows that rows
-are in.
-"""
+"""Computes the watermarks of a partition, and assigns rows to windows (``csrc/streaming/mr_windows.h``)."""
 from array import array
 
 from libc.string cimport memset
@@ -16,27 +14,27 @@ from mrcore.kernels.values.columns cimport Columns
 cdef int64_t TIME_MAX = 0x7FFFFFFFFFFFFFFF
 
 cdef enum:
-    ROW_BITS = 40  # a partition has fewer rows than 2^40
+    ROW_BITS = 40  # low bits of a sequence number, for the row's index; a partition has fewer than 2^40 rows
 
 BEGINNING = (_c.MR_TIME_NONE, _c.MR_TIME_NONE, _c.MR_TIME_NONE)  # the state of a clock before the first row
 
 
 cdef class Clock:
-    """Adds the time of each row, in microseconds since 1970, and the watermark before it, as columns of ints.
+    """Tracks a partition's watermark, and appends two int columns: each row's time and the watermark before it.
 
-    Rows without a time are left out.
+    Times are in microseconds since 1970. Rows without a time are dropped.
 
     Args:
-        types: of the columns of a batch.
-        time: index of the one with the time.
-        multiply, divide: how many microseconds its unit has, as a fraction.
-        disorder: by which a row may be behind the greatest time before it; -1: by any time.
-        future: see :class:`mrcore.windowing.watermarks.PartitionClock`; -1: each row moves time.
-        seen: leaves out rows that come again; None: each row counts.
+        types: the column types of a batch.
+        time: the index of the event time column.
+        multiply, divide: that column's unit is ``multiply / divide`` microseconds.
+        disorder: how far a row may trail the latest time before it, or -1 for no bound.
+        future: see :class:`mrcore.windowing.watermarks.PartitionClock`. With -1, every row advances the clock.
+        seen: the table with which duplicate rows are dropped, or None to keep all rows.
 
     Attributes:
-        left_out: number of rows that were left out because they have no time.
-        latest: if ``tracks_latest`` is set, the greatest time that :meth:`run` has seen, up to the horizon.
+        left_out: the number of rows that were dropped because they have no time.
+        latest: if ``tracks_latest`` is set, the latest time that :meth:`run` has seen, ignoring times past the horizon.
     """
 
     def __init__(self, types, uint32_t time, int64_t multiply=1, int64_t divide=1, int64_t disorder=-1,
@@ -45,9 +43,9 @@ cdef class Clock:
         self.time = time
         self.all = list(range(len(types)))
         if time >= <uint32_t>len(self.types) or _c.mr_type_is_text(Columns((self.types[time],)).column.type):
-            raise ValueError(f"column {time} of {self.types} has no time")
+            raise ValueError(f"column {time} of {self.types} has no time: it is missing or holds text")
         if multiply < 1 or divide < 1:
-            raise ValueError(f"a unit of {multiply}/{divide} microseconds")
+            raise ValueError(f"the time unit must be positive, got a unit of {multiply}/{divide} microseconds")
         self.clock.multiply = multiply
         self.clock.divide = divide
         self.clock.disorder = disorder
@@ -60,9 +58,9 @@ cdef class Clock:
         self.begin()
 
     def begin(self, horizon=TIME_MAX, later=(), *, continues=False):
-        """Begins a partition, or continues it with another file.
+        """Resets the clock for a new partition, or with ``continues`` moves on to the partition's next file.
 
-        The other arguments are those of :class:`mrcore.windowing.watermarks.PartitionClock`.
+        ``horizon`` and ``later`` are as for :class:`mrcore.windowing.watermarks.PartitionClock`.
         """
         self.state = self.state[:3] if continues else BEGINNING
         self.horizons = array("q", [number for pair in later for number in pair] + [0])
@@ -73,55 +71,55 @@ cdef class Clock:
 
     @property
     def state(self):
-        """See :attr:`mrcore.windowing.watermarks.PartitionClock.state`."""
-        cdef _c.mr_clock *own = &self.clock
-        return own.greatest, own.ahead, own.floor, own.horizon, own.rows, own.future_rows, own.future_least
+        """The clock's state as a tuple, in the format of :attr:`mrcore.windowing.watermarks.PartitionClock.state`."""
+        cdef _c.mr_clock *clock = &self.clock
+        return clock.greatest, clock.ahead, clock.floor, clock.horizon, clock.rows, clock.future_rows, clock.future_least
 
     @state.setter
     def state(self, times):
-        cdef _c.mr_clock *own = &self.clock
-        own.greatest, own.ahead, own.floor = times[:3]
-        own.horizon, own.rows, own.future_rows, own.future_least = times[3:] or (TIME_MAX, 0, 0, TIME_MAX)
+        cdef _c.mr_clock *clock = &self.clock
+        clock.greatest, clock.ahead, clock.floor = times[:3]
+        clock.horizon, clock.rows, clock.future_rows, clock.future_least = times[3:] or (TIME_MAX, 0, 0, TIME_MAX)
 
     @property
     def watermark(self):
-        """The time up to which no row is expected any more; -2**63 before any is known."""
+        """The time up to which no more rows are expected, or -2**63 if it is not known yet."""
         if self.clock.greatest == _c.MR_TIME_NONE or self.clock.disorder < 0:
             return self.clock.floor
         return max(self.clock.floor, self.clock.greatest - self.clock.disorder - 1)
 
     def run(self, Columns columns not None):
-        """Returns the rows of a batch, which are valid until the next one."""
-        cdef uint32_t *taken = <uint32_t *>self.taken.address
-        cdef size_t count = len(self.types)
-        cdef size_t found, row
-        cdef mr_column *time = &self.made.column[count]
-        cdef mr_column *watermark = &self.made.column[count + 1]
+        """Returns a batch with the time and watermark columns appended. The result is valid until the next call."""
+        cdef uint32_t *selection = <uint32_t *>self.taken.address
+        cdef size_t column_count = len(self.types)
+        cdef size_t row_count, row
+        cdef mr_column *time = &self.made.column[column_count]
+        cdef mr_column *watermark = &self.made.column[column_count + 1]
         if columns.types != self.types:
             raise ValueError(f"columns of {columns.types}, not of {self.types}")
         with nogil:
-            found = _c.mr_clock_run(&self.clock, &columns.column[self.time], columns.rows, taken, time.numbers,
+            row_count = _c.mr_clock_run(&self.clock, &columns.column[self.time], columns.rows, selection, time.numbers,
                                     watermark.numbers)
-        self.left_out += columns.rows - found
-        for row in range(found if self.tracks_latest else 0):
+        self.left_out += columns.rows - row_count
+        for row in range(row_count if self.tracks_latest else 0):
             if self.latest < <int64_t>time.numbers[row] <= self.clock.horizon:
                 self.latest = <int64_t>time.numbers[row]
         if self.seen is not None:
-            # Where no row is late, its own time says whether its id came within the horizon.
-            found = self.seen.take(columns, taken, time.numbers,
-                                   time.numbers if self.clock.disorder < 0 else watermark.numbers, found,
+            # With unbounded disorder no row is late, so a row's own time decides whether its id is still remembered.
+            row_count = self.seen.take(columns, selection, time.numbers,
+                                   time.numbers if self.clock.disorder < 0 else watermark.numbers, row_count,
                                    self.watermark)
-        take(columns, self.all, taken, found, found == columns.rows, self.made, self.results)
-        self.results.column[count] = time[0]
-        self.results.column[count + 1] = watermark[0]
+        take(columns, self.all, selection, row_count, row_count == columns.rows, self.made, self.results)
+        self.results.column[column_count] = time[0]
+        self.results.column[column_count + 1] = watermark[0]
         return self.results
 
 
 cdef class Numbers:
-    """Adds the number of each row as a column of ints, by which the first and the last value of a group are known.
+    """Appends each row's sequence number as an int column, which determines the first and last value of a group.
 
     Args:
-        types: of the columns of a batch.
+        types: the column types of a batch.
     """
 
     cdef Columns made, results
@@ -135,18 +133,18 @@ cdef class Numbers:
         self.results = Columns((*self.types, "int"))
 
     def run(self, Columns columns not None, uint64_t partition, uint64_t row):
-        """Returns the rows of a batch, which are valid until the next one.
+        """Returns a batch with the sequence numbers appended. The result is valid until the next call.
 
         Args:
-            partition, row: numbers of the partition, and of the first row in it.
+            partition, row: the partition's number, and the index of the batch's first row in the partition.
         """
         cdef mr_column *number = &self.made.column[len(self.all)]
         cdef uint64_t first = (partition << ROW_BITS) + row
-        cdef size_t at
+        cdef size_t i
         if columns.types != self.types:
             raise ValueError(f"columns of {columns.types}, not of {self.types}")
-        for at in range(columns.rows):
-            number.numbers[at] = first + at
+        for i in range(columns.rows):
+            number.numbers[i] = first + i
         take(columns, self.all, NULL, columns.rows, True, self.made, self.results)
         self.results.column[len(self.all)] = number[0]
         return self.results
@@ -162,48 +160,53 @@ cdef extern from "streaming/mr_overlaps.h" nogil:
 
 
 cdef class _Days:
-    """Finds windows in an object such as :class:`mrcore.windowing.calendar_days.DayTable`."""
+    """Assigns rows to calendar windows from a table such as :class:`mrcore.windowing.calendar_days.DayTable`."""
 
     cdef object table
     cdef const int64_t[::1] bounds
-    cdef _c.mr_days known
+    cdef _c.mr_days loaded
     cdef mr_overlaps overlaps
 
     def __init__(self, table, int64_t grace, bint only_last):
         self.table = table
-        self.known.grace = grace
+        self.loaded.grace = grace
         self.overlaps = mr_overlaps(table.span, table.stride, only_last)
 
     cdef size_t run(self, const uint64_t *times, const uint64_t *watermarks, size_t rows, _c.mr_windows_at *at,
                     uint32_t *taken, uint64_t *starts, uint64_t *ends) noexcept nogil:
-        if self.overlaps.span == 1:
-            return _c.mr_days_run(&self.known, times, watermarks, rows, at, taken, starts, ends)
-        return mr_overlaps_run(&self.known, &self.overlaps, times, watermarks, rows, at, taken, starts, ends)
+        """Writes each row's index and window bounds to the three arrays, and returns the number of results.
 
-    cdef int learn(self, int64_t time) except -1:
-        """Asks for the windows of a time."""
+        It stops at a row whose windows are not loaded yet, and leaves that row's index in ``at.row``.
+        """
+        if self.overlaps.span == 1:
+            return _c.mr_days_run(&self.loaded, times, watermarks, rows, at, taken, starts, ends)
+        return mr_overlaps_run(&self.loaded, &self.overlaps, times, watermarks, rows, at, taken, starts, ends)
+
+    cdef int load_windows(self, int64_t time) except -1:
+        """Fetches window bounds from the table that include the windows containing ``time``."""
         self.bounds = self.table.with_time(time)
-        self.known.count = self.bounds.shape[0] // 2
-        self.known.bounds = &self.bounds[0]
+        self.loaded.count = self.bounds.shape[0] // 2
+        self.loaded.bounds = &self.bounds[0]
         return 0
 
 
 cdef class Windows:
-    """Puts the rows that a :class:`Clock` gives into their windows, whose start and end become the last columns.
+    """Assigns the rows from a :class:`Clock` to their windows, and appends each window's start and end as columns.
 
     Args:
-        types: of the columns of a batch.
-        times: indices of the two that the clock has added.
-        kept: indices of those that stay.
-        size, every, offset: microseconds; windows begin every so often, and one of them at the offset.
-        grace: for which a window takes late rows, behind its end.
-        together: yield each row once, with the ends of its first and its last window in place of the bounds.
-        days: an object such as :class:`mrcore.windowing.calendar_days.DayTable`, which then says where windows lie.
-        closed: yield only those windows of a row for which it is late, but kept.
+        types: the column types of a batch.
+        times: the indices of the time and watermark columns that the clock has added.
+        kept: the indices of the input columns to pass through.
+        size, every, offset: in microseconds. Windows of length ``size`` start at ``offset`` plus multiples of
+            ``every``.
+        grace: the allowed lateness: for how long after its end a window accepts late rows.
+        together: whether to yield each row only once, with the ends of its first and last window instead of the bounds.
+        days: if given, a table such as :class:`mrcore.windowing.calendar_days.DayTable` that defines the windows.
+        closed: whether to yield only the windows for which a row is late, but within the allowed lateness.
 
     Attributes:
-        late: number of rows that were late for all of their windows.
-        due: the least watermark that is behind one of the windows that were yielded.
+        late: the number of rows that were late for all of their windows.
+        due: with ``closed``, the lowest watermark at which one of the yielded windows closes.
     """
 
     cdef Columns made, results
@@ -222,7 +225,7 @@ cdef class Windows:
         self.types = tuple(types)
         self.windows.together = together
         self.time, self.watermark = times
-        if [self.types[at] for at in times] != ["int", "int"] or size < 1 or every < 1 or grace < 0:
+        if [self.types[index] for index in times] != ["int", "int"] or size < 1 or every < 1 or grace < 0:
             raise ValueError(f"windows of {size} every {every} for columns of {self.types}")
         self.windows.size = size
         self.windows.every = every
@@ -232,66 +235,68 @@ cdef class Windows:
         self.closed = closed
         self.due = TIME_MAX
         self.others = list(kept)
-        made = (*[self.types[at] for at in self.others], "timestamp", "timestamp")
-        self.made = Columns(made)
-        self.results = Columns(made)
+        output_types = (*[self.types[index] for index in self.others], "timestamp", "timestamp")
+        self.made = Columns(output_types)
+        self.results = Columns(output_types)
         self.taken = Pages(_c.MR_BATCH * sizeof(uint32_t))
 
     def run(self, Columns columns not None):
-        """Yields pairs of a row and a window in batches, each valid until the next one."""
-        cdef uint32_t *taken = <uint32_t *>self.taken.address
-        cdef size_t count = len(self.others)
-        cdef size_t found
-        cdef _c.mr_windows_at at
-        cdef mr_column *start = &self.made.column[count]
-        cdef mr_column *end = &self.made.column[count + 1]
+        """Yields batches with one row for each pair of an input row and a window. Each is valid until the next one."""
+        cdef uint32_t *selection = <uint32_t *>self.taken.address
+        cdef size_t column_count = len(self.others)
+        cdef size_t row_count
+        cdef _c.mr_windows_at cursor
+        cdef mr_column *start = &self.made.column[column_count]
+        cdef mr_column *end = &self.made.column[column_count + 1]
         if columns.types != self.types:
             raise ValueError(f"columns of {columns.types}, not of {self.types}")
-        memset(&at, 0, sizeof(at))
+        memset(&cursor, 0, sizeof(cursor))
         while True:
             with nogil:
                 if self.days is None:
-                    found = _c.mr_windows_run(&self.windows, columns.column[self.time].numbers,
-                                              columns.column[self.watermark].numbers, columns.rows, &at, taken,
+                    row_count = _c.mr_windows_run(&self.windows, columns.column[self.time].numbers,
+                                              columns.column[self.watermark].numbers, columns.rows, &cursor, selection,
                                               start.numbers, end.numbers)
                 else:
-                    found = self.days.run(columns.column[self.time].numbers, columns.column[self.watermark].numbers,
-                                          columns.rows, &at, taken, start.numbers, end.numbers)
-            if not found and at.row < columns.rows:
-                self.days.learn(<int64_t>columns.column[self.time].numbers[at.row])
+                    row_count = self.days.run(columns.column[self.time].numbers, columns.column[self.watermark].numbers,
+                                          columns.rows, &cursor, selection, start.numbers, end.numbers)
+            if not row_count and cursor.row < columns.rows:
+                # The calendar windows of the next row are not loaded yet.
+                self.days.load_windows(<int64_t>columns.column[self.time].numbers[cursor.row])
                 continue
-            if not found:
-                self.late += at.late
+            if not row_count:
+                self.late += cursor.late
                 return
             if self.closed:
-                found = self.keep_closed(taken, found, <const int64_t *>columns.column[self.watermark].numbers,
+                row_count = self.keep_closed(selection, row_count,
+                                             <const int64_t *>columns.column[self.watermark].numbers,
                                          <int64_t *>start.numbers, <int64_t *>end.numbers)
-            # In windows that do not overlap, no row comes twice.
-            is_whole = found == columns.rows and (self.windows.together or self.windows.size == self.windows.every)
-            take(columns, self.others, taken, found, is_whole, self.made, self.results)
-            self.results.column[count] = start[0]
-            self.results.column[count + 1] = end[0]
+            # If no row can appear twice, an unchanged row count means that the columns need no copy.
+            has_all_rows = row_count == columns.rows and (self.windows.together or self.windows.size == self.windows.every)
+            take(columns, self.others, selection, row_count, has_all_rows, self.made, self.results)
+            self.results.column[column_count] = start[0]
+            self.results.column[column_count + 1] = end[0]
             yield self.results
 
-    cdef size_t keep_closed(self, uint32_t *taken, size_t found, const int64_t *watermarks, int64_t *starts,
+    cdef size_t keep_closed(self, uint32_t *selection, size_t count, const int64_t *watermarks, int64_t *starts,
                             int64_t *ends) noexcept:
-        """Leaves out the windows that were open before their row. Returns how many are left."""
-        cdef size_t at, kept = 0
-        for at in range(found):
-            if ends[at] - 1 <= watermarks[taken[at]]:
-                taken[kept] = taken[at]
-                starts[kept] = starts[at]
-                ends[kept] = ends[at]
-                self.due = min(self.due, ends[at] - 1)
-                kept += 1
-        return kept
+        """Compacts the arrays to the windows that had closed before their row arrived. Returns how many remain."""
+        cdef size_t i, closed_count = 0
+        for i in range(count):
+            if ends[i] - 1 <= watermarks[selection[i]]:
+                selection[closed_count] = selection[i]
+                starts[closed_count] = starts[i]
+                ends[closed_count] = ends[i]
+                self.due = min(self.due, ends[i] - 1)
+                closed_count += 1
+        return closed_count
 
 
 cdef class LateForDays:
-    """Keeps those rows of a :class:`Clock` that come too late for the calendar days or months that they are in.
+    """Selects the rows from a :class:`Clock` that are too late for their calendar windows (days or months).
 
     Args:
-        types, times, days, grace: as of :class:`Windows`.
+        types, times, days, grace: as for :class:`Windows`.
     """
 
     cdef Columns made, results, bounds
@@ -299,60 +304,62 @@ cdef class LateForDays:
     cdef list all
     cdef uint32_t time, watermark
     cdef _Days days
-    cdef Pages taken, left
+    cdef Pages taken, late_rows
 
     def __init__(self, types, times, days, int64_t grace=0):
         self.types = tuple(types)
         self.all = list(range(len(types)))
         self.days = _Days(days, grace, True)
         self.time, self.watermark = times
-        if [self.types[at] for at in times] != ["int", "int"] or grace < 0:
+        if [self.types[index] for index in times] != ["int", "int"] or grace < 0:
             raise ValueError(f"days for columns of {self.types}")
         self.made = Columns(self.types)
         self.results = Columns(self.types)
         self.bounds = Columns(("int", "int"))
         self.taken = Pages(_c.MR_BATCH * sizeof(uint32_t))
-        self.left = Pages(_c.MR_BATCH * sizeof(uint32_t))
+        self.late_rows = Pages(_c.MR_BATCH * sizeof(uint32_t))
 
     def run(self, Columns columns not None):
-        """Returns the rows of a batch, which are valid until the next one."""
-        cdef uint32_t *taken = <uint32_t *>self.taken.address
-        cdef uint32_t *left = <uint32_t *>self.left.address
+        """Returns the late rows of a batch. The result is valid until the next call."""
+        cdef uint32_t *accepted_rows = <uint32_t *>self.taken.address
+        cdef uint32_t *late_rows = <uint32_t *>self.late_rows.address
         cdef uint64_t *starts = self.bounds.column[0].numbers
         cdef uint64_t *ends = self.bounds.column[1].numbers
         cdef size_t row
-        cdef size_t found = 0
-        cdef size_t others = 0
-        cdef size_t late = 0
-        cdef _c.mr_windows_at at
+        cdef size_t accepted_count = 0
+        cdef size_t next_accepted = 0
+        cdef size_t late_count = 0
+        cdef _c.mr_windows_at cursor
         if columns.types != self.types:
             raise ValueError(f"columns of {columns.types}, not of {self.types}")
-        memset(&at, 0, sizeof(at))
+        memset(&cursor, 0, sizeof(cursor))
+        # List the rows that a window accepts, in ascending order. All other rows are late.
         while True:
-            found += self.days.run(columns.column[self.time].numbers, columns.column[self.watermark].numbers,
-                                   columns.rows, &at, taken + found, starts + found, ends + found)
-            if at.row == columns.rows:
+            accepted_count += self.days.run(columns.column[self.time].numbers, columns.column[self.watermark].numbers,
+                                   columns.rows, &cursor, accepted_rows + accepted_count, starts + accepted_count,
+                                            ends + accepted_count)
+            if cursor.row == columns.rows:
                 break
-            self.days.learn(<int64_t>columns.column[self.time].numbers[at.row])
+            self.days.load_windows(<int64_t>columns.column[self.time].numbers[cursor.row])
         for row in range(columns.rows):
-            if others < found and taken[others] == row:
-                others += 1
+            if next_accepted < accepted_count and accepted_rows[next_accepted] == row:
+                next_accepted += 1
             else:
-                left[late] = row
-                late += 1
-        take(columns, self.all, left, late, late == columns.rows, self.made, self.results)
+                late_rows[late_count] = row
+                late_count += 1
+        take(columns, self.all, late_rows, late_count, late_count == columns.rows, self.made, self.results)
         return self.results
 
 
 cdef class Places:
-    """Divides the rows that a :class:`Clock` gives among the panes of windows (``csrc/streaming/mr_places.h``).
+    """Splits the rows from a :class:`Clock` by pane, a time slice of windows (``csrc/streaming/mr_places.h``).
 
     Args:
-        types: of the columns of a batch.
-        times: indices of the two that the clock has added.
-        kept: indices of the columns that rows in panes keep.
-        size, every, offset: as of :class:`Windows`.
-        pane: microseconds; it divides size and every.
+        types: the column types of a batch.
+        times: the indices of the time and watermark columns that the clock has added.
+        kept: the indices of the columns to pass through for rows that are assigned to a pane.
+        size, every, offset: as for :class:`Windows`.
+        pane: the length of a pane in microseconds. It must divide ``size`` and ``every``.
     """
 
     cdef Columns made, results, whole, others
@@ -368,28 +375,31 @@ cdef class Places:
         self.kept = list(kept)
         self.all = list(range(len(types)))
         self.time, self.watermark = times
-        if [self.types[at] for at in times] != ["int", "int"] or pane < 1 or size % pane or every % pane:
-            raise ValueError(f"panes of {pane} for windows of {size} every {every}, and columns of {self.types}")
+        if [self.types[index] for index in times] != ["int", "int"] or pane < 1 or size % pane or every % pane:
+            raise ValueError(
+                f"panes must divide the window size and interval, and need two int time columns, got panes of {pane} "
+                f"for windows of {size} every {every}, and columns of {self.types}"
+            )
         self.windows.size = size
         self.windows.every = every
         self.windows.offset = offset
         self.pane = pane
-        made = tuple([self.types[at] for at in self.kept])
-        self.made = Columns(made)
-        self.results = Columns(made)
+        output_types = tuple([self.types[index] for index in self.kept])
+        self.made = Columns(output_types)
+        self.results = Columns(output_types)
         self.whole = Columns(self.types)
         self.others = Columns(self.types)
         self.taken = Pages(_c.MR_BATCH * sizeof(uint32_t))
 
     def run(self, Columns columns not None):
-        """Yields the start of a pane and its rows, pane after pane; and at last None, and the rows that are left.
+        """Yields ``(pane start, rows)`` for each recent pane, newest first, and then ``(None, remaining rows)``.
 
-        Those are in older panes, or late for one of their windows; they have all columns. Rows are valid until the next
-        ones.
+        The remaining rows, if any, are in older panes or late for one of their windows, and keep all their columns.
+        Each batch is valid until the next one.
         """
-        cdef const uint32_t *taken = <const uint32_t *>self.taken.address
-        cdef _c.mr_places found
-        cdef size_t place, at = 0
+        cdef const uint32_t *selection = <const uint32_t *>self.taken.address
+        cdef _c.mr_places panes
+        cdef size_t age, offset = 0
         if columns.types != self.types:
             raise ValueError(f"columns of {columns.types}, not of {self.types}")
         if not columns.rows:
@@ -397,15 +407,16 @@ cdef class Places:
         with nogil:
             _c.mr_places_run(&self.windows, self.pane, columns.column[self.time].numbers,
                              columns.column[self.watermark].numbers, columns.rows, <uint32_t *>self.taken.address,
-                             &found)
-        for place in range(_c.MR_PLACES):
-            if found.rows[place]:
-                take(columns, self.kept, taken + at, found.rows[place], found.rows[place] == columns.rows, self.made,
+                             &panes)
+        for age in range(_c.MR_PLACES):
+            if panes.rows[age]:
+                take(columns, self.kept, selection + offset, panes.rows[age], panes.rows[age] == columns.rows,
+                     self.made,
                      self.results)
-                yield found.last - <int64_t>place * self.pane, self.results
-                at += found.rows[place]
-        if found.rows[_c.MR_PLACES]:
-            take(columns, self.all, taken + at, found.rows[_c.MR_PLACES], at == 0, self.whole, self.others)
+                yield panes.last - <int64_t>age * self.pane, self.results
+                offset += panes.rows[age]
+        if panes.rows[_c.MR_PLACES]:
+            take(columns, self.all, selection + offset, panes.rows[_c.MR_PLACES], offset == 0, self.whole, self.others)
             yield None, self.others
 
 

@@ -13,35 +13,38 @@ FORMS = ("NFC", "NFD", "NFKC", "NFKD")  # in the order of mr_normal_form
 
 
 def normalize(str text not None, form):
-    """Returns one of the :data:`FORMS` of a text, whichever version of Unicode Python has."""
-    cdef int number = FORMS.index(form)
+    """Returns ``text`` normalized to one of :data:`FORMS`, independently of Python's Unicode version."""
+    cdef int form_index = FORMS.index(form)
     cdef bytes encoded = text.encode(errors="surrogatepass")
-    cdef size_t unchanged = mr_normalize_check(<mr_normal_form>number, encoded, len(encoded))
-    cdef size_t room = len(encoded) + 256
+    cdef size_t unchanged = mr_normalize_check(<mr_normal_form>form_index, encoded, len(encoded))
+    cdef size_t capacity = len(encoded) + 256
     cdef size_t size = MR_NORMALIZE_NO_ROOM
     cdef bytes out
     if unchanged == len(encoded):
         return text
     while size == MR_NORMALIZE_NO_ROOM:
-        room *= 2
-        out = PyBytes_FromStringAndSize(NULL, room)
-        size = mr_normalize(<mr_normal_form>number, encoded, len(encoded), unchanged, <uint8_t *><char *>out, room)
+        capacity *= 2
+        out = PyBytes_FromStringAndSize(NULL, capacity)
+        size = mr_normalize(<mr_normal_form>form_index, encoded, len(encoded), unchanged, <uint8_t *><char *>out,
+                            capacity)
     return out[:size].decode(errors="surrogatepass")
 
 
 cdef class _Normalize(Function):
+    """The expression function that normalizes each string of a column."""
     cdef mr_normal_form form
 
     cdef mr_status run(
         self, mr_column *out, const mr_column *a, const mr_column *b, const mr_column *c, size_t rows, mr_arena *text
     ) noexcept nogil:
+        """Normalizes the strings of column ``a`` into ``out``. Returns MR_NEED_ROOM if the arena ``text`` is full."""
         cdef mr_string value
         cdef size_t row, unchanged, size
         mr_nulls_join(out, a, a, rows)
         for row in range(rows):
             value = a.strings[row]
             unchanged = mr_normalize_check(self.form, value.at, value.size)
-            if unchanged < value.size:  # else the result refers to the bytes of the argument
+            if unchanged < value.size:  # an already normalized string is not copied
                 size = mr_normalize(
                     self.form, value.at, value.size, unchanged, text.at + text.used, text.room - text.used
                 )
@@ -55,8 +58,8 @@ cdef class _Normalize(Function):
 
 
 def bind(form):
-    """Returns the function for one of the :data:`FORMS`; see :mod:`mrcore.kernels.expr.function`."""
-    cdef int number = FORMS.index(form)
+    """Returns the expression function (:mod:`mrcore.kernels.expr.function`) for one of :data:`FORMS`."""
+    cdef int form_index = FORMS.index(form)
     cdef _Normalize function = _Normalize()
-    function.form = <mr_normal_form>number
+    function.form = <mr_normal_form>form_index
     return function

@@ -1,4 +1,4 @@
-# What the kernels use of csrc/system/. Those of this folder cimport it as `_c`.
+# Cython declarations for csrc/system/. The kernels in this directory cimport this file as `_c`.
 from mrcore.kernels.base._c cimport *
 
 cdef extern from "system/mr_shared.h" nogil:

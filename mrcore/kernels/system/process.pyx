@@ -1,4 +1,4 @@
-"""Operating system calls that Python lacks, and counters that processes share."""
+"""System calls that Python does not expose, and atomic counters in memory that processes share."""
 import errno
 import os
 
@@ -12,22 +12,22 @@ cdef enum:
 
 
 def die_with_parent():
-    """Makes the system send SIGKILL to this process when the thread that started it ends (Linux, prctl(2)).
+    """Asks Linux to send SIGKILL to this process when the thread that started it exits (prctl(2)).
 
-    The caller must check its parent once more afterwards, because the parent may have ended before the call.
+    The caller must check afterwards that its parent is still alive, because the parent may have exited before the call.
 
     Raises:
-        OSError: the system refused.
+        OSError: the system call failed.
     """
     if _c.prctl(_c.PR_SET_PDEATHSIG, 9, 0, 0, 0):
         raise OSError("cannot set PR_SET_PDEATHSIG")
 
 
 def adopt_orphans():
-    """Makes this process the parent of every descendant whose own parent ends (Linux, PR_SET_CHILD_SUBREAPER).
+    """Makes this process the parent of every descendant whose own parent exits (Linux, PR_SET_CHILD_SUBREAPER).
 
     Raises:
-        OSError: the system refused.
+        OSError: the system call failed.
     """
     error = _c.mr_children_adopt()
     if error:
@@ -35,7 +35,7 @@ def adopt_orphans():
 
 
 def end_children():
-    """Kills all children, and the descendants that are adopted when these end, until none is left. Returns how many.
+    """Kills and reaps all child processes, including orphans adopted meanwhile. Returns how many were reaped.
 
     Cost: one system call if there are none.
     """
@@ -46,13 +46,13 @@ def end_children():
 
 
 def end_with_parent(int parent):
-    """From now on this process kills its children and itself as soon as ``parent`` is no longer its parent.
+    """Makes this process kill its children and itself as soon as ``parent`` is no longer its parent.
 
-    It does so even if its threads are busy or it is stopped. It uses SIGCONT for this, which otherwise keeps its
-    meaning. The caller must check its parent once more afterwards, because the parent may have ended before the call.
+    This works even if its threads are busy or it is stopped. It uses SIGCONT, which also keeps its usual meaning. The
+    caller must check afterwards that its parent is still alive, because the parent may have exited before the call.
 
     Raises:
-        OSError: the system refused.
+        OSError: the system call failed.
     """
     error = _c.mr_children_end_with(parent)
     if error:
@@ -60,41 +60,40 @@ def end_with_parent(int parent):
 
 
 def clone():
-    """Makes a second process like this one, with the same parent. Returns its process id, and in that process 0.
+    """Forks a sibling: a copy of this process with the same parent. Returns its pid, or 0 in the new process.
 
-    Functions that are registered to run at a fork do not run. The new process does not end with its parent, and adopts
-    nobody, before it asks for that itself.
+    At-fork handlers do not run. The new process inherits neither the parent-death signal nor the adoption of orphans.
 
     Raises:
-        OSError: the system refused, or this process has several threads, whose locks the new one could not release.
+        OSError: the system call failed, or this process has several threads, whose locks the copy could not release.
     """
     if len(os.listdir("/proc/self/task")) != 1:
         raise OSError(errno.EBUSY, "cannot fork a process with several threads")
-    made = _c.mr_clone()
-    if made < 0:
-        raise OSError(-made, "cannot fork this process")
-    return made
+    pid = _c.mr_clone()
+    if pid < 0:
+        raise OSError(-pid, "cannot fork this process")
+    return pid
 
 
 def mark_process(bytes entry not None):
     """Overwrites an entry ``NAME=VALUE`` of the environment with which this process was started.
 
-    Other processes see it in ``/proc``. The new value is as long as the old one, and Python's ``os.environ`` must not
-    have changed the variable before. Returns whether there is such an entry.
+    Other processes can read the entry in ``/proc``. The new value must be as long as the old one, and the variable must
+    not have been changed through ``os.environ``. Returns whether such an entry was found.
 
     Raises:
         ValueError: ``entry`` has no ``=``.
     """
     if b"=" not in entry:
-        raise ValueError(f"not an entry of an environment: {entry!r}")
+        raise ValueError(f"an environment entry must have the form NAME=VALUE, got {entry!r}")
     return not _c.mr_clone_mark(entry)
 
 
 def memfd_create(str name not None):
-    """Returns the descriptor of an empty file in memory, as ``os.memfd_create`` does on a Python that has it.
+    """Creates an anonymous in-memory file and returns its descriptor, even if Python lacks ``os.memfd_create``.
 
     Raises:
-        OSError: the system refused.
+        OSError: the system call failed.
     """
     cdef bytes encoded = name.encode()
     cdef int fd = _c.mr_memfd_create(encoded)
@@ -104,20 +103,18 @@ def memfd_create(str name not None):
 
 
 def pidfd_open(int pid):
-    """Returns a descriptor that is readable once the process has ended; -1 if the system gives none, as before Linux
-    5.3.
-    """
+    """Returns a descriptor that becomes readable when the process exits, or -1 on failure (as before Linux 5.3)."""
     return max(_c.mr_pidfd_open(pid), -1)
 
 
 def signal_if(int pid, int number, is_the_one):
-    """Sends a signal to a process if ``is_the_one()`` says that the id has not gone to another; nothing if it has
-    ended.
+    """Sends a signal to a process, if ``is_the_one()`` confirms that its pid has not been reused.
 
-    Where the system has pidfds, the id cannot go to another process between that answer and the signal.
+    Does nothing if the process has exited. Where pidfds are available, the signal cannot reach another process that
+    reuses the pid after the check.
 
     Raises:
-        PermissionError: the process is another user's.
+        PermissionError: the process belongs to another user.
     """
     cdef int fd = _c.mr_pidfd_open(pid)
     try:
@@ -133,17 +130,17 @@ def signal_if(int pid, int number, is_the_one):
 
 
 def start_writeback(int fd, long long start, long long size):
-    """Makes the system start to write the bytes ``[start, start + size)`` of a file to disk, without waiting for it.
+    """Starts writing the bytes ``[start, start + size)`` of a file to disk, without waiting for completion.
 
-    A later fsync then has little left to do. The call guarantees nothing by itself, so it is no error if a file
-    system refuses it (Linux, sync_file_range(2)).
+    A later fsync then has little left to do. The call gives no durability by itself, so errors are ignored (Linux,
+    sync_file_range(2)).
     """
-    with nogil:  # it may wait until the disk takes more
+    with nogil:  # it may block while the disk's queue is full
         _c.sync_file_range(fd, start, size, _c.SYNC_FILE_RANGE_WRITE)
 
 
 def allocate(int fd, long long start, long long size):
-    """Allocates the blocks of the bytes ``[start, start + size)`` of a file; returns False if its file system cannot.
+    """Allocates disk space for the bytes ``[start, start + size)`` of a file. Returns False if that is unsupported.
 
     Unlike ``os.posix_fallocate``, it never writes zeros instead, which could overwrite what another process writes.
 
@@ -160,29 +157,29 @@ def allocate(int fd, long long start, long long size):
 
 
 def finish_writeback(int fd):
-    """Waits until the bytes of a file that were sent to the disk are there.
+    """Waits for the writes that :func:`start_writeback` has started on a file.
 
-    As with :func:`start_writeback`, a later fsync has little left to do. Until then, the file system's journal has not
-    been written, so nobody else has to wait for that.
+    A later fsync then has little left to do. Unlike fsync, this does not commit the file system's journal, so it does
+    not make other processes wait.
     """
     with nogil:
         _c.sync_file_range(fd, 0, 0, WAIT_BEFORE)
 
 
 def file_status(file):
-    """Returns what the system knows of a file, its time of birth included, which ``os.stat`` does not tell.
+    """Returns the status of a file, including its creation time, which ``os.stat`` does not report.
 
     Args:
-        file: a path as bytes, whose links are followed, or an open file's descriptor.
+        file: a path as bytes (symbolic links are followed), or a file descriptor.
 
     Returns:
-        Device, inode, nanoseconds of its birth (0: unknown), size, nanoseconds of the last write and of the last change
-        of anything, mode, and number of names.
+        ``(device, inode, creation time, size, mtime, ctime, mode, link count)``. The times are in nanoseconds, and the
+        creation time is 0 if it is unknown.
 
     Raises:
-        OSError: as of ``os.stat``.
+        OSError: as for ``os.stat``.
     """
-    cdef _c.mr_file_status found
+    cdef _c.mr_file_status status
     cdef const char *path = NULL
     cdef int fd = -1
     if isinstance(file, bytes):
@@ -190,36 +187,37 @@ def file_status(file):
     else:
         fd = file
     with nogil:
-        error = _c.mr_file_status_get(fd, path, &found)
+        error = _c.mr_file_status_get(fd, path, &status)
     if error:
         raise OSError(error, os.strerror(error))
     return (
-        found.device, found.inode, found.born_ns, found.size, found.written_ns, found.changed_ns, found.mode,
-        found.links,
+        status.device, status.inode, status.born_ns, status.size, status.written_ns, status.changed_ns, status.mode,
+        status.links,
     )
 
 
 def open_watches():
-    """Returns a descriptor that can be read when something happens to watched files (Linux, inotify(7)); -1: none left.
-    """
+    """Returns a new non-blocking inotify(7) descriptor, or -1 if no more are available."""
     return _c.inotify_init1(_c.IN_CLOEXEC | _c.IN_NONBLOCK)
 
 
 def add_watch(int fd, bytes path not None, unsigned int events):
-    """Watches a file or folder. Returns the number that its events bear; -1 if the system refused, as it may at any
-    time.
+    """Adds an inotify watch for a file or directory, and returns the watch descriptor that its events carry.
+
+    Returns -1 on failure, which the caller must expect at any time.
     """
     return _c.inotify_add_watch(fd, path, events)
 
 
 def remove_watch(int fd, int watch):
-    """Ends a watch. One whose file is gone has ended by itself."""
+    """Removes an inotify watch. Errors are ignored, because deleting a file removes its watch automatically."""
     _c.inotify_rm_watch(fd, watch)
 
 
 cdef int64_t *counter_of(uint8_t[::1] shared, size_t index) except NULL:
+    """Returns a pointer to the int64 counter at ``index`` in a shared buffer, checking the bounds."""
     if index >= <size_t>shared.shape[0] // 8:
-        raise IndexError(f"counter {index} of {shared.shape[0]} bytes")
+        raise IndexError(f"counter {index} is outside the shared buffer of {shared.shape[0]} bytes")
     return <int64_t *>&shared[0] + index
 
 
@@ -229,15 +227,15 @@ def atomic_add(uint8_t[::1] shared not None, size_t index, int64_t delta):
 
 
 def atomic_add_below(uint8_t[::1] shared not None, size_t index, int64_t delta, int64_t limit):
-    """Adds ``delta`` to a sum in shared memory unless it would exceed ``limit``.
+    """Atomically adds ``delta`` to a counter in shared memory, unless the result would exceed ``limit``.
 
-    Returns the sum, or -1 if it would. None of the three may be negative.
+    Returns the new value, or -1 if nothing was added. The counter, ``delta`` and ``limit`` must not be negative.
     """
     if delta < 0 or limit < 0:
-        raise ValueError(f"below 0: {min(delta, limit)}")
+        raise ValueError(f"delta and limit must not be below 0, got {min(delta, limit)}")
     return _c.mr_shared_add_below(counter_of(shared, index), delta, limit)
 
 
 def atomic_max(uint8_t[::1] shared not None, size_t index, int64_t value):
-    """Raises an int64 in shared memory to ``value`` if it is below."""
+    """Atomically sets an int64 in shared memory to the maximum of itself and ``value``."""
     _c.mr_shared_max(counter_of(shared, index), value)

@@ -1,4 +1,4 @@
-# What the kernels use of csrc/text/. Those of this folder cimport it as `_c`.
+# Cython declarations for csrc/text/. The kernels in this directory cimport this file as `_c`.
 from mrcore.kernels.base._c cimport *
 
 cdef extern from "text/mr_postings.h" nogil:

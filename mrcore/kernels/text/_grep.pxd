@@ -1,4 +1,4 @@
-# What the kernels of `mrcore grep` use of csrc/text/.
+# Cython declarations for the parts of csrc/text/ that the kernels of `mrcore grep` use.
 from mrcore.kernels.base._c cimport *
 
 cdef extern from "text/mr_finder.h" nogil:

@@ -1,4 +1,4 @@
-"""The searches of ``mrcore grep`` (``csrc/text/mr_finder.h``).
+"""The pattern matchers (finders) of ``mrcore grep`` (``csrc/text/mr_finder.h``).
 
 A set of bytes is an int whose bit b stands for the byte b. :class:`mrcore.kernels.text.line_search.LineSearch` applies
 a finder to text.
@@ -14,30 +14,31 @@ SEQUENCES_MAX = _c.MR_SEQUENCES_MAX
 POSITIONS_MAX = _c.MR_SEQUENCE_POSITIONS
 TRIE_BYTES_MAX = (1 << 31) - 1
 
-# The bitmap of a trie has 64 bits or more for each literal, so that it lets few offsets through.
+# Bounds on the log2 size of a trie's prefilter bitmap. Within them it has at least 64 bits per literal, so that it has
+# few false positives.
 _START_BITS_MIN = 16
 _START_BITS_MAX = 24
 
 
 cdef class Finder:
-    """The base class. Threads may share a finder, as long as none tunes it."""
+    """The base class of pattern matchers. Threads may share a finder, as long as none of them calls :meth:`tune`."""
 
     def tune(self, bytes sample not None):
-        """Adapts the speed to text like a sample. The matches stay the same."""
+        """Optimizes the search for text that resembles ``sample``. The matches do not change."""
 
 
 cdef class LiteralFinder(Finder):
     """Finds one literal.
 
     Raises:
-        ValueError: it is empty, or has an LF.
+        ValueError: the literal is empty or contains an LF.
     """
     cdef _c.mr_grep_literal literal
     cdef bytes text
 
     def __cinit__(self, bytes text not None):
         if not text or b"\n" in text:
-            raise ValueError(f"not a part of a line: {text[:40]!r}")
+            raise ValueError(f"a literal must not be empty or contain a line feed, got {text[:40]!r}")
         self.text = text
         self.literal.vector = dispatch().vector
         self.literal.bytes.at = text
@@ -50,10 +51,11 @@ cdef class SequenceFinder(Finder):
     """Finds any of a few sequences of byte sets (``csrc/text/mr_sequences.h``).
 
     Args:
-        sequences: each has the set of the byte before a match, one for each of its bytes, and that of the byte behind.
+        sequences: lists of byte sets: one for the byte before a match, one for each byte of the match, and one for the
+            byte after it.
 
     Raises:
-        ValueError: there are none or too many, one is too long, or one matches an LF.
+        ValueError: there are no sequences or too many, or a sequence is too long or matches an LF.
     """
     cdef Pages pages
 
@@ -73,7 +75,7 @@ cdef class SequenceFinder(Finder):
         self.tune(b"")
 
     def tune(self, bytes sample not None):
-        """Chooses the positions to look at first: those whose bytes are rarest in the sample."""
+        """Chooses the positions to test first: those whose bytes are rarest in the sample."""
         cdef _c.mr_string text
         text.at = sample
         text.size = len(sample)
@@ -84,8 +86,8 @@ cdef class TrieFinder(Finder):
     """Finds any of many literals (``csrc/text/mr_trie.h``). It takes up to :func:`trie_bytes` of memory.
 
     Args:
-        literals: each ends with LF.
-        before, after: the bytes that may be next to a match.
+        literals: the concatenated literals, each terminated by an LF.
+        before, after: the sets of bytes that may precede and follow a match.
 
     Raises:
         ValueError: the last LF is missing, or there are more than :data:`TRIE_BYTES_MAX` bytes.
@@ -116,47 +118,54 @@ cdef class TrieFinder(Finder):
 
 
 cdef class Dfa:
-    """The table of a deterministic automaton (``csrc/text/mr_dfa.h``).
+    """The transition table of a deterministic finite automaton (``csrc/text/mr_dfa.h``).
 
     Args:
-        classes: disjoint sets that have all bytes. The first is LF.
-        starts: the first state, by the class of the byte before.
+        classes: disjoint byte sets that cover all bytes. The first contains only LF.
+        starts: the start state for each class of the preceding byte.
         rows: for each state and class, the next state and whether a match ends before the byte. State 0 is dead.
 
     Raises:
-        ValueError: they do not fit together, or LF leads to another state than 0.
+        ValueError: the arguments are inconsistent, or LF leads to a state other than 0.
     """
 
     def __cinit__(self, classes, starts, rows):
-        cdef size_t at = 0
+        cdef size_t index = 0
         width = len(classes)
         transitions = [transition for row in rows for transition in row]
         states = [*starts, *[target for target, _ in transitions]]
         if sum(classes) != (1 << 256) - 1 or classes[0] != 1 << 10 or len(starts) != width or width > 256:
-            raise ValueError("the classes do not divide the bytes, or differ from the starts")
+            raise ValueError(
+                "the byte classes of a DFA must partition all bytes, begin with LF, and have one start state each"
+            )
         if any([len(row) != width or row[0][0] for row in rows]) or not 0 <= min(states) <= max(states) < len(rows):
-            raise ValueError("a row has another width, or leads to a wrong state")
+            raise ValueError(
+                "each row of a DFA must have one transition per byte class, to an existing state, and to state 0 "
+                "for LF"
+            )
         self.transitions = Pages(len(transitions) * sizeof(uint32_t))
         cdef uint32_t *entries = <uint32_t *>self.transitions.address
+        # A state is stored as the offset of its row, which saves a multiplication per byte.
         for target, accepts in transitions:
-            entries[at] = <uint32_t>(target * width) | (_c.MR_DFA_ACCEPTS if accepts else 0)
-            at += 1
+            entries[index] = <uint32_t>(target * width) | (_c.MR_DFA_ACCEPTS if accepts else 0)
+            index += 1
         self.table.transitions = entries
-        for number, members in enumerate(classes):
+        # Expand the sets into tables that map each byte to its class and its start state.
+        for class_index, members in enumerate(classes):
             while members:
-                at = members.bit_length() - 1
-                members ^= 1 << <object>at
-                self.table.classes[at] = number
-                self.table.starts[at] = starts[number] * width
+                index = members.bit_length() - 1
+                members ^= 1 << <object>index
+                self.table.classes[index] = class_index
+                self.table.starts[index] = starts[class_index] * width
 
 
 cdef class DfaFinder(Finder):
     """Finds the matches of a regular expression.
 
     Args:
-        lines: for matches that begin anywhere.
-        backward, anchored: the same for the reversed pattern, and for matches that begin at the start. Only with both
-            can it tell where in a line the matches are.
+        lines: the automaton for matches that begin anywhere, which selects the matching lines.
+        backward, anchored: the automata for the reversed pattern, and for matches at a given start. Both are needed to
+            locate the matches within a line.
     """
 
     def __cinit__(self, Dfa lines not None, Dfa backward=None, Dfa anchored=None):
@@ -168,7 +177,7 @@ cdef class DfaFinder(Finder):
 
 
 def trie_bytes(bytes literals not None):
-    """Returns the most memory that a :class:`TrieFinder` of these literals takes."""
+    """Returns an upper bound on the bytes of memory that a :class:`TrieFinder` needs for these literals."""
     count = literals.count(b"\n")
     slot_bits, start_bits = _table_bits(len(literals), count)
     arrays = (len(literals) + 1) * sizeof(_c.mr_trie_node) + count * sizeof(_c.mr_trie_cursor)
@@ -176,8 +185,10 @@ def trie_bytes(bytes literals not None):
 
 
 def _table_bits(size, count):
+    """Returns the log2 sizes of a trie's hash table and prefilter bitmap, for ``count`` literals in ``size`` bytes."""
     return (size + size // 2 + 1).bit_length(), min(max(_START_BITS_MIN, (64 * count).bit_length()), _START_BITS_MAX)
 
 
 def _bitmap(members):
+    """Converts a byte set from an int, in which bit b stands for byte b, to the bitmap that the C code reads."""
     return members.to_bytes(_c.MR_BYTE_SET, "little")

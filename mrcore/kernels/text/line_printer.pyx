@@ -1,16 +1,18 @@
-"""Makes the output of ``mrcore grep`` from the records of a search (``csrc/text/mr_grep_print.h``)."""
+"""Formats the records of a search as the output of ``mrcore grep`` (``csrc/text/mr_grep_print.h``)."""
 from libc.stdint cimport uint8_t, uint64_t
 from libc.string cimport memset
 
 from mrcore.kernels.base.memory cimport Pages
 from mrcore.kernels.text cimport _grep as _c
 
-OUTPUT_BYTES = 256 << 10  # of a piece of output, unless a line is longer
+OUTPUT_BYTES = 256 << 10  # size of the output buffer, unless a single line needs more
 
 
 cdef class LinePrinter:
-    """Prints the records of one file after the other. Lines are counted from 0. The arguments are those of
-    ``mr_grep_printer``."""
+    """Formats the records of a search as grep output, one file at a time.
+
+    Line numbers count from 0. The arguments set the fields of ``mr_grep_printer`` with the same names.
+    """
     cdef _c.mr_grep_printer printer
     cdef _c.mr_grep_cursor cursor
     cdef bytes name, records
@@ -26,7 +28,10 @@ cdef class LinePrinter:
         self.out = Pages(OUTPUT_BYTES)
 
     def begin_file(self, bytes name, uint64_t selected_max):
-        """Starts a file, of which at most so many selected lines are printed. A name of None is not shown."""
+        """Starts a file, of which at most ``selected_max`` selected lines are printed.
+
+        A ``name`` of None is omitted.
+        """
         self.name = name or b""
         self.printer.shows_name = name is not None
         self.printer.name.at = self.name
@@ -37,15 +42,15 @@ cdef class LinePrinter:
 
     @property
     def context_stop(self):
-        """The line behind the last selected one that was printed, and behind its context."""
+        """The number of the first line after the last printed selected line and its trailing context."""
         return self.printer.context_stop
 
     def feed(self, bytes records not None, uint64_t first_line, next_selected=None):
-        """Takes the records that :meth:`read` prints. Returns their first selected line, or else ``next_selected``.
+        """Sets the records for :meth:`read`. Returns their first selected line's number, or else ``next_selected``.
 
         Args:
-            first_line: of the text that they are from.
-            next_selected: the first selected line behind them, if it is known.
+            first_line: the number of the first line of the text that the records come from.
+            next_selected: the number of the first selected line after the records, if it is known.
         """
         self.records = records
         memset(&self.cursor, 0, sizeof(self.cursor))
@@ -57,21 +62,21 @@ cdef class LinePrinter:
         return None if first_selected == _c.MR_GREP_NO_LINE else first_selected
 
     def read(self):
-        """Returns the next piece of output; no bytes at the end of the records.
+        """Returns the next piece of output, or empty bytes at the end of the records.
 
         Raises:
-            ValueError: the records are damaged.
+            ValueError: the records are corrupt.
         """
         cdef size_t written = 0
-        cdef size_t want = 0
+        cdef size_t needed = 0
         cdef _c.mr_status status = _c.MR_NEED_FLUSH
         cdef Pages out = self.out
         while status == _c.MR_NEED_FLUSH and not written:
-            if want > out.size:  # for one long line, whose memory is not kept
-                out = Pages(want)
+            if needed > out.size:  # a long line gets a temporary buffer
+                out = Pages(needed)
             with nogil:
                 status = _c.mr_grep_print(&self.printer, &self.cursor, <uint8_t *>out.address, out.size, &written,
-                                          &want)
+                                          &needed)
         if status == _c.MR_CORRUPT:
-            raise ValueError("damaged records")
+            raise ValueError("cannot print the matches: the search records are corrupt")
         return (<char *>out.address)[:written]

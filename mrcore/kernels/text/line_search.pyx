@@ -1,7 +1,7 @@
 """Finds the lines of a text that match, and writes them as records (``csrc/text/mr_grep.h``).
 
-The text may be a mapped file. Whatever reads it raises :class:`mrcore.kernels.base.fault.TruncatedError` if that has
-become shorter. No view of it is kept between calls, so the caller can always close the mapping.
+The text may be a mapped file. Every function that reads it raises :class:`mrcore.kernels.base.fault.TruncatedError` if
+the file has been truncated. No view of the text is kept between calls, so the caller can always close the mapping.
 """
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.stdint cimport int64_t, uint8_t, uint32_t
@@ -17,7 +17,7 @@ from mrcore.kernels.base.fault import TruncatedError
 PLAIN = _c.MR_GREP_PLAIN
 TERMINATED = _c.MR_GREP_TERMINATED
 WRAPPED = _c.MR_GREP_WRAPPED
-"""The forms of gathered lines: their bytes; with the LF; with each byte that is no word character between two LFs."""
+"""The formats of gathered lines: without the LF, with the LF, or with each non-word byte enclosed in two LFs."""
 
 cdef enum step:
     COPY
@@ -31,9 +31,9 @@ cdef enum step:
     WRITE_DFA_MATCHES
     WRITE_MARKED
 
-cdef struct guarded_call:  # the arguments of all steps, each of which takes some
+cdef struct guarded_call:  # the arguments of all steps; each step uses only some of them
     step step
-    _c.mr_grep_lines found
+    _c.mr_grep_lines listing
     _c.mr_grep_layout layout
     _c.mr_grep_form form
     const _c.mr_finder *finder
@@ -48,8 +48,9 @@ cdef struct guarded_call:  # the arguments of all steps, each of which takes som
 
 
 cdef _c.mr_status run_step(void *context) noexcept nogil:
+    """Calls the C function that a ``guarded_call`` selects with ``step``. This is a callback for ``guard_call``."""
     cdef guarded_call *call = <guarded_call *>context
-    cdef _c.mr_string text = call.found.text
+    cdef _c.mr_string text = call.listing.text
     cdef const uint8_t *line_feed
     if call.step == COPY:
         memcpy(call.out, text.at, text.size)
@@ -59,41 +60,44 @@ cdef _c.mr_status run_step(void *context) noexcept nogil:
     elif call.step == COUNT:
         call.result = _c.mr_grep_count_lines(text)
     elif call.step == FIND:
-        _c.mr_grep_find(&call.found, call.finder, call.count_max)
+        _c.mr_grep_find(&call.listing, call.finder, call.count_max)
     elif call.step == NARROW:
-        _c.mr_grep_narrow(&call.found, call.finder)
+        _c.mr_grep_narrow(&call.listing, call.finder)
     elif call.step == GATHER:
-        _c.mr_grep_gather(&call.found, call.form, call.out, call.offsets)
+        _c.mr_grep_gather(&call.listing, call.form, call.out, call.offsets)
     elif call.step == WRITE_LINES:
-        call.result = _c.mr_grep_write_lines(&call.found, &call.layout, call.out)
+        call.result = _c.mr_grep_write_lines(&call.listing, &call.layout, call.out)
     elif call.step == WRITE_MATCHES:
-        call.result = _c.mr_grep_write_matches(&call.found, &call.layout, call.finder, call.out)
+        call.result = _c.mr_grep_write_matches(&call.listing, &call.layout, call.finder, call.out)
     elif call.step == WRITE_DFA_MATCHES:
-        call.result = _c.mr_grep_write_dfa_matches(&call.found, &call.layout, call.reversed, call.anchored,
+        call.result = _c.mr_grep_write_dfa_matches(&call.listing, &call.layout, call.reversed, call.anchored,
                                                    call.marks, call.out)
     else:
-        call.result = _c.mr_grep_write_marked(&call.found, &call.layout, call.form, call.marked, call.offsets, call.out)
+        call.result = _c.mr_grep_write_marked(&call.listing, &call.layout, call.form, call.marked, call.offsets,
+                                              call.out)
     return _c.MR_OK
 
 
 cdef size_t run(guarded_call *call, step step, const uint8_t[::1] data, size_t start, size_t stop) except? 1:
-    """Runs a step on ``data[start:stop]``, which must not be empty, and returns its result."""
+    """Runs a step on the non-empty ``data[start:stop]``, guarded against truncation, and returns its result."""
     cdef _c.mr_status status
     if not start < stop <= <size_t>data.shape[0]:
-        raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes")
+        raise IndexError(
+            f"the range [{start}, {stop}) is empty or invalid for a buffer of {data.shape[0]} bytes"
+        )
     call.step = step
     call.result = 0
-    call.found.text.at = &data[start]
-    call.found.text.size = stop - start
+    call.listing.text.at = &data[start]
+    call.listing.text.size = stop - start
     with nogil:
-        status = guard_call(run_step, call, call.found.text.at, stop - start)
+        status = guard_call(run_step, call, call.listing.text.at, stop - start)
     if status == _c.MR_FAULT:
         raise TruncatedError
     return call.result
 
 
 def copy_of(const uint8_t[::1] data not None, size_t start, size_t stop):
-    """Returns ``data[start:stop]``, which is not empty."""
+    """Returns a copy of the non-empty ``data[start:stop]``. Raises TruncatedError if a mapped file has shrunk."""
     cdef guarded_call call
     copy = PyBytes_FromStringAndSize(NULL, stop - start if start < stop <= <size_t>data.shape[0] else 0)
     call.out = copy
@@ -103,17 +107,19 @@ def copy_of(const uint8_t[::1] data not None, size_t start, size_t stop):
 
 
 def next_line(const uint8_t[::1] data not None, size_t start, size_t stop):
-    """Returns the offset behind the first LF in ``data[start:stop]``, which is not empty; ``stop`` if there is none."""
+    """Returns the offset after the first LF in the non-empty ``data[start:stop]``, or ``stop`` if there is none."""
     cdef guarded_call call
     guard_install()
     return start + run(&call, NEXT_LINE, data, start, stop)
 
 
 cdef class LineSearch:
-    """Searches one text after the other, for one thread. All methods must get the ``data`` of the last :meth:`find`.
+    """Builds a list of the matching lines of a text, filters it, and writes it as records. It is not thread-safe.
+
+    It can be reused for many texts. Every method must be given the same ``data`` as the last :meth:`find`.
 
     Args:
-        count_max: the most lines that it lists at a time. Each takes 16 bytes, and up to 48 more in records.
+        count_max: the capacity of the list. Each line takes 16 bytes, and up to 48 more in records.
         is_inverted, is_numbered, is_bare, before, after: see ``mr_grep_layout``.
     """
     cdef guarded_call call
@@ -124,7 +130,7 @@ cdef class LineSearch:
     def __cinit__(self, size_t count_max, *, bint is_inverted=False, bint is_numbered=False, bint is_bare=False,
                   size_t before=0, size_t after=0):
         if not 0 < count_max < 1 << 30:
-            raise ValueError(f"count_max is {count_max}")
+            raise ValueError(f"count_max is {count_max}, but must be positive and less than 2**30")
         guard_install()
         self.count_max = count_max
         self.lines = Pages(count_max * sizeof(_c.mr_match))
@@ -132,7 +138,7 @@ cdef class LineSearch:
         self.marks = Pages()
         self.gathered = bytearray()
         self.offsets = bytearray()
-        self.call.found.lines = <_c.mr_match *>self.lines.address
+        self.call.listing.lines = <_c.mr_match *>self.lines.address
         self.call.layout.is_inverted = is_inverted
         self.call.layout.is_numbered = is_numbered
         self.call.layout.is_bare = is_bare
@@ -142,15 +148,15 @@ cdef class LineSearch:
     @property
     def count(self):
         """The number of listed lines."""
-        return self.call.found.count
+        return self.call.listing.count
 
     def find(self, Finder finder, const uint8_t[::1] data not None, size_t start, size_t stop, size_t count_max):
-        """Lists the lines of ``data[start:stop]`` that have a match; without a finder, all lines.
+        """Lists the lines of ``data[start:stop]`` that have a match, or all lines if ``finder`` is None.
 
         Returns:
-            Where the searched text ends: at ``stop``, or behind the line with which the list became full.
+            The end of the searched text: ``stop``, or the offset after the line that filled the list.
         """
-        self.call.found.count = 0
+        self.call.listing.count = 0
         self.start = 0
         self.stop = 0
         self.call.finder = NULL
@@ -159,7 +165,7 @@ cdef class LineSearch:
         self.call.count_max = max(<size_t>1, min(count_max, self.count_max))
         run(&self.call, FIND, data, start, stop)
         self.start = start
-        self.stop = start + self.call.found.text.size
+        self.stop = start + self.call.listing.text.size
         return self.stop
 
     def narrow(self, Finder finder not None, const uint8_t[::1] data not None):
@@ -168,18 +174,21 @@ cdef class LineSearch:
         run(&self.call, NARROW, data, self.start, self.stop)
 
     def count_lines(self, const uint8_t[::1] data not None):
-        """Returns the number of all lines of the searched text."""
+        """Returns the total number of lines in the searched text, whether they match or not."""
         return run(&self.call, COUNT, data, self.start, self.stop)
 
     def gather(self, const uint8_t[::1] data not None, _c.mr_grep_form form):
-        """Returns a copy of the listed lines, and their offsets and its end as int64. The next call overwrites both."""
+        """Copies the listed lines into one buffer. Returns it, and int64 offsets of each line and of the end.
+
+        The next call overwrites both.
+        """
         cdef size_t index
-        cdef size_t count = self.call.found.count
+        cdef size_t count = self.call.listing.count
         cdef size_t size = count + 2
         for index in range(count):
-            size += self.call.found.lines[index].end - self.call.found.lines[index].start
-        self.gathered = with_room(self.gathered, 3 * size if form == _c.MR_GREP_WRAPPED else size)
-        self.offsets = with_room(self.offsets, (count + 1) * sizeof(int64_t))
+            size += self.call.listing.lines[index].end - self.call.listing.lines[index].start
+        self.gathered = ensure_capacity(self.gathered, 3 * size if form == _c.MR_GREP_WRAPPED else size)
+        self.offsets = ensure_capacity(self.offsets, (count + 1) * sizeof(int64_t))
         self.call.form = form
         self.call.out = self.gathered
         self.call.offsets = <int64_t *><char *>self.offsets
@@ -188,11 +197,14 @@ cdef class LineSearch:
         return memoryview(self.gathered)[: offsets[count]], offsets
 
     def keep(self, const uint8_t[::1] bits not None, size_t group=1):
-        """Keeps the listed lines whose bit is set. Each bit, from the lowest of a byte on, stands for a group."""
-        if not 0 < group <= 1 << 30 or <size_t>bits.shape[0] * 8 * group < self.call.found.count:
-            raise ValueError(f"{bits.shape[0]} bytes of bits for {self.call.found.count} lines in groups of {group}")
-        if self.call.found.count:
-            _c.mr_grep_keep(&self.call.found, &bits[0], group)
+        """Keeps the listed lines whose bit is set. Each bit, least significant first, covers ``group`` lines."""
+        if not 0 < group <= 1 << 30 or <size_t>bits.shape[0] * 8 * group < self.call.listing.count:
+            raise ValueError(
+                f"the bitmap must cover all lines in groups of 1 to 2**30, got {bits.shape[0]} bytes of bits for "
+                f"{self.call.listing.count} lines in groups of {group}"
+            )
+        if self.call.listing.count:
+            _c.mr_grep_keep(&self.call.listing, &bits[0], group)
 
     def write_lines(self, const uint8_t[::1] data not None):
         """Returns the records of the selected lines, and of those that may be context."""
@@ -206,7 +218,9 @@ cdef class LineSearch:
             return self.write(WRITE_MATCHES, data, 2 * size)
         cdef DfaFinder automata = finder
         if automata.backward is None or automata.anchored is None:
-            raise ValueError("this finder tells only the lines")
+            raise ValueError(
+                "this finder only selects lines: locating matches needs the backward and anchored automata"
+            )
         if size * sizeof(uint32_t) > self.marks.size:
             self.marks.reserve((size + size // 4) * sizeof(uint32_t))
         self.call.reversed = &automata.backward.table
@@ -216,27 +230,31 @@ cdef class LineSearch:
 
     def write_marked(self, const uint8_t[::1] data not None, _c.mr_grep_form form, const uint8_t[::1] marked not None,
                      const int64_t[::1] offsets not None):
-        """Does the same, from the listed lines with marks around the matches; see ``mr_grep_write_marked``."""
-        cdef size_t index, count = self.call.found.count
+        """Returns the records of the matches, given a copy of the listed lines with marks around each match.
+
+        ``mr_grep_write_marked`` describes the format.
+        """
+        cdef size_t index, count = self.call.listing.count
         if <size_t>offsets.shape[0] <= count or offsets[0] < 0 or offsets[count] > marked.shape[0]:
-            raise ValueError("the offsets do not fit the lines")
+            raise ValueError("the offsets do not fit the lines: there are too few, or they are out of bounds")
         for index in range(count):
             if offsets[index] > offsets[index + 1]:
-                raise ValueError("the offsets do not ascend")
+                raise ValueError("the line offsets do not ascend")
         self.call.form = form
         self.call.marked = &marked[0] if marked.shape[0] else <const uint8_t *>b""
         self.call.offsets = <int64_t *>&offsets[0]
         return self.write(WRITE_MARKED, data, marked.shape[0])
 
     cdef bytes write(self, step step, const uint8_t[::1] data, size_t text_bytes):
-        cdef size_t room = text_bytes + _c.mr_grep_header_bytes(self.call.found.count)
-        if room > self.records.size:
-            self.records.reserve(room + room // 4)
+        """Runs a step that writes records with at most ``text_bytes`` bytes of text, and returns a copy of them."""
+        cdef size_t capacity = text_bytes + _c.mr_grep_header_bytes(self.call.listing.count)
+        if capacity > self.records.size:
+            self.records.reserve(capacity + capacity // 4)
         self.call.out = <uint8_t *>self.records.address
         cdef size_t size = run(&self.call, step, data, self.start, self.stop)
         records = PyBytes_FromStringAndSize(NULL, size)
         cdef uint8_t *copy = records
-        if size < 1 << 16:  # then the copy takes less time than to get the GIL back
+        if size < 1 << 16:  # a small copy is faster than reacquiring the GIL
             memcpy(copy, self.call.out, size)
         else:
             with nogil:
@@ -245,11 +263,12 @@ cdef class LineSearch:
 
 
 cdef const _c.mr_finder *finder_of(Finder finder) except NULL:
+    """Returns a finder's C struct. Raises TypeError for an instance of the base class."""
     if finder.finder.tables == NULL:
-        raise TypeError("Finder is only a base class")
+        raise TypeError("Finder is only a base class: use a subclass such as LiteralFinder")
     return &finder.finder
 
 
-cdef bytearray with_room(bytearray buffer, size_t size):
-    """Returns the buffer, or a larger one. It cannot be resized, because the caller may have views of it."""
+cdef bytearray ensure_capacity(bytearray buffer, size_t size):
+    """Returns ``buffer`` if it has ``size`` bytes, or else a new one. Live views may prevent resizing it in place."""
     return buffer if <size_t>len(buffer) >= size else bytearray(size + size // 8)
