@@ -73,7 +73,9 @@ cdef class Clock:
     def state(self):
         """The clock's state as a tuple, in the format of :attr:`mrcore.windowing.watermarks.PartitionClock.state`."""
         cdef _c.mr_clock *clock = &self.clock
-        return clock.greatest, clock.ahead, clock.floor, clock.horizon, clock.rows, clock.future_rows, clock.future_least
+        return (
+            clock.greatest, clock.ahead, clock.floor, clock.horizon, clock.rows, clock.future_rows, clock.future_least
+        )
 
     @state.setter
     def state(self, times):
@@ -96,7 +98,7 @@ cdef class Clock:
         cdef mr_column *time = &self.made.column[column_count]
         cdef mr_column *watermark = &self.made.column[column_count + 1]
         if columns.types != self.types:
-            raise ValueError(f"columns of {columns.types}, not of {self.types}")
+            raise ValueError(f"expected columns of {self.types}, got columns of {columns.types}")
         with nogil:
             row_count = _c.mr_clock_run(&self.clock, &columns.column[self.time], columns.rows, selection, time.numbers,
                                     watermark.numbers)
@@ -109,7 +111,7 @@ cdef class Clock:
             row_count = self.seen.take(columns, selection, time.numbers,
                                    time.numbers if self.clock.disorder < 0 else watermark.numbers, row_count,
                                    self.watermark)
-        take(columns, self.all, selection, row_count, row_count == columns.rows, self.made, self.results)
+        select_rows(columns, self.all, selection, row_count, row_count == columns.rows, self.made, self.results)
         self.results.column[column_count] = time[0]
         self.results.column[column_count + 1] = watermark[0]
         return self.results
@@ -142,10 +144,10 @@ cdef class Numbers:
         cdef uint64_t first = (partition << ROW_BITS) + row
         cdef size_t i
         if columns.types != self.types:
-            raise ValueError(f"columns of {columns.types}, not of {self.types}")
+            raise ValueError(f"expected columns of {self.types}, got columns of {columns.types}")
         for i in range(columns.rows):
             number.numbers[i] = first + i
-        take(columns, self.all, NULL, columns.rows, True, self.made, self.results)
+        select_rows(columns, self.all, NULL, columns.rows, True, self.made, self.results)
         self.results.column[len(self.all)] = number[0]
         return self.results
 
@@ -226,7 +228,10 @@ cdef class Windows:
         self.windows.together = together
         self.time, self.watermark = times
         if [self.types[index] for index in times] != ["int", "int"] or size < 1 or every < 1 or grace < 0:
-            raise ValueError(f"windows of {size} every {every} for columns of {self.types}")
+            raise ValueError(
+                "windows need a positive size and interval, a non-negative grace and two int time columns, got "
+                f"windows of {size} every {every} with a grace of {grace} for columns of {self.types}"
+            )
         self.windows.size = size
         self.windows.every = every
         self.windows.offset = offset
@@ -249,17 +254,20 @@ cdef class Windows:
         cdef mr_column *start = &self.made.column[column_count]
         cdef mr_column *end = &self.made.column[column_count + 1]
         if columns.types != self.types:
-            raise ValueError(f"columns of {columns.types}, not of {self.types}")
+            raise ValueError(f"expected columns of {self.types}, got columns of {columns.types}")
         memset(&cursor, 0, sizeof(cursor))
         while True:
             with nogil:
                 if self.days is None:
-                    row_count = _c.mr_windows_run(&self.windows, columns.column[self.time].numbers,
-                                              columns.column[self.watermark].numbers, columns.rows, &cursor, selection,
-                                              start.numbers, end.numbers)
+                    row_count = _c.mr_windows_run(
+                        &self.windows, columns.column[self.time].numbers, columns.column[self.watermark].numbers,
+                        columns.rows, &cursor, selection, start.numbers, end.numbers,
+                    )
                 else:
-                    row_count = self.days.run(columns.column[self.time].numbers, columns.column[self.watermark].numbers,
-                                          columns.rows, &cursor, selection, start.numbers, end.numbers)
+                    row_count = self.days.run(
+                        columns.column[self.time].numbers, columns.column[self.watermark].numbers,
+                        columns.rows, &cursor, selection, start.numbers, end.numbers,
+                    )
             if not row_count and cursor.row < columns.rows:
                 # The calendar windows of the next row are not loaded yet.
                 self.days.load_windows(<int64_t>columns.column[self.time].numbers[cursor.row])
@@ -268,12 +276,15 @@ cdef class Windows:
                 self.late += cursor.late
                 return
             if self.closed:
-                row_count = self.keep_closed(selection, row_count,
-                                             <const int64_t *>columns.column[self.watermark].numbers,
-                                         <int64_t *>start.numbers, <int64_t *>end.numbers)
+                row_count = self.keep_closed(
+                    selection, row_count, <const int64_t *>columns.column[self.watermark].numbers,
+                    <int64_t *>start.numbers, <int64_t *>end.numbers,
+                )
             # If no row can appear twice, an unchanged row count means that the columns need no copy.
-            has_all_rows = row_count == columns.rows and (self.windows.together or self.windows.size == self.windows.every)
-            take(columns, self.others, selection, row_count, has_all_rows, self.made, self.results)
+            has_all_rows = row_count == columns.rows and (
+                self.windows.together or self.windows.size == self.windows.every
+            )
+            select_rows(columns, self.others, selection, row_count, has_all_rows, self.made, self.results)
             self.results.column[column_count] = start[0]
             self.results.column[column_count + 1] = end[0]
             yield self.results
@@ -312,7 +323,10 @@ cdef class LateForDays:
         self.days = _Days(days, grace, True)
         self.time, self.watermark = times
         if [self.types[index] for index in times] != ["int", "int"] or grace < 0:
-            raise ValueError(f"days for columns of {self.types}")
+            raise ValueError(
+                f"calendar windows need a non-negative grace and two int time columns, got a grace of {grace} and "
+                f"columns of {self.types}"
+            )
         self.made = Columns(self.types)
         self.results = Columns(self.types)
         self.bounds = Columns(("int", "int"))
@@ -331,13 +345,14 @@ cdef class LateForDays:
         cdef size_t late_count = 0
         cdef _c.mr_windows_at cursor
         if columns.types != self.types:
-            raise ValueError(f"columns of {columns.types}, not of {self.types}")
+            raise ValueError(f"expected columns of {self.types}, got columns of {columns.types}")
         memset(&cursor, 0, sizeof(cursor))
         # List the rows that a window accepts, in ascending order. All other rows are late.
         while True:
-            accepted_count += self.days.run(columns.column[self.time].numbers, columns.column[self.watermark].numbers,
-                                   columns.rows, &cursor, accepted_rows + accepted_count, starts + accepted_count,
-                                            ends + accepted_count)
+            accepted_count += self.days.run(
+                columns.column[self.time].numbers, columns.column[self.watermark].numbers, columns.rows, &cursor,
+                accepted_rows + accepted_count, starts + accepted_count, ends + accepted_count,
+            )
             if cursor.row == columns.rows:
                 break
             self.days.load_windows(<int64_t>columns.column[self.time].numbers[cursor.row])
@@ -347,7 +362,7 @@ cdef class LateForDays:
             else:
                 late_rows[late_count] = row
                 late_count += 1
-        take(columns, self.all, late_rows, late_count, late_count == columns.rows, self.made, self.results)
+        select_rows(columns, self.all, late_rows, late_count, late_count == columns.rows, self.made, self.results)
         return self.results
 
 
@@ -401,7 +416,7 @@ cdef class Places:
         cdef _c.mr_places panes
         cdef size_t age, offset = 0
         if columns.types != self.types:
-            raise ValueError(f"columns of {columns.types}, not of {self.types}")
+            raise ValueError(f"expected columns of {self.types}, got columns of {columns.types}")
         if not columns.rows:
             return
         with nogil:
@@ -410,26 +425,29 @@ cdef class Places:
                              &panes)
         for age in range(_c.MR_PLACES):
             if panes.rows[age]:
-                take(columns, self.kept, selection + offset, panes.rows[age], panes.rows[age] == columns.rows,
-                     self.made,
-                     self.results)
+                select_rows(columns, self.kept, selection + offset, panes.rows[age], panes.rows[age] == columns.rows,
+                            self.made, self.results)
                 yield panes.last - <int64_t>age * self.pane, self.results
                 offset += panes.rows[age]
         if panes.rows[_c.MR_PLACES]:
-            take(columns, self.all, selection + offset, panes.rows[_c.MR_PLACES], offset == 0, self.whole, self.others)
+            select_rows(columns, self.all, selection + offset, panes.rows[_c.MR_PLACES], offset == 0, self.whole,
+                        self.others)
             yield None, self.others
 
 
-cdef int take(Columns columns, list wanted, const uint32_t *taken, size_t found, bint is_whole, Columns made,
-              Columns into) except -1:
-    """Sets the first columns of a batch to rows and columns of another one, without a copy if these are all rows."""
+cdef int select_rows(Columns columns, list column_indices, const uint32_t *selection, size_t row_count,
+                     bint has_all_rows, Columns storage, Columns out) except -1:
+    """Sets the leading columns of ``out`` to the selected rows and columns of ``columns``.
+
+    With ``has_all_rows``, the columns are shared. Otherwise the rows in ``selection`` are copied to ``storage``.
+    """
     cdef size_t index, column
-    for index, column in enumerate(wanted):
-        if is_whole:
-            into.column[index] = columns.column[column]
+    for index, column in enumerate(column_indices):
+        if has_all_rows:
+            out.column[index] = columns.column[column]
         else:
-            mr_lookup_take(&columns.column[column], taken, found, &made.column[index])
-            into.column[index] = made.column[index]
-    into.rows = found
-    into.owner = (made, columns)
+            mr_lookup_take(&columns.column[column], selection, row_count, &storage.column[index])
+            out.column[index] = storage.column[index]
+    out.rows = row_count
+    out.owner = (storage, columns)
     return 0

@@ -61,12 +61,17 @@ cdef class SequenceFinder(Finder):
 
     def __cinit__(self, sequences):
         if not 0 < len(sequences) <= SEQUENCES_MAX:
-            raise ValueError(f"{len(sequences)} sequences")
+            raise ValueError(
+                f"expected 1 to {SEQUENCES_MAX} sequences of byte sets, got {len(sequences)} sequences"
+            )
         self.pages = Pages(sizeof(_c.mr_sequences))
         cdef _c.mr_sequences *tables = <_c.mr_sequences *>self.pages.address
         for sequence in sequences:
             if not 2 <= len(sequence) <= POSITIONS_MAX or any([members >> 10 & 1 for members in sequence[1:-1]]):
-                raise ValueError(f"a sequence of {len(sequence)} sets, or with an LF")
+                raise ValueError(
+                    f"a sequence must have 2 to {POSITIONS_MAX} byte sets and must not match an LF, got a sequence "
+                    f"of {len(sequence)} sets"
+                )
             sets = b"".join([_bitmap(members) for members in sequence])
             _c.mr_sequences_add(tables, sets, len(sequence))
         tables.probe = _c.mr_dispatch_probe(dispatch())
@@ -97,7 +102,10 @@ cdef class TrieFinder(Finder):
 
     def __cinit__(self, bytes literals not None, before, after, bint ignores_case):
         if literals[-1:] not in (b"", b"\n") or len(literals) > TRIE_BYTES_MAX:
-            raise ValueError(f"{len(literals)} bytes of literals, which end with {literals[-1:]!r}")
+            raise ValueError(
+                f"literals must end with an LF and have at most {TRIE_BYTES_MAX:,} bytes, got {len(literals)} bytes "
+                f"of literals that end with {literals[-1:]!r}"
+            )
         count = literals.count(b"\n")
         self.trie.slot_bits, self.trie.start_bits = _table_bits(len(literals), count)
         self.nodes = Pages((len(literals) + 1) * sizeof(_c.mr_trie_node))
@@ -186,7 +194,9 @@ def trie_bytes(bytes literals not None):
 
 def _table_bits(size, count):
     """Returns the log2 sizes of a trie's hash table and prefilter bitmap, for ``count`` literals in ``size`` bytes."""
-    return (size + size // 2 + 1).bit_length(), min(max(_START_BITS_MIN, (64 * count).bit_length()), _START_BITS_MAX)
+    slot_bits = (size + size // 2 + 1).bit_length()
+    start_bits = min(max(_START_BITS_MIN, (64 * count).bit_length()), _START_BITS_MAX)
+    return slot_bits, start_bits
 
 
 def _bitmap(members):
