@@ -4,14 +4,14 @@ from mrcore.kernels.values cimport _c
 
 
 cdef class Columns:
-    cdef _c.mr_column *column  # one for each type
+    cdef _c.mr_column *column  # an array of `count` columns
     cdef readonly uint32_t count
     cdef readonly tuple types
     cdef public size_t rows
     cdef Pages memory
     cdef object decode
-    cdef tuple formats  # the bytes into which the columns point
-    cdef object owner  # keeps the text alive into which strings point
+    cdef tuple formats  # keeps the columns' date and time format strings alive
+    cdef object owner  # keeps alive the memory that the strings point into
 
 
 cdef class TextReader:

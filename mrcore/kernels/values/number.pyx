@@ -1,8 +1,8 @@
 # cython: language_level=3
-"""Parses int64 and float64 from decimal text, and writes them.
+"""Parses and formats int64 and float64 values as decimal text.
 
-Native loops call the functions of ``csrc/values/mr_number.h`` directly. This module is for Python. The results are
-those of ``int()``, ``float()``, ``str()`` and ``repr()``, but blanks around a number and underscores in it are refused.
+Native loops call the functions of ``csrc/values/mr_number.h`` directly; this module exposes them to Python. The results
+match ``int()``, ``float()``, ``str()`` and ``repr()``, except that surrounding whitespace and underscores are rejected.
 """
 from array import array
 
@@ -11,7 +11,7 @@ from cpython.bytes cimport PyBytes_FromStringAndSize
 from mrcore.kernels.base._c cimport int64_t, mr_status, uint8_t, uint64_t
 from mrcore.kernels.values cimport _c
 
-BEFORE = 16  # bytes of the text that must be before each number for parse_ints and parse_floats
+BEFORE = 16  # parse_ints() and parse_floats() need this many bytes of text before each number
 
 ctypedef fused number:
     int64_t
@@ -19,6 +19,7 @@ ctypedef fused number:
 
 
 cdef int check(mr_status status, bytes text) except -1:
+    """Raises OverflowError or ValueError if ``status`` shows that parsing ``text`` failed."""
     if status == _c.MR_OVERFLOW:
         raise OverflowError(f"{text[:40]!r} is out of range")
     if status != _c.MR_OK:
@@ -27,11 +28,11 @@ cdef int check(mr_status status, bytes text) except -1:
 
 
 def parse_int(bytes text not None):
-    """Returns the integer that ``text`` is.
+    """Parses ``text`` as a decimal integer.
 
     Raises:
-        ValueError: it is not an integer.
-        OverflowError: it is outside of int64.
+        ValueError: the text is not an integer.
+        OverflowError: the integer does not fit in int64.
     """
     cdef int64_t value = 0
     check(_c.mr_int64_parse(text, len(text), &value), text)
@@ -39,44 +40,48 @@ def parse_int(bytes text not None):
 
 
 def parse_float(bytes text not None):
-    """Returns the float that is nearest to the number that ``text`` is.
+    """Parses ``text`` as a decimal number, and returns the nearest float.
 
     Raises:
-        ValueError: it is not a number.
-        OverflowError: it is finite and rounds to an infinity, which ``float()`` would return.
+        ValueError: the text is not a number.
+        OverflowError: the number is finite but rounds to infinity, which ``float()`` would return.
     """
     cdef double value = 0
     check(_c.mr_float64_parse(text, len(text), &value), text)
     return value
 
 
-cdef inline mr_status parse_one(const uint8_t *at, size_t size, bint words, number *value) noexcept nogil:
+cdef inline mr_status parse_one(const uint8_t *text, size_t size, bint words, number *value) noexcept nogil:
+    """Parses one int64 or double into ``value``. ``words`` selects the code for machines without SSE2."""
     if number is int64_t:
         if words:
-            return _c.MR_OK if _c.mr_int64_read_word(at, size, value) else _c.mr_int64_parse(at, size, value)
-        return _c.mr_int64_parse_before(at, size, value)
+            return _c.MR_OK if _c.mr_int64_read_word(text, size, value) else _c.mr_int64_parse(text, size, value)
+        return _c.mr_int64_parse_before(text, size, value)
     else:
         if words:
-            return _c.MR_OK if _c.mr_float64_read_word(at, size, value) else _c.mr_float64_parse(at, size, value)
-        return _c.mr_float64_parse_before(at, size, value)
+            return _c.MR_OK if _c.mr_float64_read_word(text, size, value) else _c.mr_float64_parse(text, size, value)
+        return _c.mr_float64_parse_before(text, size, value)
 
 
 cdef int parse_all(bytes text, const uint64_t[::1] starts, const uint64_t[::1] ends, bint words,
                    number[::1] values) except -1:
+    """Parses each ``text[starts[i]:ends[i]]`` into ``values[i]``, and raises for the first invalid number."""
     cdef size_t n = values.shape[0]
-    cdef size_t before = BEFORE
+    cdef size_t min_start = BEFORE
     cdef size_t size = len(text)
     cdef size_t i
-    cdef const uint8_t *first = text
+    cdef const uint8_t *base = text
     cdef mr_status status = _c.MR_OK
     if <size_t>starts.shape[0] != n:
-        raise ValueError(f"{starts.shape[0]} starts and {n} ends")
+        raise ValueError(
+            f"expected as many start offsets as end offsets, got {starts.shape[0]} starts and {n} ends"
+        )
     for i in range(n):
-        if not before <= starts[i] <= ends[i] <= size:
+        if not min_start <= starts[i] <= ends[i] <= size:
             raise ValueError(f"number {i} is from {starts[i]} to {ends[i]} of {size} bytes")
     with nogil:
         for i in range(n):
-            status = parse_one(first + starts[i], ends[i] - starts[i], words, &values[i])
+            status = parse_one(base + starts[i], ends[i] - starts[i], words, &values[i])
             if status != _c.MR_OK:
                 break
     return check(status, text[starts[i]:ends[i]]) if n else 0
@@ -87,10 +92,10 @@ def parse_ints(bytes text not None, const uint64_t[::1] starts not None, const u
     """Returns the integers ``text[starts[i]:ends[i]]`` as ``array("q")``. No start may be below :data:`BEFORE`.
 
     Args:
-        words: use the code for machines that have no SSE2.
+        words: whether to use the code for machines without SSE2.
 
     Raises:
-        ValueError, OverflowError: as :func:`parse_int`, for the first number that is wrong.
+        ValueError, OverflowError: as in :func:`parse_int`, for the first invalid number.
         ValueError: an offset is out of range, or there are not as many starts as ends.
     """
     values = array("q", bytes(8 * ends.shape[0]))

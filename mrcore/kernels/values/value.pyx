@@ -1,8 +1,8 @@
-"""The types of columns, and their values as Python objects.
+"""The column types, and conversions between their native values and Python objects.
 
-Dates, timestamps, decimals and truth values are an int64 that counts days, microseconds, units of the last place, or
-what is true (``csrc/values/mr_value.h``). In Python they are ``datetime.date``, a ``datetime.datetime`` without a zone,
-a ``decimal.Decimal`` with as many places as its type says, and ``bool``. Values of type ``binary`` are ``bytes``.
+Dates, timestamps, decimals and bools are stored as an int64: days since 1970, microseconds since 1970, the unscaled
+value, and 0 or 1 (``csrc/values/mr_value.h``). In Python they are ``datetime.date``, a naive ``datetime.datetime``, a
+``decimal.Decimal`` with the scale of its type, and ``bool``. Values of type ``binary`` are ``bytes``.
 """
 from cpython.datetime cimport (
     date_new, datetime_new, import_datetime, PyDate_CheckExact, PyDateTime_CheckExact, date_year, date_month,
@@ -19,33 +19,34 @@ import_datetime()
 
 TYPES = ("int", "float", "string", "bool", "json", "date", "timestamp", *[f"decimal({scale})" for scale in range(19)],
          "binary")
-"""The names, by their number in ``mr_column.h``."""
+"""The names of the column types, indexed by their number in ``mr_column.h``."""
 DECIMALS = TYPES[_c.MR_TYPE_DECIMAL:_c.MR_TYPE_BINARY]
-"""Those of decimals, by their number of places."""
+"""The names of the decimal types, indexed by their scale."""
 
-cdef dict numbers = {name: number for number, name in enumerate(TYPES)}
-# Of the wide types of Parquet (mrcore.formats.row_form), native code only passes on the text.
-numbers.update(dict.fromkeys(["uint64", "uuid", *[f"decimal(38,{scale})" for scale in range(39)]], numbers["json"]))
+cdef dict type_ids = {name: number for number, name in enumerate(TYPES)}
+# Native code only passes the text of Parquet's wide types (mrcore.formats.row_form) through, so treat them as JSON.
+type_ids.update(dict.fromkeys(["uint64", "uuid", *[f"decimal(38,{scale})" for scale in range(39)]], type_ids["json"]))
 
 
 cdef int number_of_type(str name) except -1:
-    found = numbers.get(name)
-    if found is None and ":" in name:  # of cells; see mrcore.kernels.values.cell_types
+    """Returns the ``mr_type`` for the name of a column type. Raises ValueError if the name is unknown."""
+    type_id = type_ids.get(name)
+    if type_id is None and ":" in name:  # an encoded type; see mrcore.kernels.values.cell_types
         return _c.MR_TYPE_JSON if name == "json:text" else _c.MR_TYPE_BINARY
-    if found is None:
-        raise ValueError(f"no type {name!r}")
-    return found
+    if type_id is None:
+        raise ValueError(f"unknown column type {name!r}")
+    return type_id
 
 
 cdef object object_of(mr_type kind, int64_t value):
-    """Returns the object of a value that is neither text nor a float.
+    """Converts the int64 of an int, bool, decimal, date or timestamp column to a Python object.
 
     Raises:
-        OverflowError: Python has no such date.
+        OverflowError: the date is outside Python's range.
     """
     cdef uint8_t text[24]
     cdef mr_date date
-    cdef int64_t day, left
+    cdef int64_t day, time_of_day
     if kind == _c.MR_TYPE_INT:
         return value
     if kind == _c.MR_TYPE_BOOL:
@@ -55,36 +56,44 @@ cdef object object_of(mr_type kind, int64_t value):
         return Decimal((<const char *>text)[:day].decode())
     day = value if kind == _c.MR_TYPE_DATE else _c.mr_time_day(value)
     if not _c.MR_DATE_MIN <= day <= _c.MR_DATE_MAX:
-        raise OverflowError(f"a date out of Python's range: {abs(day) // 366} years from 1970 or more")
+        raise OverflowError(f"a date is out of Python's range: it is {abs(day) // 366} years from 1970 or more")
     date = _c.mr_date_of(day)
     if kind == _c.MR_TYPE_DATE:
         return date_new(<int>date.year, date.month, date.day)
-    left = value - day * _c.MR_DAY_US
-    return datetime_new(<int>date.year, date.month, date.day, <int>(left // 3600000000), <int>(left // 60000000 % 60),
-                        <int>(left // 1000000 % 60), <int>(left % 1000000), None)
+    time_of_day = value - day * _c.MR_DAY_US
+    return datetime_new(<int>date.year, date.month, date.day, <int>(time_of_day // 3600000000),
+                        <int>(time_of_day // 60000000 % 60),
+                        <int>(time_of_day // 1000000 % 60), <int>(time_of_day % 1000000), None)
 
 
-cdef int count_decimal(object value, int64_t *count) except -2:
-    cdef uint64_t found = 0, most
+cdef int unscale_decimal(object value, int64_t *unscaled) except -2:
+    """Stores a Decimal's unscaled value in ``unscaled``, and returns the ``mr_type`` for its scale.
+
+    Returns -1 for NaN, infinity, negative zero, a scale outside 0 to 18, or a value that does not fit in int64.
+    """
+    cdef uint64_t magnitude = 0, magnitude_max
     cdef int digit
     sign, digits, exponent = value.as_tuple()
     if type(exponent) is not int or not -18 <= exponent <= 0 or len(digits) > 19 or (sign and digits == (0,)):
         return -1
-    most = (<uint64_t>1 << 63) - (0 if sign else 1)
+    magnitude_max = (<uint64_t>1 << 63) - (0 if sign else 1)
     for digit in digits:
-        if found > (most - digit) // 10:
+        if magnitude > (magnitude_max - digit) // 10:
             return -1
-        found = found * 10 + digit
-    count[0] = <int64_t>(0 - found if sign else found)
+        magnitude = magnitude * 10 + digit
+    unscaled[0] = <int64_t>(0 - magnitude if sign else magnitude)
     return _c.MR_TYPE_DECIMAL - <int>exponent
 
 
 cdef int count_of(object value, int64_t *count) except -2:
-    """Writes what a date, datetime or Decimal counts, and returns its type; -1: no column has such a value."""
+    """Stores the int64 form of a date, naive datetime or Decimal in ``count``, and returns its ``mr_type``.
+
+    Returns -1 for any other value, and for one that a column cannot hold exactly.
+    """
     cdef mr_date date
     cdef int64_t seconds
     if type(value) is Decimal:
-        return count_decimal(value, count)
+        return unscale_decimal(value, count)
     if not PyDate_CheckExact(value) and not (PyDateTime_CheckExact(value) and value.tzinfo is None and not value.fold):
         return -1
     date.year = date_year(value)
@@ -99,47 +108,48 @@ cdef int count_of(object value, int64_t *count) except -2:
 
 
 def value_of(str kind not None, int64_t count):
-    """Returns the value of a type that has this number."""
+    """Returns the Python object for the int64 ``count`` in a column of type ``kind``."""
     return object_of(<mr_type>number_of_type(kind), count)
 
 
 def counted(value):
-    """Returns the type of a date, datetime or Decimal, and its number; None if no column has such a value."""
+    """Returns ``(column type, int64 form)`` of a date, datetime or Decimal, or None if no column can hold it."""
     cdef int64_t count = 0
     cdef int kind = count_of(value, &count)
     return None if kind < 0 else (TYPES[kind], count)
 
 
 def read_value(str kind not None, bytes text not None):
-    """Returns the value of a text as files have it.
+    """Parses ``text`` as a value of type ``kind``, as the readers of text files do.
 
     Raises:
-        ValueError: the text is none of this type.
+        ValueError: the text is not a valid value, or the type is not supported here.
     """
-    cdef int number = number_of_type(kind)
+    cdef int type_id = number_of_type(kind)
     cdef int64_t value = 0
     cdef mr_string string = mr_string(<const uint8_t *><const char *>text, len(text))
-    if number == _c.MR_TYPE_BINARY:
+    if type_id == _c.MR_TYPE_BINARY:
         return text
-    if not _c.mr_type_is_counted(<mr_type>number):
-        raise ValueError(f"{kind} is another sort of type")
-    if _c.mr_value_parse(<mr_type>number, string, &value):
-        raise ValueError(f"no {kind}: {text.decode(errors='replace')!r}")
-    return object_of(<mr_type>number, value)
+    if not _c.mr_type_is_counted(<mr_type>type_id):
+        raise ValueError(f"read_value() does not support the type {kind}")
+    if _c.mr_value_parse(<mr_type>type_id, string, &value):
+        raise ValueError(f"not a valid {kind}: {text.decode(errors='replace')!r}")
+    return object_of(<mr_type>type_id, value)
 
 
 def read_time(str kind not None, bytes text not None, bytes form not None):
-    """Returns the date or the timestamp of a text in a format (``csrc/values/mr_time.h``); None if it is none.
+    """Parses a date or timestamp in the format ``form`` (``csrc/values/mr_time.h``). Returns None if it is invalid.
 
-    A ``date`` has no time of day in a common spelling, but a ``day`` is the date of any timestamp.
+    An empty format accepts the common spellings. With those, the kind ``date`` allows no time of day, whereas ``day``
+    accepts any timestamp and returns its date.
     """
     cdef int64_t value = 0
-    cdef _c.mr_time_kind wanted = <_c.mr_time_kind><int>("timestamp", "date", "day").index(kind)
-    cdef const uint8_t *at = <const uint8_t *><const char *>text
+    cdef _c.mr_time_kind time_kind = <_c.mr_time_kind><int>("timestamp", "date", "day").index(kind)
+    cdef const uint8_t *data = <const uint8_t *><const char *>text
     if form:
-        if _c.mr_time_parse(at, len(text), form, wanted, &value):
+        if _c.mr_time_parse(data, len(text), form, time_kind, &value):
             return None
-    elif _c.mr_time_parse_spelled(at, len(text), 0, wanted, &value):
+    elif _c.mr_time_parse_spelled(data, len(text), 0, time_kind, &value):
         return None
     return object_of(_c.MR_TYPE_TIMESTAMP if kind == "timestamp" else _c.MR_TYPE_DATE, value)
 
@@ -149,13 +159,15 @@ def dicts_of(tuple names not None, list columns not None):
     cdef Py_ssize_t row, column
     cdef Py_ssize_t width = len(names)
     cdef Py_ssize_t rows = len(columns[0]) if columns else 0
-    cdef dict made
-    if len(columns) != width or any([len(one) != rows for one in columns]):
-        raise ValueError(f"{width} names of {len(columns)} columns, which must have as many values each")
-    found = []
+    cdef dict row_dict
+    if len(columns) != width or any([len(values) != rows for values in columns]):
+        raise ValueError(
+            f"expected one name per column and columns of equal length, got {width} names for {len(columns)} columns"
+        )
+    row_dicts = []
     for row in range(rows):
-        made = {}
+        row_dict = {}
         for column in range(width):
-            made[names[column]] = (<list?>columns[column])[row]
-        found.append(made)
-    return found
+            row_dict[names[column]] = (<list?>columns[column])[row]
+        row_dicts.append(row_dict)
+    return row_dicts
