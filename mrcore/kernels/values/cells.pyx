@@ -299,8 +299,9 @@ cdef class CellCodec:
             status = MR_OK
             if is_valid(<const uint8_t *>valid, offset + row):
                 status = mr_cell_from_json(
-                    self.nodes, mr_string(<const uint8_t *>text + json_offsets[row],
-                                          json_offsets[row + 1] - json_offsets[row]), &free_space
+                    self.nodes,
+                    mr_string(<const uint8_t *>text + json_offsets[row], json_offsets[row + 1] - json_offsets[row]),
+                    &free_space,
                 )
             if status == MR_NEED_ROOM:
                 PyByteArray_Resize(cells, 2 * len(cells))

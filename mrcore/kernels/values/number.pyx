@@ -78,7 +78,10 @@ cdef int parse_all(bytes text, const uint64_t[::1] starts, const uint64_t[::1] e
         )
     for i in range(n):
         if not min_start <= starts[i] <= ends[i] <= size:
-            raise ValueError(f"number {i} is from {starts[i]} to {ends[i]} of {size} bytes")
+            raise ValueError(
+                f"number {i} is from {starts[i]} to {ends[i]} of {size} bytes, but must be inside the text and start "
+                f"at offset {BEFORE} or later"
+            )
     with nogil:
         for i in range(n):
             status = parse_one(base + starts[i], ends[i] - starts[i], words, &values[i])

@@ -46,14 +46,14 @@ cdef object object_of(mr_type kind, int64_t value):
     """
     cdef uint8_t text[24]
     cdef mr_date date
-    cdef int64_t day, time_of_day
+    cdef int64_t day, time_of_day, text_size
     if kind == _c.MR_TYPE_INT:
         return value
     if kind == _c.MR_TYPE_BOOL:
         return value != 0
     if _c.mr_type_is_decimal(kind):
-        day = _c.mr_decimal_format(value, _c.mr_type_scale(kind), text)
-        return Decimal((<const char *>text)[:day].decode())
+        text_size = _c.mr_decimal_format(value, _c.mr_type_scale(kind), text)
+        return Decimal((<const char *>text)[:text_size].decode())
     day = value if kind == _c.MR_TYPE_DATE else _c.mr_time_day(value)
     if not _c.MR_DATE_MIN <= day <= _c.MR_DATE_MAX:
         raise OverflowError(f"a date is out of Python's range: it is {abs(day) // 366} years from 1970 or more")
@@ -61,9 +61,10 @@ cdef object object_of(mr_type kind, int64_t value):
     if kind == _c.MR_TYPE_DATE:
         return date_new(<int>date.year, date.month, date.day)
     time_of_day = value - day * _c.MR_DAY_US
-    return datetime_new(<int>date.year, date.month, date.day, <int>(time_of_day // 3600000000),
-                        <int>(time_of_day // 60000000 % 60),
-                        <int>(time_of_day // 1000000 % 60), <int>(time_of_day % 1000000), None)
+    return datetime_new(
+        <int>date.year, date.month, date.day, <int>(time_of_day // 3600000000), <int>(time_of_day // 60000000 % 60),
+        <int>(time_of_day // 1000000 % 60), <int>(time_of_day % 1000000), None,
+    )
 
 
 cdef int unscale_decimal(object value, int64_t *unscaled) except -2:
