@@ -1,4 +1,4 @@
-"""Writes the n-grams of text: every n tokens that follow one another in a line, as lines of text.
+"""Expands text into its n-grams (n consecutive tokens of a line), one n-gram per output line.
 
 ``csrc/text/mr_ngrams.h`` defines what an n-gram is, and where lines end. A
 :class:`mrcore.kernels.shuffle.combiner.CountTable` with the tokenizer ``lines`` counts the lines that this module
@@ -11,7 +11,7 @@ from mrcore.kernels.base.fault import TruncatedError
 from mrcore.kernels.text cimport _c
 from mrcore.kernels.text.tokenize import TOKENIZERS
 
-NGRAMS_MAX = _c.MR_NGRAMS_MAX  # most tokens of one n-gram
+NGRAMS_MAX = _c.MR_NGRAMS_MAX  # maximum number of tokens in an n-gram
 
 cdef struct expand_call:
     _c.mr_tokenize_fn tokenize
@@ -28,20 +28,21 @@ cdef struct expand_call:
 
 
 cdef _c.mr_status run_expand(void *context) noexcept nogil:
+    """Calls ``mr_ngrams_expand`` with the arguments in an ``expand_call``. This is a callback for ``guard_call``."""
     cdef expand_call *call = <expand_call *>context
     return _c.mr_ngrams_expand(call.tokenize, call.text, call.size, call.final, call.lower, call.rule, call.out,
                                call.room, &call.consumed, &call.written, &call.want)
 
 
 cdef class NgramExpander:
-    """Writes the n-grams of text, one window after the other. It keeps nothing of a window.
+    """Writes the n-grams of a text, one window of bytes at a time. It keeps no text between calls.
 
     Args:
         tokenizer: one of :data:`mrcore.kernels.text.tokenize.TOKENIZERS`. Empty lines do not count as tokens.
-        n_min, n_max: least and most tokens of an n-gram, from 1 to :data:`NGRAMS_MAX`.
-        lower: fold ``A-Z`` to ``a-z``.
-        newlines_break: number of LF bytes between two tokens that end the line: 1 for text, 2 for tokens that are
-            each followed by an LF, with an empty line at the end of each line, and 0 for never.
+        n_min, n_max: the minimum and maximum number of tokens in an n-gram, from 1 to :data:`NGRAMS_MAX`.
+        lower: whether to fold ``A-Z`` to ``a-z``.
+        newlines_break: how many LFs between two tokens end a line. Use 1 for ordinary text, 2 for pre-tokenized text
+            (an LF after each token, and an empty line after each original line), and 0 to ignore lines.
 
     Raises:
         ValueError: ``tokenizer`` is unknown, or a number is out of range.
@@ -53,14 +54,17 @@ cdef class NgramExpander:
     cdef _c.mr_ngrams_rule rule
     cdef int tokenizer
     cdef bint lower
-    cdef readonly size_t want  # bytes that the next n-grams need; 0 if the last call had enough room
+    cdef readonly size_t want  # bytes that the next n-grams need; 0 if the last call had enough space
 
     def __init__(self, str tokenizer not None, unsigned int n_min, unsigned int n_max, bint lower=False,
                  unsigned int newlines_break=1):
         if tokenizer not in TOKENIZERS:
-            raise ValueError(f"unknown tokenizer {tokenizer!r}: one of {', '.join(TOKENIZERS)}")
+            raise ValueError(f"unknown tokenizer {tokenizer!r}: use one of {', '.join(TOKENIZERS)}")
         if not 1 <= n_min <= n_max <= <unsigned int>_c.MR_NGRAMS_MAX:
-            raise ValueError(f"n-grams of {n_min} to {n_max} tokens: 1 <= n_min <= n_max <= {NGRAMS_MAX}")
+            raise ValueError(
+                f"cannot create n-grams of {n_min} to {n_max} tokens: the sizes must satisfy 1 <= n_min <= n_max <= "
+                f"{NGRAMS_MAX}"
+            )
         guard_install()
         self.tokenizer = TOKENIZERS.index(tokenizer)
         self.rule.n_min = n_min
@@ -73,14 +77,14 @@ cdef class NgramExpander:
                uint8_t[::1] out not None):
         """Writes the n-grams of ``data[start:stop]`` into ``out``, each followed by an LF.
 
-        N-grams are ordered by their first token, and those of one token come shortest first. The n-grams of a token
-        are written when more text could add none to them, because ``n_max`` tokens or the line have ended. With
-        ``final``, ``stop`` ends the token and the line that reach it. The call releases the GIL and does not check
-        for signals, so give it only a few MiB at a time.
+        N-grams are ordered by their first token, then by length. The n-grams that start at a token are written only
+        once all of them are known: after ``n_max`` tokens, or at the end of the line. With ``final``, ``stop`` ends the
+        current token and line. The call releases the GIL and does not check for signals, so give it only a few MiB at a
+        time.
 
         Args:
             data: contiguous bytes, which are only read, and only during the call.
-            start, stop: the window, in bytes. No token may be open before ``start``.
+            start, stop: the window, in bytes. ``start`` must not be in the middle of a token.
             final: whether the text ends at ``stop``.
             out: where to write. The call may overwrite all of it, but only the first ``written`` bytes are valid.
 
@@ -92,12 +96,12 @@ cdef class NgramExpander:
 
         Raises:
             IndexError: the window is not inside ``data``.
-            TruncatedError: ``data`` is a mapping whose file became shorter.
+            TruncatedError: ``data`` maps a file that has been truncated.
         """
         cdef expand_call call
         cdef _c.mr_status status
         if start > stop or stop > <size_t>data.shape[0]:
-            raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes")
+            raise IndexError(f"the range [{start}, {stop}) is invalid for a buffer of {data.shape[0]} bytes")
         self.want = 0
         if start == stop:
             return start, 0

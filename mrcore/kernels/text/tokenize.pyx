@@ -50,32 +50,32 @@ def spans(const uint8_t[::1] data not None, str tokenizer not None="whitespace")
     """
     cdef _c.mr_tokenize_fn tokenize = dispatch().tokenize[<int>tokenizer_of(tokenizer)]
     cdef _c.mr_token_block block
-    cdef size_t at = 0
+    cdef size_t offset = 0
     cdef size_t size = data.shape[0]
     cdef size_t start = 0
     cdef size_t length
-    cdef unsigned int begun, ended
-    cdef bint inside = False
-    cdef list found = []
+    cdef unsigned int start_index, end_index
+    cdef bint in_token = False
+    cdef list token_spans = []
     block.inside = 0
-    while at < size:
-        length = min(size - at, <size_t>_c.MR_TOKEN_BLOCK)
-        tokenize(&data[at], length, &block)
-        begun = 0
-        for ended in range(block.ends):
-            if not inside:
-                start = at + block.start[begun]
-                begun += 1
-            found.append((start, at + block.end[ended]))
-            inside = False
-        if begun < block.starts:  # the token that reaches the block's last byte
-            start = at + block.start[begun]
-        inside = block.inside
-        at += length
+    while offset < size:
+        length = min(size - offset, <size_t>_c.MR_TOKEN_BLOCK)
+        tokenize(&data[offset], length, &block)
+        start_index = 0
+        for end_index in range(block.ends):
+            if not in_token:
+                start = offset + block.start[start_index]
+                start_index += 1
+            token_spans.append((start, offset + block.end[end_index]))
+            in_token = False
+        if start_index < block.starts:  # the token that reaches the block's last byte
+            start = offset + block.start[start_index]
+        in_token = block.inside
+        offset += length
         PyErr_CheckSignals()
-    if inside:
-        found.append((start, size))
-    return found
+    if in_token:
+        token_spans.append((start, size))
+    return token_spans
 
 
 def fill_spans(const uint8_t[::1] data not None, size_t start, size_t stop, bint final, str tokenizer not None,
@@ -88,51 +88,55 @@ def fill_spans(const uint8_t[::1] data not None, size_t start, size_t stop, bint
     """
     cdef _c.mr_tokenize_fn tokenize = dispatch().tokenize[<int>tokenizer_of(tokenizer)]
     cdef _c.mr_token_block block
-    cdef size_t at = start
+    cdef size_t offset = start
     cdef size_t length
     cdef size_t rows = out.shape[0]
     cdef size_t count = 0
-    cdef size_t whole, i
-    cdef size_t first = 0
-    cdef unsigned int begun, ended
-    cdef bint open = False
+    cdef size_t whole_count, i
+    cdef size_t open_start = 0
+    cdef unsigned int start_index, end_index
+    cdef bint is_open = False
     cdef int64_t *row
     if start > stop or stop > <size_t>data.shape[0] or out.shape[1] != 2:
-        raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes into {out.shape[1]} columns")
+        raise IndexError(
+            f"expected a range inside the data and an output with 2 columns, got [{start}, {stop}) of "
+            f"{data.shape[0]} bytes and {out.shape[1]} columns"
+        )
     if not rows or start == stop:
         return 0, start
     row = &out[0, 0]
     block.inside = 0
-    while at < stop:
-        length = min(stop - at, <size_t>_c.MR_TOKEN_BLOCK)
-        tokenize(&data[at], length, &block)
-        begun = 0
-        ended = 0
-        if open and block.ends:  # the first end belongs to the token that an earlier block left open
+    while offset < stop:
+        length = min(stop - offset, <size_t>_c.MR_TOKEN_BLOCK)
+        tokenize(&data[offset], length, &block)
+        start_index = 0
+        end_index = 0
+        if is_open and block.ends:  # the first end belongs to the token that an earlier block left open
             if count == rows:
-                return count, first
-            row[2 * count] = first
-            row[2 * count + 1] = at + block.end[0]
+                return count, open_start
+            row[2 * count] = open_start
+            row[2 * count + 1] = offset + block.end[0]
             count = count + 1
-            ended = 1
-            open = False
-        whole = min(rows - count, <size_t>(block.ends - ended))  # number of tokens that begin and end in this block
-        for i in range(whole):
-            row[2 * (count + i)] = at + block.start[i]
-            row[2 * (count + i) + 1] = at + block.end[ended + i]
-        count += whole
-        begun = <unsigned int>whole
-        if begun < block.starts:
-            first = at + block.start[begun]
-            open = True
-            if ended + begun < block.ends:  # a token is left over, but no row
-                return count, first
-        at += length
-    if not open:
+            end_index = 1
+            is_open = False
+        # Number of tokens that begin and end in this block.
+        whole_count = min(rows - count, <size_t>(block.ends - end_index))
+        for i in range(whole_count):
+            row[2 * (count + i)] = offset + block.start[i]
+            row[2 * (count + i) + 1] = offset + block.end[end_index + i]
+        count += whole_count
+        start_index = <unsigned int>whole_count
+        if start_index < block.starts:
+            open_start = offset + block.start[start_index]
+            is_open = True
+            if end_index + start_index < block.ends:  # a complete token remains, but `out` is full
+                return count, open_start
+        offset += length
+    if not is_open:
         return count, stop
     if not final or count == rows:
-        return count, first
-    row[2 * count] = first
+        return count, open_start
+    row[2 * count] = open_start
     row[2 * count + 1] = stop
     return count + 1, stop
 
@@ -146,17 +150,18 @@ cdef struct count_call:
 
 
 cdef _c.mr_status count_starts(void *context) noexcept nogil:
+    """Adds the number of tokens that begin in a ``count_call``'s text to ``starts``. Runs under ``guard_call``."""
     cdef count_call *call = <count_call *>context
-    cdef size_t at = 0
-    while at < call.size:
-        call.tokenize(call.text + at, min(call.size - at, <size_t>_c.MR_TOKEN_BLOCK), &call.block)
+    cdef size_t offset = 0
+    while offset < call.size:
+        call.tokenize(call.text + offset, min(call.size - offset, <size_t>_c.MR_TOKEN_BLOCK), &call.block)
         call.starts += call.block.starts
-        at += _c.MR_TOKEN_BLOCK
+        offset += _c.MR_TOKEN_BLOCK
     return _c.MR_OK
 
 
 cdef class TokenCounter:
-    """Counts the tokens of text that comes in pieces, without the GIL. Tokens may have any length.
+    """Counts the tokens of a text that is fed in pieces, without holding the GIL. Tokens may have any length.
 
     Raises:
         ValueError: ``tokenizer`` is not one of :data:`TOKENIZERS`.
@@ -170,20 +175,22 @@ cdef class TokenCounter:
 
     @property
     def tokens(self):
-        """The number of tokens that have begun."""
+        """The number of tokens so far, including an unfinished last token."""
         return self.call.starts
 
     def feed(self, const uint8_t[::1] data not None, size_t start, size_t stop, bint final):
-        """Counts the tokens that begin in ``data[start:stop]``, and returns ``stop``. With ``final``, the text ends.
+        """Counts the tokens that begin in ``data[start:stop]``, and returns ``stop``.
+
+        ``final`` marks the end of the text, so that its last token does not continue in the next call.
 
         Raises:
-            IndexError: ``start`` and ``stop`` are not a window of ``data``.
-            TruncatedError: ``data`` is a mapping whose file became shorter.
+            IndexError: ``[start, stop)`` is not inside ``data``.
+            TruncatedError: ``data`` maps a file that has been truncated.
         """
         cdef _c.mr_status status
         assert self.call.tokenize != NULL
         if start > stop or stop > <size_t>data.shape[0]:
-            raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes")
+            raise IndexError(f"the range [{start}, {stop}) is invalid for a buffer of {data.shape[0]} bytes")
         while start < stop:
             self.call.text = &data[start]
             self.call.size = min(stop - start, <size_t>COUNT_STEP)

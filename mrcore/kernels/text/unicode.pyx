@@ -1,8 +1,8 @@
 # cython: language_level=3
 """The Unicode tokenizer: turns text in UTF-8 into its tokens, one per line.
 
-``csrc/text/mr_unicode.h`` describes what a token is, how it folds, and what happens to bytes that are not UTF-8. A map
-task first expands its text with this module, and then uses the tokenizer of lines.
+``csrc/text/mr_unicode.h`` defines tokens, case folding, and the handling of bytes that are not UTF-8. A map task first
+expands its text with this module, and then applies the tokenizer ``lines`` to the result.
 """
 from cpython.bytes cimport PyBytes_FromStringAndSize
 
@@ -16,10 +16,10 @@ from mrcore.kernels.text cimport _c
 from mrcore.kernels.base.fault import TruncatedError
 
 FOLD_DOTTED_I = MR_FOLD_DOTTED_I
-"""A value of ``fold`` and ``lower`` in the kernels: as True, and U+0130 becomes ``i``."""
+"""A value for the kernels' ``fold`` and ``lower`` options: like True, but also folds U+0130 to ``i``."""
 
 cdef uint32_t POINT_MAX = 0x10FFFF
-cdef dict caches = {}  # by folding; shared, because filling a new one costs more than a short text
+cdef dict caches = {}  # one per folding mode; shared, because filling a cache costs more than tokenizing a short text
 
 cdef struct expand_call:
     const mr_unicode_rule *rule
@@ -34,12 +34,13 @@ cdef struct expand_call:
 
 
 cdef _c.mr_status run_expand(void *context) noexcept nogil:
+    """Calls ``mr_unicode_tokenize`` with the arguments in an ``expand_call``. This is a callback for ``guard_call``."""
     cdef expand_call *call = <expand_call *>context
     return mr_unicode_tokenize(call.rule, call.text, call.size, call.final, call.out, call.room,
                                &call.consumed, &call.written, &call.want)
 
 
-cdef uint32_t checked(uint32_t code_point) except? 0:
+cdef uint32_t checked_code_point(uint32_t code_point) except? 0:
     if code_point > POINT_MAX:
         raise ValueError(f"{code_point:#x} is past U+10FFFF, the last code point")
     return code_point
@@ -52,7 +53,7 @@ def is_token(uint32_t code_point):
         ValueError: ``code_point`` is past U+10FFFF.
         OverflowError: it does not fit 32 bits.
     """
-    return bool(_c.mr_unicode_is_token(checked(code_point)))
+    return bool(_c.mr_unicode_is_token(checked_code_point(code_point)))
 
 
 def fold(uint32_t code_point):
@@ -62,29 +63,29 @@ def fold(uint32_t code_point):
         ValueError: ``code_point`` is past U+10FFFF.
         OverflowError: it does not fit 32 bits.
     """
-    return _c.mr_unicode_fold(checked(code_point))
+    return _c.mr_unicode_fold(checked_code_point(code_point))
 
 
 def change_case(str text not None, bint upper):
-    """Returns text in lower or upper case, as the simple mappings of Unicode 16.0 have it: each letter stays one."""
-    cdef bytes given = text.encode()
-    cdef size_t size = len(given)
-    cdef bytes made = PyBytes_FromStringAndSize(NULL, MR_CASE_ROOM(size))
-    size = mr_case_change(<uint8_t *><char *>made, <const uint8_t *><const char *>given, size, upper)
-    return made[:size].decode()
+    """Returns ``text`` in upper or lower case, using the simple (one-to-one) case mappings of Unicode 16.0."""
+    cdef bytes encoded = text.encode()
+    cdef size_t size = len(encoded)
+    cdef bytes result = PyBytes_FromStringAndSize(NULL, MR_CASE_ROOM(size))
+    size = mr_case_change(<uint8_t *><char *>result, <const uint8_t *><const char *>encoded, size, upper)
+    return result[:size].decode()
 
 
 cdef class UnicodeExpander:
     """Writes the tokens of text, each followed by LF.
 
     Args:
-        fold: replace each code point of a token by its simple case folding; or :data:`FOLD_DOTTED_I`.
-        mark_lines: also write each LF of the text, after the tokens before it, so that an empty line of the output
-            stands for an end of line of the text.
+        fold: whether to apply simple case folding to the tokens, or :data:`FOLD_DOTTED_I`.
+        mark_lines: whether to also write each LF of the text, so that an empty output line marks the end of an input
+            line.
 
     Attributes:
-        want: number of bytes that ``out`` needs for the next token, if :meth:`expand` could write nothing because
-            there was too little room; otherwise 0.
+        want: the size that ``out`` needs for the next token, if it was too small for :meth:`expand` to write anything.
+            Otherwise 0.
 
     It keeps no text and no output between calls.
     """
@@ -106,22 +107,21 @@ cdef class UnicodeExpander:
             out: where the output goes. The contents after the output are undefined.
 
         Returns:
-            ``(next, written)``: the offset of the first byte that must be given again, and the number of bytes in
-            ``out``. ``next`` is ``stop`` if everything is done. If it is not, there are three cases. If ``written``
-            is not 0, empty ``out`` and continue from ``next``. If ``written`` is 0 and :attr:`want` is not, enlarge
-            ``out`` to :attr:`want` bytes. If both are 0, call again with a later ``stop``, because what begins at
-            ``next`` does not end before this one.
+            ``(next, written)``: the offset of the first unconsumed byte, and the number of bytes written to ``out``. If
+            ``next`` is before ``stop``, there are three cases. If ``written`` is not 0, drain ``out`` and continue from
+            ``next``. If ``written`` is 0 and :attr:`want` is not, enlarge ``out`` to :attr:`want` bytes. If both are 0,
+            call again with a later ``stop``, because the token or character at ``next`` is incomplete.
 
         Raises:
             IndexError: ``[start, stop)`` is not inside ``data``.
-            TruncatedError: ``data`` is a mapping whose file became shorter.
+            TruncatedError: ``data`` maps a file that has been truncated.
             ValueError, BufferError: a buffer does not consist of contiguous unsigned bytes, or ``out`` is read-only.
         """
         cdef expand_call call
         cdef _c.mr_status status
         self.want = 0
         if start > stop or stop > <size_t>data.shape[0]:
-            raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes")
+            raise IndexError(f"the range [{start}, {stop}) is invalid for a buffer of {data.shape[0]} bytes")
         if start == stop:
             return start, 0
         call.text = &data[start]

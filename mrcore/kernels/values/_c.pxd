@@ -1,4 +1,4 @@
-# What the kernels use of csrc/values/. Those of this folder cimport it as `_c`.
+# Cython declarations for csrc/values/. The kernels in this directory cimport this file as `_c`.
 from mrcore.kernels.base._c cimport *
 
 cdef extern from "values/mr_number.h" nogil:

@@ -1,7 +1,8 @@
-"""Converts between cells (:mod:`mrcore.kernels.values.cell_types`) and Python objects, which are those of pyarrow.
+"""Converts between encoded values (cells, see :mod:`mrcore.kernels.values.cell_types`) and Python objects.
 
-Decoding is on the path of ``collect()``, so :mod:`mrcore.kernels.values.cells` does most of it. Encoding is needed only
-for rows that Python steps hand back to the kernels, and is the plain-Python reference of the format.
+The objects are the same that pyarrow produces. Decoding is on the hot path of ``collect()``, so
+:mod:`mrcore.kernels.values.cells` does most of it natively. Encoding is needed only for rows that Python steps pass
+back to the kernels, and serves as the plain-Python reference for the format.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     Encoder = Callable[[Any], bytes]
 
 WIDE_BYTES = 16
+# A flag in a list's element count: the elements have a fixed width, no nulls and no length prefixes.
 _PACKED = 1 << 31
 _DAY_MS = 86_400_000
 _EPOCH = datetime.datetime(1970, 1, 1)
@@ -32,26 +34,26 @@ _MICROSECOND = datetime.timedelta(microseconds=1)
 _FLOATS = {2: "<e", 4: "<f", 8: "<d"}
 
 _canonical_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":")).encode
-_decode_prefix = json.JSONDecoder().raw_decode  # loads() would look for an encoding and for blanks
+_decode_prefix = json.JSONDecoder().raw_decode  # skips the encoding detection and whitespace checks of loads()
 
 
 # ---- decoding
 
 
 def decode_text(text: bytes | str) -> Any:
-    """Returns the value of canonical JSON."""
+    """Parses canonical JSON text, and returns the Python value."""
     return _decode_prefix(text if isinstance(text, str) else text.decode())[0]
 
 
 def wide_decoder(kind: str) -> Decoder:
-    """Returns the function that makes an object of a cell of a wide type."""
+    """Returns a function that decodes the bytes of a UUID, or of a number wider than int64, to a Python object."""
     if logical_type(kind) == "uuid":
         return _decode_uuid
     return lambda cell: number_of_units(int.from_bytes(cell, signed=True), kind)
 
 
 def number_of_units(units: int, kind: str) -> int | Decimal:
-    """Returns the value of a type of exact numbers that has so many units of its last place."""
+    """Returns an unscaled integer as a Decimal with the scale of ``kind``, or unchanged for an integer type."""
     return Decimal(f"{units}E-{scale_of(kind)}") if kind.startswith("decimal") else units
 
 
@@ -62,7 +64,7 @@ def _decode_uuid(cell: bytes) -> Any:
 
 
 def leaf_decoder(layout: Layout) -> Decoder | None:
-    """Returns the function that makes an object of a leaf; None if the kernel does that itself."""
+    """Returns a function that decodes a scalar in a nested value, or None if native code decodes this layout."""
     if layout.kind == "uuid":
         return _decode_uuid
     if layout.kind == "decimal":
@@ -84,6 +86,7 @@ def leaf_decoder(layout: Layout) -> Decoder | None:
 
 @functools.lru_cache(64)
 def _zone(name: str) -> datetime.tzinfo | None:
+    """Returns the time zone for an IANA name, or for an offset such as ``+02:00``."""
     if name.startswith(("+", "-")):
         return datetime.datetime.strptime(name, "%z").tzinfo
     import zoneinfo
@@ -91,7 +94,7 @@ def _zone(name: str) -> datetime.tzinfo | None:
     try:
         return zoneinfo.ZoneInfo(name)
     except zoneinfo.ZoneInfoNotFoundError:
-        if name.upper() != "UTC":  # which needs no database of zones
+        if name.upper() != "UTC":  # UTC works without a time zone database
             raise
         return datetime.UTC
 
@@ -101,7 +104,7 @@ def _zone(name: str) -> datetime.tzinfo | None:
 
 @functools.lru_cache(256)
 def encoder_of(kind: str) -> Encoder:
-    """Returns the function that makes a cell of a value, which must not be None and must have this type."""
+    """Returns a function that encodes a Python value as bytes. The value must have type ``kind`` and not be None."""
     if kind == JSON_TEXT:
         return lambda value: _canonical_json(value).encode()
     if is_nested(kind):
@@ -118,7 +121,7 @@ def encoder_of(kind: str) -> Encoder:
 
 
 def units_of(value: int | Decimal, scale: int) -> int:
-    """Returns how many units of the last of so many places a number has. It does not depend on the decimal context."""
+    """Returns ``value * 10**scale``, rounded down to an int. The result does not depend on the decimal context."""
     numerator, denominator = value.as_integer_ratio()
     if scale < 0:
         return int(numerator // (denominator * 10**-scale))
@@ -126,7 +129,10 @@ def units_of(value: int | Decimal, scale: int) -> int:
 
 
 def member_of(cell: bytes | None) -> bytes:
-    """Returns a cell, or a null, as lists and structs hold it."""
+    """Frames an encoded value as a member of a list or struct: its length plus 1 as LEB128, then its bytes.
+
+    A null is a single zero byte.
+    """
     if cell is None:
         return b"\0"
     length = len(cell) + 1
@@ -138,6 +144,7 @@ def member_of(cell: bytes | None) -> bytes:
 
 
 def _layout_encoder(layout: Layout) -> Encoder:
+    """Returns a function that encodes a list, struct, map entry or scalar with the given layout as bytes."""
     encoders = [_layout_encoder(child) for child in layout.children]
 
     def encode_list(values: Any) -> bytes:
@@ -156,6 +163,8 @@ def _layout_encoder(layout: Layout) -> Encoder:
 
 
 def _leaf_encoder(layout: Layout) -> Encoder:
+    """Returns a function that encodes a scalar with the given layout as bytes. Numbers are little-endian."""
+
     def of_int(number: int) -> bytes:
         return number.to_bytes(layout.width, "little", signed=layout.kind != "uint")
 

@@ -1,13 +1,13 @@
-"""The types of columns whose values are *cells*: strings of bytes that the kernels carry, and Python sees as objects.
+"""Column types whose values the kernels carry as encoded bytes (*cells*), and that Python sees as objects.
 
 ::
 
     type := "json:text"              canonical JSON (csrc/values/mr_cell_json.h)
-          | "json:" layout           a value of Arrow (csrc/values/mr_cell.h); the layout is a Layout in JSON
-          | wide ":cell"             a wide number or a UUID (csrc/values/mr_wide.h)
+          | "json:" layout           a nested Arrow value (csrc/values/mr_cell.h); the layout is a Layout in JSON
+          | wide ":cell"             a number wider than int64, or a UUID (csrc/values/mr_wide.h)
 
-Before the colon is the *logical* type, which schemas show and expressions are typed with. Only
-:mod:`mrcore.plan.rewrite.cells` gives columns these types, so no stream and no pickled plan has them.
+The part before the colon is the *logical* type, which schemas show and expressions use. Only
+:mod:`mrcore.plan.rewrite.cells` assigns these types to columns, so they never occur in a stream or a pickled plan.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from typing import Any
 from mrcore.base.tuples import NamedTuple
 
 JSON_TEXT = "json:text"
-KINDS = (  # by their number in mr_cell.h
+KINDS = (  # indexed by their number in mr_cell.h
     "null", "bool", "int", "uint", "float", "string", "binary", "date", "timestamp", "decimal", "uuid", "opaque",
     "list", "struct", "pair",
 )  # fmt: skip
@@ -27,16 +27,16 @@ _WIDE = ":cell"
 
 
 class Layout(NamedTuple):
-    """What is needed to read a cell. It omits what only Arrow's arrays differ in, such as the width of offsets.
+    """The type tree of an encoded nested value, without details of Arrow's storage such as the width of offsets.
 
     Attributes:
         kind: one of :data:`KINDS`, but ``time`` or ``duration`` instead of ``opaque``.
-        width: bytes of a leaf; 0 if its values differ in size.
-        children: the element of a list, or the fields of a struct or of the pair in a map.
-        names: of the fields of a struct.
-        scale: places of a decimal.
-        unit: of a timestamp, a time of day or a duration.
-        zone: of a timestamp.
+        width: the size of a scalar in bytes, or 0 if it varies.
+        children: the layout of a list's elements, or of the fields of a struct or a map entry.
+        names: the field names of a struct.
+        scale: the number of decimal places of a decimal.
+        unit: the unit of a timestamp, a time of day or a duration.
+        zone: the time zone of a timestamp.
     """
 
     kind: str
@@ -48,12 +48,12 @@ class Layout(NamedTuple):
     zone: str = ""
 
     def nodes(self) -> list[Layout]:
-        """Returns itself and all layouts inside it, each before its children."""
+        """Returns this layout and all its descendants, in pre-order."""
         return [self, *[node for child in self.children for node in child.nodes()]]
 
     @property
     def plain_type(self) -> str:
-        """The type of a column with such values, as far as they fit 64 bits; ``json`` if there is no other."""
+        """The scalar column type for values of this layout that fit in 64 bits, or ``json`` if there is none."""
         if self.kind == "decimal" and 0 <= self.scale <= 18:
             return f"decimal({self.scale})"
         is_named_alike = self.kind in ("bool", "int", "float", "string", "binary", "date", "timestamp")
@@ -61,58 +61,59 @@ class Layout(NamedTuple):
 
 
 def is_cell(kind: str) -> bool:
-    """Whether the values of a type are cells."""
+    """Returns whether a column type holds encoded values: canonical JSON, nested values, wide numbers or UUIDs."""
     return ":" in kind
 
 
 def is_nested(kind: str) -> bool:
-    """Whether the cells of a type have a layout."""
+    """Returns whether a column type holds encoded values that a :class:`Layout` describes."""
     return kind.startswith("json:[")
 
 
 def is_wide_cell(kind: str) -> bool:
-    """Whether the cells of a type are wide numbers or UUIDs."""
+    """Returns whether a column type holds encoded UUIDs or numbers wider than int64."""
     return kind.endswith(_WIDE)
 
 
 def logical_type(kind: str) -> str:
-    """Returns the type that users see."""
+    """Returns the type that users see, which is the column type without its encoding suffix."""
     return kind.partition(":")[0]
 
 
 def wide_cell_type(kind: str) -> str:
-    """Returns the type of the cells of a wide type."""
+    """Returns the column type for the encoded form of a UUID type, or of a number type wider than int64."""
     return kind + _WIDE
 
 
 def nested_type(layout: Layout) -> str:
-    """Returns the type of the cells that have a layout."""
-    import json  # jobs on text load this module, too
+    """Returns the column type for encoded values with the given layout."""
+    import json  # imported lazily, because text jobs also load this module
 
     return f"json:{json.dumps(layout, separators=(',', ':'))}"
 
 
 @functools.lru_cache(1024)
 def layout_in(kind: str) -> Layout:
-    """Undoes :func:`nested_type`."""
+    """Returns the layout in a column type that :func:`nested_type` has built."""
     import json
 
     return _layout_of(json.loads(kind.partition(":")[2]))
 
 
 def _layout_of(fields: list[Any]) -> Layout:
-    kind, width, children, names, *others = fields
-    return Layout(kind, width, tuple(map(_layout_of, children)), tuple(names), *others)
+    """Rebuilds a layout from its JSON form, a list of its fields."""
+    kind, width, children, names, *remaining_fields = fields
+    return Layout(kind, width, tuple(map(_layout_of, children)), tuple(names), *remaining_fields)
 
 
 def scale_of(kind: str) -> int:
-    """Returns the places of a narrow or a wide type of decimals; 0 for any other type."""
+    """Returns the scale of a type ``decimal(scale)`` or ``decimal(precision,scale)``, or 0 for any other type."""
     logical = logical_type(kind)
     return int(logical[len("decimal(") : -1].rpartition(",")[2]) if logical.startswith("decimal(") else 0
 
 
 def list_layout(element_type: str) -> Layout:
-    """Returns the layout of the lists that the kernels make of the values of a plain type."""
+    """Returns the layout of the lists that the kernels build from values of a scalar column type."""
     if element_type.startswith("decimal"):
         element = Layout("decimal", 16, scale=scale_of(element_type))
     elif element_type == "timestamp":
