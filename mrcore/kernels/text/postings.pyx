@@ -38,7 +38,7 @@ cdef object overflow_error():
 
 
 cdef object corruption_error(_c.mr_postings_fault fault, size_t offset):
-    return CorruptionError(f"a posting list at byte {offset}: {FAULTS[<int>fault]}")
+    return CorruptionError(f"corrupt posting list at byte {offset}: {FAULTS[<int>fault]}")
 
 
 def escape_path(bytes path not None):

@@ -159,7 +159,11 @@ def _layout_encoder(layout: Layout) -> Encoder:
 
     if layout.kind == "struct":
         return lambda fields: encode_fields([fields[name] for name in layout.names])
-    return {"list": encode_list, "pair": encode_fields}.get(layout.kind) or _leaf_encoder(layout)
+    if layout.kind == "list":
+        return encode_list
+    if layout.kind == "pair":
+        return encode_fields
+    return _leaf_encoder(layout)
 
 
 def _leaf_encoder(layout: Layout) -> Encoder:

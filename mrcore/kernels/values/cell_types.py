@@ -56,8 +56,9 @@ class Layout(NamedTuple):
         """The scalar column type for values of this layout that fit in 64 bits, or ``json`` if there is none."""
         if self.kind == "decimal" and 0 <= self.scale <= 18:
             return f"decimal({self.scale})"
-        is_named_alike = self.kind in ("bool", "int", "float", "string", "binary", "date", "timestamp")
-        return self.kind if is_named_alike else "int" if self.kind == "uint" else "json"
+        if self.kind in ("bool", "int", "float", "string", "binary", "date", "timestamp"):
+            return self.kind
+        return "int" if self.kind == "uint" else "json"
 
 
 def is_cell(kind: str) -> bool:
