@@ -42,7 +42,7 @@ cdef class Chain:
     cdef int loop(self, object items, size_t step) except -1
 
 
-cdef object END  # what next() returns after the last element
+cdef object END  # the sentinel that next() returns for an exhausted iterator
 
-cdef int check_flattened_pair(object function, object element, tuple made, object ctx) except -1
-cdef object iterator(object made, str name, object ctx)
+cdef int check_flattened_pair(object function, object element, tuple pair, object ctx) except -1
+cdef object iterator(object result, str name, object ctx)

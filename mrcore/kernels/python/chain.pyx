@@ -1,7 +1,7 @@
 # cython: language_level=3
-"""A chain of users' functions, which runs on one element after the other, and the sink for the results.
+"""Runs elements through a chain of user functions, and passes the results to a sink.
 
-Nothing is collected between the functions: an element goes through all of them before the next one is read. A native
+Nothing is materialized between the functions: an element goes through all of them before the next is read. A native
 loop drains generators directly into the sink.
 """
 cimport cython
@@ -16,10 +16,11 @@ END = object()
 
 
 class YieldError(TypeError):
-    """A user's function returned or yielded something that cannot be taken.
+    """A user function returned or yielded a value that the next step cannot accept.
 
-    ``place`` is file, line and name of the generator, if it was one. ``is_task_independent``: the value alone is at
-    fault, so the message does not name the task.
+    Attributes:
+        place: the file, line and name of the generator that yielded the value, if any.
+        is_task_independent: whether the value alone causes the error, so that the message need not name the task.
     """
 
     place = None
@@ -27,25 +28,25 @@ class YieldError(TypeError):
 
 
 def unordered_error(str aggregate, str value):
-    """Returns the error of an aggregate that cannot compare a value such as NaN with others."""
+    """Returns the exception for an aggregate that received an unorderable value, such as NaN."""
     error = YieldError(f"{aggregate} of {value}, which cannot be ordered")
     error.is_task_independent = True
     return error
 
 
 cdef class Sink:
-    """Takes the elements that a chain produces."""
+    """Consumes the elements that a chain produces."""
 
     cdef int take(self, object element) except -1:
-        """Takes an element.
+        """Consumes one element.
 
         Raises:
-            YieldError: the element is not of the kind that this sink takes.
+            YieldError: the sink does not accept this kind of element.
         """
         raise NotImplementedError
 
     cdef int take_all(self, object items) except -1:
-        """Takes the elements of an iterator. A sink overrides this to save a call for each."""
+        """Consumes all elements of an iterator. Subclasses override this to avoid a call per element."""
         while (element := next(items, END)) is not END:  # `for` would call the __iter__ of a user's iterator again
             self.take(element)
         return 0
@@ -53,10 +54,11 @@ cdef class Sink:
 
 @cython.final
 cdef class Calls:
-    """The calls through which the current element of a reduce task has come, each with its argument.
+    """The stack of user function calls, with their arguments, that produced a reduce task's current element.
 
-    By them, :class:`mrcore.kernels.python.groups.Values` tells which function reads it. ``reduce`` has level 0, the
-    steps have the levels from 1 on, and the sink has the last. ``level`` is that of the function that is running.
+    :class:`mrcore.kernels.python.groups.Values` uses it to determine which function is reading a group. ``reduce`` is
+    level 0, the chain's steps start at level 1, and the sink is the last level. ``level`` identifies the running
+    function.
     """
 
     def __cinit__(self, unsigned int steps):
@@ -71,41 +73,43 @@ cdef class Calls:
         PyMem_Free(self.numbers)
 
     cdef int begin(self, size_t level, object argument) except -1:
-        self.arguments[level] = argument  # first, because it checks the level
+        """Records a new call of the function at ``level``, and marks that function as running."""
+        self.arguments[level] = argument  # must come first, because it bounds-checks `level`
         self.level = level
         self.count += 1
         self.numbers[level] = self.count
         return 0
 
     cdef inline int begin_sink(self, size_t level, object element) except -1:
-        """Does :meth:`begin` for the sink, which reads a group only as the value of a pair."""
+        """Records a call of the sink if the element is ``(key, group values)``; only then can it read the group."""
         if type(element) is tuple and len(<tuple>element) == 2 and (<tuple>element)[1] is self.group:
             self.begin(level, element)
         return 0
 
     cdef int pass_over(self) except -1:
-        """Forgets the last call, of a function such as a filter, whose result does not replace its argument."""
+        """Forgets the last call, for a function such as a filter whose argument continues down the chain."""
         return self.begin(self.level, None)
 
     cdef object flattened(self, object result):
-        """Returns what to iterate for the result of a function."""
+        """Returns the iterable to flatten for a function's result, rewinding it if it is the group's own values."""
         return result.passed_on() if result is self.group and result is not None else result
 
     def close(self):
-        """Drops the elements, which refer to this object."""
+        """Drops the stored arguments, to break their reference cycles with this object."""
         self.arguments = [None] * len(self.arguments)
         self.group = None
 
 
 cdef class Chain:
-    """Functions and the sink after them.
+    """A sequence of user functions, followed by a sink.
 
     Args:
-        steps: ``(kind, function)``, with kinds from :data:`STEPS`.
-        sink: takes what the last step makes.
-        ctx: second argument of ``map_record``; it is told of results that may be flattened by mistake.
-        calls: is told of each call, if elements may have the values of groups.
-        level: in ``calls``, of the function before the first step.
+        steps: ``(kind, function)`` pairs, with kinds from :data:`STEPS`.
+        sink: receives the output of the last step.
+        ctx: the second argument of ``map_record`` functions. It also receives warnings about results that may have been
+            flattened by mistake.
+        calls: records each call; needed if elements may contain the values of a group.
+        level: the level in ``calls`` of the function that precedes the first step.
     """
 
     def __init__(self, steps, Sink sink not None, ctx=None, Calls calls=None, size_t level=0):
@@ -120,11 +124,11 @@ cdef class Chain:
         self.ctx = ctx
 
     def push(self, element):
-        """Runs one element through the chain. Raises what the functions raise, and :class:`YieldError`."""
+        """Runs one element through the chain. May raise :class:`YieldError`, or a user function's exception."""
         self.run(element, 0)
 
     def push_all(self, made, str name not None):
-        """Runs the elements that a function called ``name`` returned."""
+        """Runs each element of ``made``, the result of the user function ``name``, through the chain."""
         self.drain(made, 0, name)
 
     def push_arrays(self, made, str name not None, array, expand):
@@ -141,6 +145,7 @@ cdef class Chain:
             self.expand = None
 
     cdef int run(self, object element, size_t step) except -1:
+        """Runs an element through the steps from index ``step`` onward, and passes the results to the sink."""
         cdef int kind
         while step < self.steps:
             kind = PyBytes_AS_STRING(self.kinds)[step]
@@ -155,10 +160,10 @@ cdef class Chain:
             elif kind == KEY_BY:
                 element = (_c.PyObject_CallOneArg(function, element), element)
             elif kind == FLAT_MAP:
-                made = _c.PyObject_CallOneArg(function, element)
-                if type(made) is tuple and len(<tuple>made) == 2:
-                    check_flattened_pair(function, element, <tuple>made, self.ctx)
-                return self.drain(made, step + 1, "flat_map")
+                result = _c.PyObject_CallOneArg(function, element)
+                if type(result) is tuple and len(<tuple>result) == 2:
+                    check_flattened_pair(function, element, <tuple>result, self.ctx)
+                return self.drain(result, step + 1, "flat_map")
             else:
                 return self.drain(function(element, self.ctx), step + 1, "map")
             if self.calls is not None and kind != MAP:
@@ -169,7 +174,10 @@ cdef class Chain:
         return self.sink.take(element)
 
     cdef int drain(self, object made, size_t step, str name) except -1:
-        """Runs the elements that a function returned through the chain, from the given step on."""
+        """Runs each element of ``made``, the result of user function ``name``, through the steps from ``step`` on.
+
+        If the result is a generator, its source location is added to any :class:`YieldError`.
+        """
         if self.calls is not None and not _c.PyGen_CheckExact(made):
             made = self.calls.flattened(made)
         items = made if _c.PyGen_CheckExact(made) else iterator(made, name, self.ctx)
@@ -183,18 +191,19 @@ cdef class Chain:
         return 0
 
     cdef int loop(self, object items, size_t step) except -1:
-        cdef bint last = step == self.steps
-        if last and self.array is None and self.calls is None:
+        """Runs each element of an iterator through the chain, starting at ``step``."""
+        cdef bint is_last_step = step == self.steps
+        if is_last_step and self.array is None and self.calls is None:
             return self.sink.take_all(items)
         while True:
             if self.calls is not None:
-                self.calls.level = self.level + step  # the generator runs again
+                self.calls.level = self.level + step  # control returns to the generator
             element = next(items, END)
             if element is END:
                 return 0
             if self.array is not None and step == 0 and is_pair_of(element, self.array):
                 self.loop(self.expand((<tuple>element)[0], (<tuple>element)[1]), step)
-            elif last:
+            elif is_last_step:
                 if self.calls is not None:
                     self.calls.begin_sink(self.level + step + 1, element)
                 self.sink.take(element)
@@ -203,7 +212,7 @@ cdef class Chain:
 
 
 cdef bint is_pair_of(object element, object array) except -1:
-    """Whether an element is a pair whose first item is of this type. Bytes, as most keys are, are tested first."""
+    """Returns whether ``element`` is a pair whose first item has type ``array``. Common bytes keys exit early."""
     if type(element) is not tuple or len(<tuple>element) != 2:
         return False
     first = (<tuple>element)[0]
@@ -211,7 +220,7 @@ cdef bint is_pair_of(object element, object array) except -1:
 
 
 def elements_of_group(made, key, str name not None, ctx):
-    """Returns the elements that ``reduce`` or ``combine`` returned for a key: ``return key, total`` is one element."""
+    """Returns the elements in ``made``, the result of ``reduce`` or ``combine``; ``(key, total)`` is one element."""
     if not isinstance(made, tuple):
         return made
     if len(made) >= 2 and type(made[0]) is type(key) and made[0] == key:
@@ -219,61 +228,68 @@ def elements_of_group(made, key, str name not None, ctx):
     return list(elements_of_tuple(made, name, ctx))
 
 
-cdef object elements_of_tuple(object made, str name, object ctx):
-    """Returns the elements for which a tuple stands that a function returned in place of an iterable of pairs."""
-    if len(made) < 2 or (isinstance(made[0], (tuple, list, dict)) and type(made[0]) is type(made[1])):
-        return made
-    if isinstance(made[0], tuple) and isinstance(made[1], tuple):
-        return made
-    # A shuffle takes only pairs, so what map() and combine() return has no other meaning.
-    if len(made) == 2 and (name in ("map", "combine") or type(made[0]) is not type(made[1]) or is_array(made[0])):
-        return [made]
-    report_flattened(ctx, name, "a tuple, and each of its values became an element", "yield it to keep it whole", made)
-    return made
+cdef object elements_of_tuple(object result, str name, object ctx):
+    """Returns the elements of a tuple that a user function returned instead of an iterable of pairs.
+
+    A tuple that looks like a single pair becomes one element. Any other tuple is flattened, with a warning unless it is
+    shorter than two items or starts with two similar containers.
+    """
+    if len(result) < 2 or (isinstance(result[0], (tuple, list, dict)) and type(result[0]) is type(result[1])):
+        return result
+    if isinstance(result[0], tuple) and isinstance(result[1], tuple):
+        return result
+    # A shuffle accepts only pairs, so a 2-tuple from map() or combine() can only be a single pair.
+    if len(result) == 2 and (name in ("map",
+                                      "combine") or type(result[0]) is not type(result[1]) or is_array(result[0])):
+        return [result]
+    report_flattened(ctx, name, "a tuple, and each of its values became an element", "yield it to keep it whole",
+                     result)
+    return result
 
 
 cdef bint is_array(object value) except -1:
     return type(value).__name__ == "ndarray"
 
 
-cdef int check_flattened_pair(object function, object element, tuple made, object ctx) except -1:
-    """Tells the user if the two values that ``flat_map`` flattens look like a key and its value."""
-    cdef bint is_of_group = (
-        type(element) is tuple and len(<tuple>element) == 2 and (<tuple>element)[0] is made[0]
-        and type((<tuple>element)[1]) is not type(made[1])
+cdef int check_flattened_pair(object function, object element, tuple pair, object ctx) except -1:
+    """Warns the user if a 2-tuple that ``flat_map`` is about to flatten looks like a key and its value."""
+    cdef bint repeats_input_key = (
+        type(element) is tuple and len(<tuple>element) == 2 and (<tuple>element)[0] is pair[0]
+        and type((<tuple>element)[1]) is not type(pair[1])
     )
-    if type(made[0]) is type(made[1]) and not is_of_group:
+    if type(pair[0]) is type(pair[1]) and not repeats_input_key:
         return 0
     if not str(getattr(getattr(function, "func", function), "__module__", "")).startswith("mrcore."):
-        what = "a pair, and each of its values became an element"
-        report_flattened(ctx, "flat_map", what, "use map() to keep it whole", made)
+        description = "a pair, and each of its values became an element"
+        report_flattened(ctx, "flat_map", description, "use map() to keep it whole", pair)
     return 0
 
 
-cdef int report_flattened(object ctx, str name, str what, str remedy, object made) except -1:
+cdef int report_flattened(object ctx, str name, str description, str remedy, object result) except -1:
+    """Warns through ``ctx``, if there is one, that the result of function ``name`` was flattened."""
     if ctx is not None:
-        ctx.report_flattened(f"{name}() returned {what}", remedy, made)
+        ctx.report_flattened(f"{name}() returned {description}", remedy, result)
     return 0
 
 
-cdef object iterator(object made, str name, object ctx):
-    """Returns the iterator of what a function returned, or raises the error that says what is wrong with it."""
-    if type(made) is list:
-        return iter(made)
-    if made is None:
+cdef object iterator(object result, str name, object ctx):
+    """Returns an iterator over the result of user function ``name``, or raises a YieldError that explains why not."""
+    if type(result) is list:
+        return iter(result)
+    if result is None:
         raise YieldError(f"{name}() returned None: yield, or return an iterable, which may be empty")
-    if isinstance(made, (str, bytes, bytearray)):
-        raise YieldError(f"{name}() returned {type(made).__name__}, which would be split into characters: "
+    if isinstance(result, (str, bytes, bytearray)):
+        raise YieldError(f"{name}() returned {type(result).__name__}, which would be split into characters: "
                          f"write [x] for a single x")
-    if name != "flat_map":  # the others are to return pairs, or often do
-        if isinstance(made, tuple) and name != "map_partitions":
-            made = elements_of_tuple(made, name, ctx)
-        elif isinstance(made, dict) and made and type(next(iter(made))) is not tuple:
-            report_flattened(ctx, name, "a dict, of which only the keys became elements", "return its items()", made)
+    if name != "flat_map":  # the other functions must, or usually do, return pairs
+        if isinstance(result, tuple) and name != "map_partitions":
+            result = elements_of_tuple(result, name, ctx)
+        elif isinstance(result, dict) and result and type(next(iter(result))) is not tuple:
+            report_flattened(ctx, name, "a dict, of which only the keys became elements", "return its items()", result)
     try:
-        return iter(made)
+        return iter(result)
     except TypeError:
-        if hasattr(type(made), "__iter__"):  # the error comes from the user's own __iter__
+        if hasattr(type(result), "__iter__"):  # the error comes from the user's own __iter__
             raise
-        raise YieldError(f"{name}() returned {type(made).__name__}, which is not iterable: "
+        raise YieldError(f"{name}() returned {type(result).__name__}, which is not iterable: "
                          "yield, or return an iterable") from None

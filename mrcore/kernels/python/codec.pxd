@@ -9,7 +9,10 @@ cdef enum:  # the tags that other kernels read and write
 
 
 cdef inline bint may_imitate_none(const char *text) noexcept:
-    """Whether only a :class:`KeyCodec` may encode the text of a bytes object, which always has a first byte."""
+    """Returns whether a bytes key starts like the encoding of None, so that a :class:`KeyCodec` must check it.
+
+    Even an empty bytes object has a first byte, its terminating NUL.
+    """
     return <uint8_t>text[0] == 0xFF
 
 
@@ -52,12 +55,12 @@ cdef class KeyCodec:
     cdef object decode(self, const uint8_t *key, size_t size)
 
     @cython.final
-    cdef object get(self, const uint8_t **at, const uint8_t *end)
-    cdef bint get_none(self, const uint8_t **at, const uint8_t *end) except -1
-    cdef object get_text(self, char kind, const uint8_t **at, const uint8_t *end)
-    cdef tuple get_elements(self, const uint8_t **at, const uint8_t *end)
+    cdef object get(self, const uint8_t **cursor, const uint8_t *end)
+    cdef bint get_none(self, const uint8_t **cursor, const uint8_t *end) except -1
+    cdef object get_text(self, char kind, const uint8_t **cursor, const uint8_t *end)
+    cdef tuple get_elements(self, const uint8_t **cursor, const uint8_t *end)
     cdef bint descends(self, Py_ssize_t index) except -1
-    cdef object get_inverted(self, const uint8_t **at, const uint8_t *end)
+    cdef object get_inverted(self, const uint8_t **cursor, const uint8_t *end)
 
 
 @cython.final
@@ -67,10 +70,10 @@ cdef class ValueCodec:
     cdef int depth
     cdef int encode(self, object value, Scratch out) except -1
     cdef int put_pickle(self, object value, Scratch out) except -1
-    cdef object decode(self, const uint8_t **at, const uint8_t *end)
-    cdef tuple elements(self, Py_ssize_t count, const uint8_t **at, const uint8_t *end)
+    cdef object decode(self, const uint8_t **cursor, const uint8_t *end)
+    cdef tuple elements(self, Py_ssize_t count, const uint8_t **cursor, const uint8_t *end)
 
 
 cdef int put_int_value(Scratch out, int64_t number) except -1
 cdef bint is_none_key(const uint8_t *key, size_t size) noexcept
-cdef const uint8_t *value_end(const uint8_t *at, const uint8_t *end) noexcept
+cdef const uint8_t *value_end(const uint8_t *cursor, const uint8_t *end) noexcept

@@ -14,12 +14,12 @@ cdef class Total:
     cdef int64_t count
     cdef Scratch parts
     cdef int clear(self) except -1
-    cdef int add(self, const uint8_t *at, const uint8_t *end, ValueCodec codec, str name) except -1
+    cdef int add(self, const uint8_t *start, const uint8_t *end, ValueCodec codec, str name) except -1
     cdef int add_int(self, int64_t number) except -1
     cdef int add_object(self, object number) except -1
     cdef int add_large(self, object number) except -1
     cdef int add_float(self, double number) except -1
-    cdef int add_state(self, const uint8_t *at, const uint8_t *end, ValueCodec codec) except -1
+    cdef int add_state(self, const uint8_t *start, const uint8_t *end, ValueCodec codec) except -1
     cdef size_t put_sum(self, ValueCodec codec, Scratch out) except 0
     cdef int put_mean(self, ValueCodec codec, Scratch out) except -1
     cdef object result(self)
@@ -33,7 +33,7 @@ cdef class Folder:
     cdef ValueCodec codec
     cdef Total total
     cdef bint has_more  # put_states() has appended only some of the states, and must be called again
-    cdef readonly bytes failed_key  # of the group in which fold_blocks() met an error; else None
+    cdef readonly bytes failed_key  # the key of the group at which fold_blocks() failed, or None
     cdef int put_states(self, Groups groups, Scratch out) except -1
     cdef int add_all(self, Groups groups) except -1
     cdef object best(self, Groups groups, Scratch out)

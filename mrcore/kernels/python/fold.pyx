@@ -1,12 +1,14 @@
 # cython: language_level=3
-"""Folds the values of groups: sum, mean, min, max and first, exact whatever the order and grouping.
+"""Folds the values of groups to a sum, mean, min, max or first value, exactly and regardless of partial folds.
 
-Before a map task writes a run, it folds each group of the run into a few *states*, which are values again
-(:func:`fold_blocks`). A reduce task folds all states of a group into its result (:meth:`Folder.result`). The states
-of a sum are numbers with the same exact sum: an int, and floats that do not overlap. Usually there are one to three
-floats, each the nearest double to what the ones before leave (``csrc/aggregates/mr_sum.h``). So a float sum is rounded
-once, at the end, as ``math.fsum`` rounds it, and it does not depend on splits, spills or workers. The state of a mean
-is a count and the states of a sum. The same values give the same states, byte for byte, whatever their order.
+Before a map task writes a sorted run, it folds each group into a few *states*, which are themselves encoded values
+(:func:`fold_blocks`). A reduce task folds all states of a group into its result (:meth:`Folder.result`).
+
+The states of a sum are numbers with the same exact sum: an int, and non-overlapping floats. Usually there are one to
+three floats, each the double nearest to the remainder left by the previous floats (``csrc/aggregates/mr_sum.h``). A
+float sum is therefore rounded only once, at the end, like ``math.fsum``, and does not depend on splits, spills or
+workers. The state of a mean is a count and the states of a sum. The same values give byte-identical states in any
+order.
 """
 from cpython.bytes cimport PyBytes_FromStringAndSize
 from libc.string cimport memcpy, memset
@@ -44,14 +46,14 @@ cdef enum:
 cdef uint8_t INT = TAG_INT
 cdef uint8_t FLOAT = TAG_FLOAT
 cdef uint8_t STATE = encode_values([State()], None)[0]
-cdef Py_ssize_t LARGE_MAX = 64  # ints that wait to be added up
-cdef uint64_t PLUS = 0x7FF << 52
-cdef uint64_t MINUS = 0xFFF << 52
+cdef Py_ssize_t LARGE_MAX = 64  # the list of large ints is summed when it reaches this length
+cdef uint64_t PLUS_INFINITY = 0x7FF << 52
+cdef uint64_t MINUS_INFINITY = 0xFFF << 52
 cdef uint64_t NOT_A_NUMBER = 0x7FF8 << 48
 
 
 cdef class Total:
-    """The exact sum of ints and floats: an int64, ints that did not fit into it, and the floats."""
+    """An exact sum of ints and floats, stored as an int64, a list of overflowed ints, and an exact float sum."""
 
     def __cinit__(self):
         self.parts = Scratch()
@@ -65,17 +67,17 @@ cdef class Total:
             self.large = []
         return 0
 
-    cdef int add(self, const uint8_t *at, const uint8_t *end, ValueCodec codec, str name) except -1:
-        """Adds an encoded value."""
-        cdef uint64_t coded = 0
+    cdef int add(self, const uint8_t *start, const uint8_t *end, ValueCodec codec, str name) except -1:
+        """Adds an encoded int or float. ``name`` is the aggregate's name for the error on any other type."""
+        cdef uint64_t zigzag = 0
         cdef double number
-        if at[0] == FLOAT:
-            memcpy(&number, at + 1, 8)
+        if start[0] == FLOAT:
+            memcpy(&number, start + 1, 8)
             return self.add_float(number)
-        if at[0] == INT:
-            mr_varint_get(at + 1, end, &coded)
-            return self.add_int(mr_unzigzag(coded))
-        value = codec.decode(&at, end)
+        if start[0] == INT:
+            mr_varint_get(start + 1, end, &zigzag)
+            return self.add_int(mr_unzigzag(zigzag))
+        value = codec.decode(&start, end)
         if isinstance(value, float):  # a subclass of float
             return self.add_float(value)
         if not isinstance(value, int):
@@ -84,6 +86,7 @@ cdef class Total:
         return self.add_object(value)
 
     cdef int add_int(self, int64_t number) except -1:
+        """Adds an int64. On overflow, moves the running sum to the list of large ints."""
         cdef int64_t sum
         if mr_int64_add(self.whole, number, &sum):
             self.whole = sum
@@ -100,7 +103,7 @@ cdef class Total:
 
     cdef int add_large(self, object number) except -1:
         self.large.append(number)
-        if len(self.large) == LARGE_MAX:  # because a group may have any number of them
+        if len(self.large) == LARGE_MAX:  # bounds the memory for a group of any size
             self.large = [sum(self.large)]
         return 0
 
@@ -113,34 +116,34 @@ cdef class Total:
             mr_sum_add(&self.sum, bits)
         return 0
 
-    cdef int add_state(self, const uint8_t *at, const uint8_t *end, ValueCodec codec) except -1:
+    cdef int add_state(self, const uint8_t *start, const uint8_t *end, ValueCodec codec) except -1:
         """Adds the state of a mean: its count, and the states of its sum."""
-        cdef uint64_t coded = 0
+        cdef uint64_t zigzag = 0
         cdef const uint8_t *next
-        at = mr_varint_get(at + 1, end, &coded)  # the number of elements, not needed because they fill the state
-        next = mr_varint_get(at + 1, end, &coded) if at < end and at[0] == INT else NULL
-        self.count += mr_unzigzag(coded)
+        start = mr_varint_get(start + 1, end, &zigzag)  # skip the element count; the elements extend to `end`
+        next = mr_varint_get(start + 1, end, &zigzag) if start < end and start[0] == INT else NULL
+        self.count += mr_unzigzag(zigzag)
         if next == NULL or self.count < 1:
-            raise CorruptionError("a mean's state without a count")
+            raise CorruptionError("the aggregate state of a mean does not have a valid count")
         while next < end:
-            at = next
+            start = next
             next = value_end(next, end)
-            self.add(at, next, codec, "Mean")
+            self.add(start, next, codec, "Mean")
         return 0
 
     cdef size_t put_sum(self, ValueCodec codec, Scratch out) except 0:
-        """Appends numbers with the same exact sum, and returns how many. Destroys the total.
+        """Appends numbers whose exact sum is the total, and returns their count. Destroys the total.
 
-        There are floats among them if any were added.
+        They include a float if any float was added.
         """
-        cdef size_t found = 0
+        cdef size_t written = 0
         total = sum(self.large, self.whole) if self.large else self.whole
         if total or not self.any_float:
             codec.encode(total, out)
-            found = 1
+            written = 1
         if self.any_float:
-            found += put_floats(&self.sum, out)
-        return found
+            written += put_floats(&self.sum, out)
+        return written
 
     cdef int put_mean(self, ValueCodec codec, Scratch out) except -1:
         """Appends the state of a mean. Destroys the total."""
@@ -148,7 +151,7 @@ cdef class Total:
         return put_mean_state(self.count, self.put_sum(codec, self.parts), self.parts, out)
 
     cdef object result(self):
-        """Returns the sum: an int if all values were ints, else the nearest float, infinity or NaN. Destroys it."""
+        """Returns the sum: an int if all values were ints, else a correctly rounded float. Destroys the total."""
         if not self.any_float:
             return sum(self.large, self.whole) if self.large else self.whole
         return self.quotient(1)
@@ -168,30 +171,33 @@ cdef class Total:
         return number
 
     cdef object ratio(self, uint64_t count):
-        """The same with ints of any size, because Python divides ints, however large, to the nearest float."""
+        """Returns the sum divided by ``count`` when it includes ints beyond int64. Destroys the total.
+
+        The sum is built as an exact fraction, because Python's division of ints of any size is correctly rounded.
+        """
         cdef uint64_t bits = 0
         cdef double number
-        top = sum(self.large, self.whole)
-        bottom = 1
+        sum_numerator = sum(self.large, self.whole)
+        sum_denominator = 1
         while mr_sum_take(&self.sum, &bits):
             memcpy(&number, &bits, 8)
             numerator, denominator = number.as_integer_ratio()  # denominators are powers of two
-            common = max(bottom, denominator)
-            top = top * (common // bottom) + numerator * (common // denominator)
-            bottom = common
+            common = max(sum_denominator, denominator)
+            sum_numerator = sum_numerator * (common // sum_denominator) + numerator * (common // denominator)
+            sum_denominator = common
         try:
-            return top / (bottom * count)
+            return sum_numerator / (sum_denominator * count)
         except OverflowError:
-            return float("inf" if top > 0 else "-inf")
+            return float("inf" if sum_numerator > 0 else "-inf")
 
 
 cdef uint64_t special_of(const mr_sum *sum) noexcept:
-    """Returns the bits of the infinity or NaN that the sum must be because one was added; 0 if none was."""
+    """Returns the bits of the sum if an infinity or NaN was added to it, or else 0."""
     if not sum.flags:
         return 0
     if sum.flags == MR_SUM_HAS_PLUS_INFINITY:
-        return PLUS
-    return MINUS if sum.flags == MR_SUM_HAS_MINUS_INFINITY else NOT_A_NUMBER
+        return PLUS_INFINITY
+    return MINUS_INFINITY if sum.flags == MR_SUM_HAS_MINUS_INFINITY else NOT_A_NUMBER
 
 
 cdef int put_float(uint64_t bits, Scratch out) except -1:
@@ -203,43 +209,43 @@ cdef int put_float(uint64_t bits, Scratch out) except -1:
 
 
 cdef size_t put_floats(mr_sum *sum, Scratch out) except 0:
-    """Appends floats with the same exact sum, or 0.0 if that is zero, and then infinities and NaN. Returns how many.
+    """Appends floats whose exact sum is ``sum``, and returns their count. Destroys the sum.
 
-    Destroys the sum.
+    The finite terms come first (0.0 if there are none), followed by any infinities and NaN.
     """
     cdef uint64_t bits = 0
-    cdef size_t found = 0
+    cdef size_t written = 0
     while mr_sum_take(sum, &bits):
         put_float(bits, out)
-        found += 1
-    if not found:
+        written += 1
+    if not written:
         put_float(0, out)
-        found = 1
+        written = 1
     if sum.flags & MR_SUM_HAS_PLUS_INFINITY:
-        put_float(PLUS, out)
-        found += 1
+        put_float(PLUS_INFINITY, out)
+        written += 1
     if sum.flags & MR_SUM_HAS_MINUS_INFINITY:
-        put_float(MINUS, out)
-        found += 1
+        put_float(MINUS_INFINITY, out)
+        written += 1
     if sum.flags & MR_SUM_HAS_NAN:
         put_float(NOT_A_NUMBER, out)
-        found += 1
-    return found
+        written += 1
+    return written
 
 
 cdef int put_mean_state(int64_t count, size_t parts, Scratch encoded, Scratch out) except -1:
     """Appends the state of a mean from its count and the encoded states of its sum."""
     out.reserve(32)
-    cdef uint8_t *at = out.bytes + out.used
-    at[0] = STATE
-    at = mr_varint_put(at + 1, 1 + parts)
-    at[0] = INT
-    out.used = mr_varint_put(at + 1, mr_zigzag(count)) - out.bytes
+    cdef uint8_t *cursor = out.bytes + out.used
+    cursor[0] = STATE
+    cursor = mr_varint_put(cursor + 1, 1 + parts)
+    cursor[0] = INT
+    out.used = mr_varint_put(cursor + 1, mr_zigzag(count)) - out.bytes
     return out.put(encoded.bytes, encoded.used)
 
 
 cdef class Folder:
-    """Folds groups in one way.
+    """Reduces the encoded values of each group with one aggregate function.
 
     Args:
         kind: one of :data:`KINDS`.
@@ -248,81 +254,82 @@ cdef class Folder:
 
     def __init__(self, str kind not None, ValueCodec codec not None):
         if kind not in KINDS:
-            raise ValueError(f"unknown kind {kind!r}: one of {', '.join(KINDS)}")
+            raise ValueError(f"unknown kind {kind!r}: expected one of {', '.join(KINDS)}")
         self.kind = kind
         self.which = KINDS.index(kind)
         self.codec = codec
         self.total = Total()
 
     cdef int add_all(self, Groups groups) except -1:
-        """Adds the values of the group to the total, and the states if it is a mean."""
-        cdef const uint8_t *at
+        """Sets ``total`` to the sum and count of the current group's values, including partial states of a mean."""
+        cdef const uint8_t *start
         cdef const uint8_t *end
         cdef Total total = self.total
         total.clear()
         while True:
-            at = groups.next_value(&end)
-            if at == NULL:
+            start = groups.next_value(&end)
+            if start == NULL:
                 return 0
-            if at[0] == STATE and self.which == MEAN:
-                total.add_state(at, end, self.codec)
+            if start[0] == STATE and self.which == MEAN:
+                total.add_state(start, end, self.codec)
             else:
                 total.count += 1
-                total.add(at, end, self.codec, "Sum" if self.which == SUM else "Mean")
+                total.add(start, end, self.codec, "Sum" if self.which == SUM else "Mean")
 
     cdef object best(self, Groups groups, Scratch out):
-        """Returns the least, largest or first value of the group, and leaves its bytes in ``out``."""
-        cdef const uint8_t *at
+        """Returns the minimum, maximum or first value of the current group, and leaves its encoding in ``out``."""
+        cdef const uint8_t *cursor
         cdef const uint8_t *end
         cdef const uint8_t *start
-        cdef uint64_t coded = 0
+        cdef uint64_t zigzag = 0
         cdef int64_t number = 0
-        cdef int64_t least = 0
-        cdef bint plain, kept_plain = False, better
-        cdef bint smallest = self.which == MIN
-        cdef bint first = self.which == FIRST
-        kept = None
+        cdef int64_t best_int = 0
+        cdef bint is_int, best_is_int = False, is_better
+        cdef bint is_min = self.which == MIN
+        cdef bint is_first = self.which == FIRST
+        best_value = None
         out.used = 0
         while True:
-            at = groups.next_value(&end)
-            if at == NULL:
-                return kept
-            start = at
-            if first:
+            cursor = groups.next_value(&end)
+            if cursor == NULL:
+                return best_value
+            start = cursor
+            if is_first:
                 if not out.used:
-                    out.put(at, end - at)
-                    kept = self.codec.decode(&at, end)
+                    out.put(cursor, end - cursor)
+                    best_value = self.codec.decode(&cursor, end)
                 continue
-            plain = at[0] == INT
-            if plain:
-                mr_varint_get(at + 1, end, &coded)
-                number = mr_unzigzag(coded)
-            if plain and kept_plain:
-                better = number < least if smallest else number > least
-                if not better:
+            # Compare two ints without creating Python objects.
+            is_int = cursor[0] == INT
+            if is_int:
+                mr_varint_get(cursor + 1, end, &zigzag)
+                number = mr_unzigzag(zigzag)
+            if is_int and best_is_int:
+                is_better = number < best_int if is_min else number > best_int
+                if not is_better:
                     continue
-            value = self.codec.decode(&at, end)
-            if value != value or not plain and type(value) is not float and holds_nan(value):
+            value = self.codec.decode(&cursor, end)
+            if value != value or not is_int and type(value) is not float and holds_nan(value):
                 raise unordered_error(self.kind.title(), "NaN")
-            if out.used and not (plain and kept_plain):
+            if out.used and not (is_int and best_is_int):
                 try:
-                    better = value < kept if smallest else value > kept
+                    is_better = value < best_value if is_min else value > best_value
                 except TypeError:
-                    is_text = {type(kept), type(value)} == {bytes, str}
+                    is_text = {type(best_value), type(value)} == {bytes, str}
                     remedy = ": read all text with encoding='utf-8'" if is_text else ""
-                    raise YieldError(f"{self.kind.title()} of a {type(kept).__name__} and a {type(value).__name__}, "
+                    raise YieldError(f"{self.kind.title()} of a {type(best_value).__name__} and a {type(value).__name__}, "
                                      f"which cannot be compared{remedy}") from None
-                if not better:
+                if not is_better:
                     continue
-            kept = value
-            kept_plain = plain
-            least = number
+            best_value = value
+            best_is_int = is_int
+            best_int = number
             out.used = 0
             out.put(start, end - start)
 
     cdef int put_states(self, Groups groups, Scratch out) except -1:
-        """Appends the states of the group."""
-        cdef Scratch kept
+        """Folds the current group, and appends its encoded partial states to ``out``."""
+        cdef Scratch best_value
         if self.which == SUM:
             self.add_all(groups)
             self.total.put_sum(self.codec, out)
@@ -330,30 +337,30 @@ cdef class Folder:
         if self.which == MEAN:
             self.add_all(groups)
             return self.total.put_mean(self.codec, out)
-        kept = Scratch()
-        self.best(groups, kept)
-        return out.put(kept.bytes, kept.used)
+        best_value = Scratch()
+        self.best(groups, best_value)
+        return out.put(best_value.bytes, best_value.used)
 
     cdef object result(self, Groups groups):
-        """Returns the result for the group, whose values may be states."""
+        """Returns the final result for the current group, whose values may be partial states."""
         if self.which > MEAN:
             return self.best(groups, Scratch())
         self.add_all(groups)
         return self.total.result() if self.which == SUM else self.total.quotient(self.total.count)
 
     def fold(self, bytes values not None):
-        """Returns the states of the encoded values, which may be states themselves. There must be at least one."""
+        """Folds one or more encoded values or partial states, and returns the encoded partial states."""
         cdef Scratch out = Scratch()
         self.put_states(group_of(values), out)
         return PyBytes_FromStringAndSize(<const char *>out.bytes, out.used)
 
     def finish(self, bytes values not None):
-        """Returns the result for the encoded values, which may be states. There must be at least one."""
+        """Folds one or more encoded values or partial states, and returns the final result."""
         return self.result(group_of(values))
 
 
 def holds_nan(object value, int depth=16):
-    """Whether a value is NaN, or is compared by its parts and has NaN in one: a tuple, a list or a dataclass."""
+    """Returns whether a value is NaN, or is a tuple, list or dataclass with NaN in a field that is compared."""
     if isinstance(value, (int, str, bytes)):
         return False
     if isinstance(value, (tuple, list)):
@@ -372,29 +379,29 @@ def holds_nan(object value, int depth=16):
 
 
 cdef Groups group_of(bytes values):
-    """Returns a group with these encoded values."""
+    """Returns a ``Groups`` reader positioned at a single group with these encoded values."""
     cdef Groups groups = Groups([encode_bytes_record(b"", values)])
     groups.next_group()
     return groups
 
 
 def fold_blocks(blocks, size_t block_bytes, Folder folder not None, counter, bint counted_ones=False):
-    """Yields blocks with the same groups, in which the values of each are replaced by their states.
+    """Yields blocks of records in which each group's values are replaced by its partial aggregate states.
 
     Args:
         blocks, counted_ones: as for :class:`mrcore.kernels.python.groups.Groups`.
-        block_bytes: about the size of a block.
+        block_bytes: the approximate size of an output block.
         counter: ``counter.records`` is increased by the number of records written.
 
     Raises:
-        YieldError: a value cannot be folded in this way. After this error, and after those of a user's function,
+        YieldError: the aggregate does not accept a value. After this error, or an exception from a user function,
             ``folder.failed_key`` is the encoded key of the group.
     """
     cdef Groups groups = Groups(blocks, counted_ones)
     cdef Scratch out = Scratch()
     cdef Scratch states = Scratch()
     cdef size_t records = 0
-    while folder.has_more or groups.next_group():  # a key may have several records, so that none becomes large
+    while folder.has_more or groups.next_group():  # a key's states may span several records, to keep each small
         states.used = 0
         try:
             folder.put_states(groups, states)
@@ -414,15 +421,16 @@ def fold_blocks(blocks, size_t block_bytes, Folder folder not None, counter, bin
 
 
 cdef int put_record(Scratch out, Scratch key, Scratch values) except -1:
-    cdef uint8_t *at = room_for(out, key.used + values.used + MR_RECORD_OVERHEAD)
-    out.used = mr_varint_put(at, key.used) - out.bytes
+    """Appends a shuffle record: the key and the values, each preceded by its length as a varint."""
+    cdef uint8_t *start = room_for(out, key.used + values.used + MR_RECORD_OVERHEAD)
+    out.used = mr_varint_put(start, key.used) - out.bytes
     append(out, key.bytes, key.used)
     out.used = mr_varint_put(out.bytes + out.used, values.used) - out.bytes
     return append(out, values.bytes, values.used)
 
 
 def fold_values(str kind, values, dumps, loads, int cut=0):
-    """Returns the result for some values; for tests.
+    """Folds a sequence of Python values, and returns the result. Used by tests.
 
     With ``cut``, it folds the states of the first ``cut`` values together with those of the rest.
     """
