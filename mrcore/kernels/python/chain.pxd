@@ -18,8 +18,8 @@ cdef class Sink:
 
 @cython.final
 cdef class Calls:
-    cdef list arguments
-    cdef int64_t *numbers
+    cdef list arguments  # the argument of the latest call at each level
+    cdef int64_t *numbers  # the sequence number of that call
     cdef int64_t count
     cdef size_t level
     cdef object group  # the values of the current group

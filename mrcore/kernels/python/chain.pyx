@@ -285,7 +285,9 @@ cdef object iterator(object result, str name, object ctx):
         if isinstance(result, tuple) and name != "map_partitions":
             result = elements_of_tuple(result, name, ctx)
         elif isinstance(result, dict) and result and type(next(iter(result))) is not tuple:
-            report_flattened(ctx, name, "a dict, of which only the keys became elements", "return its items()", result)
+            report_flattened(
+                ctx, name, "a dict, of which only the keys became elements", "return its items()", result
+            )
     try:
         return iter(result)
     except TypeError:

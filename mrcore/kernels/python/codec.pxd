@@ -17,19 +17,19 @@ cdef inline bint may_imitate_none(const char *text) noexcept:
 
 
 cdef class KeyCodec:
-    cdef str kinds            # the type; empty: no key was seen yet
-    cdef const char *letters  # its text
-    cdef bytes descending     # a flag for each of the first elements; None: all ascend
-    cdef Scratch inverted     # holds a descending element while it is decoded
-    cdef size_t first_size    # bytes of the first element of the latest key, if that was a tuple and had one
-    # While a key is encoded or decoded:
-    cdef const char *letter   # the next one
-    cdef size_t begun         # number of values and tuples that have begun
-    cdef size_t nones         # how many of them are None
-    cdef size_t high_bytes    # size of the latest largest ints in a row, and
-    cdef size_t high_end      # the offset at which they end
-    cdef bint may_imitate     # a value begins as None does
-    cdef bint has_other_forms  # keys that are equal to this one may look different
+    cdef str kinds  # the type code of the keys; empty until the first key
+    cdef const char *letters  # `kinds` as a C string
+    cdef bytes descending  # a flag for each leading tuple element; None if all are ascending
+    cdef Scratch inverted  # holds a descending element while it is decoded
+    cdef size_t first_size  # the encoded size of the latest key's first element, if it was a non-empty tuple
+    # The state while one key is encoded or decoded:
+    cdef const char *letter  # the next letter of the type code
+    cdef size_t begun  # the number of values and tuples started so far
+    cdef size_t nones  # the number of these that are None
+    cdef size_t high_bytes  # the size of the latest run of INT64_MAX values, whose bytes are all FF
+    cdef size_t high_end  # the offset at which that run ends
+    cdef bint may_imitate  # a value starts like the encoding of None
+    cdef bint has_other_forms  # an equal key may have another representation, as with 0.0 and -0.0
     cdef int set_kinds(self, str kinds) except -1
     cdef int encode(self, object key, Scratch out) except -1
     cdef int widen(self, str kinds) except -1

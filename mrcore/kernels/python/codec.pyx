@@ -468,8 +468,11 @@ cdef class ValueCodec:
                 if not put_plain_number(<object>PyTuple_GET_ITEM(value, i), out):
                     self.encode(<object>PyTuple_GET_ITEM(value, i), out)
             self.depth -= 1
-        elif value is None or kind is bool:
-            cursor[0] = NONE if value is None else TRUE if value else FALSE
+        elif value is None:
+            cursor[0] = NONE
+            out.used += 1
+        elif kind is bool:
+            cursor[0] = TRUE if value else FALSE
             out.used += 1
         elif kind is list or kind is dict:
             self.put_pickle(value, out)

@@ -6,9 +6,9 @@ from mrcore.kernels.python.groups cimport Groups
 
 
 cdef class Total:
-    cdef int64_t whole
+    cdef int64_t whole  # the sum of the ints, excluding `large`
     cdef bint any_float
-    cdef list large
+    cdef list large  # ints and partial sums that overflowed `whole`
     cdef mr_sum sum
     cdef uint64_t[MR_SUM_LIMBS] limbs
     cdef int64_t count
@@ -29,7 +29,7 @@ cdef class Total:
 
 cdef class Folder:
     cdef readonly str kind
-    cdef int which
+    cdef int which  # the index of `kind` in KINDS
     cdef ValueCodec codec
     cdef Total total
     cdef bint has_more  # put_states() has appended only some of the states, and must be called again

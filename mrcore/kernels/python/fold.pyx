@@ -317,8 +317,10 @@ cdef class Folder:
                 except TypeError:
                     is_text = {type(best_value), type(value)} == {bytes, str}
                     remedy = ": read all text with encoding='utf-8'" if is_text else ""
-                    raise YieldError(f"{self.kind.title()} of a {type(best_value).__name__} and a {type(value).__name__}, "
-                                     f"which cannot be compared{remedy}") from None
+                    raise YieldError(
+                        f"{self.kind.title()} of a {type(best_value).__name__} and a {type(value).__name__}, "
+                        f"which cannot be compared{remedy}"
+                    ) from None
                 if not is_better:
                     continue
             best_value = value
