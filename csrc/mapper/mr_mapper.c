@@ -9,8 +9,8 @@
 #include "mapper/mr_mapper_pairs.h"
 #include "mapper/mr_mapper_sequences.h"
 
-/* The limit on the work of a record keeps a run short, because signals wait for its end. It leaves room for a loop over
- * all pairs of a few hundred words. */
+/* The work budget per input byte, and the cost of a loop iteration. The budget keeps runs short, because signals are
+ * not handled during a run. It still allows a loop over all pairs of a few hundred words. */
 #define WORK_PER_BYTE 1024
 #define WORK_PER_ITERATION 16
 
@@ -52,8 +52,8 @@ int mr_mapper_set_add(mr_mapper_value *slots, uint32_t slot_count, const mr_mapp
     return (scalar.type & MR_MAPPER_SCALAR) && set_value(slots + slot_of(slots, slot_count, scalar), scalar);
 }
 
-/* Counts an operand that an instruction may read whole as work. */
-ALWAYS_INLINE value scanned(mr_mapper *machine, value operand)
+/* Charges an operand's size to the work budget, for an instruction that may scan all of it. Returns the operand. */
+ALWAYS_INLINE value charge_scan(mr_mapper *machine, value operand)
 {
     machine->work_left -= operand.size;
     return operand;
@@ -72,12 +72,12 @@ ALWAYS_INLINE value scanned(mr_mapper *machine, value operand)
     if (condition)                         \
         GO_TO(code + instruction->target); \
     GO_TO(instruction + 1)
-#define TRY(is_usual)                     \
-    if (__builtin_expect(!(is_usual), 0)) \
-        return 0;                         \
+#define TRY(succeeded)                     \
+    if (__builtin_expect(!(succeeded), 0)) \
+        return 0;                          \
     GO_TO(instruction + 1)
 
-/* Runs the program on the record in the first register. Returns 0 if it must fall back. */
+/* Runs the program on the record in register 0. Returns 0 if the record must fall back to CPython. */
 static int run_record(mr_mapper *machine, uint32_t plain_type)
 {
     static const void *const labels[] = {MR_MAPPER_OPERATIONS(LABEL_OF)};
@@ -119,13 +119,13 @@ SLICE:
 LENGTH:
     TRY(length(machine, RESULT, A));
 SPLIT:
-    TRY(split(machine, RESULT, scanned(machine, A), &B, &C));
+    TRY(split(machine, RESULT, charge_scan(machine, A), &B, &C));
 STRIP:
-    TRY(strip(machine, RESULT, scanned(machine, A), B, C, LEFT | RIGHT));
+    TRY(strip(machine, RESULT, charge_scan(machine, A), B, C, LEFT | RIGHT));
 LSTRIP:
-    TRY(strip(machine, RESULT, scanned(machine, A), B, C, LEFT));
+    TRY(strip(machine, RESULT, charge_scan(machine, A), B, C, LEFT));
 RSTRIP:
-    TRY(strip(machine, RESULT, scanned(machine, A), B, C, RIGHT));
+    TRY(strip(machine, RESULT, charge_scan(machine, A), B, C, RIGHT));
 LOWER:
     TRY(lower(machine, RESULT, A));
 STARTS_WITH:
@@ -151,11 +151,11 @@ REMAINDER:
 POWER:
     TRY(calculate(RESULT, MR_MAPPER_POWER, A, B));
 EQUAL:
-    TRY(equal(RESULT, scanned(machine, A), B));
+    TRY(equal(RESULT, charge_scan(machine, A), B));
 LESS:
-    TRY(less(RESULT, scanned(machine, A), B));
+    TRY(less(RESULT, charge_scan(machine, A), B));
 IN:
-    TRY(is_member(RESULT, scanned(machine, A), B) || is_substring(machine, RESULT, A, B));
+    TRY(is_member(RESULT, charge_scan(machine, A), B) || is_substring(machine, RESULT, A, B));
 NOT:
     TRY(set_bool(RESULT, !is_true(A)));
 }
@@ -164,7 +164,8 @@ mr_mapper_stop mr_mapper_run(mr_mapper *machine, const uint8_t *input, mr_mapper
                              size_t *next)
 {
     const uint32_t plain_type = plain_key_type(machine);
-    /* Pairs point into the text, so that is kept until the run ends. Each record finds most of the buffer free. */
+    /* Pairs point into the text buffer, so it cannot be reused during a run. Pausing at an eighth leaves most of the
+     * buffer free for each record. */
     const uint8_t *text_full = machine->text + (machine->text_end - machine->text) / 8;
     const mr_mapper_pair *pairs_full = machine->pairs + MR_MAPPER_BATCH;
     machine->next_text = machine->text;
@@ -177,10 +178,10 @@ mr_mapper_stop mr_mapper_run(mr_mapper *machine, const uint8_t *input, mr_mapper
         machine->measured.size = 0;
         machine->registers[0] =
             (value){.text = input + record->start, .size = record->size, .type = machine->record_type};
-        const int is_usual = !record->is_declined && run_record(machine, plain_type);
-        if (!is_usual || (!machine->key_type[0] && machine->next_pair > first_pair)) {
+        const int succeeded = !record->is_declined && run_record(machine, plain_type);
+        if (!succeeded || (!machine->key_type[0] && machine->next_pair > first_pair)) {
             machine->next_pair = first_pair;
-            return is_usual ? MR_MAPPER_FIRST_KEY : MR_MAPPER_UNUSUAL;
+            return succeeded ? MR_MAPPER_FIRST_KEY : MR_MAPPER_UNUSUAL;
         }
         record->pairs_end = (uint32_t)(machine->next_pair - machine->pairs);
     }

@@ -1,13 +1,14 @@
 /* A register machine that runs translated Python mappers on slices of the input, without Python objects.
  *
- * The machine knows only the common case of each operation, and has no errors. Where it cannot be sure of CPython's
- * result, it drops the pairs of the record and stops, so that the caller can run the record in CPython. This dual-mode
- * execution is that of Tuplex (Spiegelberg et al., SIGMOD 2021). mrcore/engine/translation makes the programs.
+ * The machine implements only the common case of each operation, and never raises errors. When it cannot guarantee
+ * CPython's result, it discards the record's output pairs and stops, so that the caller can fall back to CPython for
+ * that record. This is the dual-mode execution of Tuplex (Spiegelberg et al., SIGMOD 2021). mrcore/engine/translation
+ * compiles the programs.
  *
- * Any program that passes mr_mapper_prepare() is safe to run, however little sense it makes:
+ * Any program that passes mr_mapper_prepare() is safe to run, even a nonsensical one:
  *   - Each value carries its type, which each instruction checks.
- *   - Text and the items of lists have separate buffers, and records are copied in. So a register that an earlier
- *     record has left still points to text, or to whole values. Such text may be invalid UTF-8.
+ *   - Text and list items have separate buffers, and records are copied in. A stale register from an earlier record
+ *     therefore still points to text or to whole values, although that text may be invalid UTF-8.
  *   - Only NEXT jumps backwards, and it stops a record whose work is out of proportion to its size.
  */
 #ifndef MR_MAPPER_H
@@ -17,12 +18,12 @@
 #include <stdint.h>
 
 #define MR_MAPPER_PADDING 80            /* readable bytes before and after all text; in `text`, also writable */
-#define MR_MAPPER_REGISTERS_MAX 4096    /* whose offsets fit an operand */
-#define MR_MAPPER_BATCH 256             /* pairs after which a run stops, so that they stay in the L1 cache */
+#define MR_MAPPER_REGISTERS_MAX 4096    /* so that their byte offsets fit in a 16-bit operand */
+#define MR_MAPPER_BATCH 256             /* a run pauses at this many pairs, so that they stay in the L1 cache */
 #define MR_MAPPER_CACHED_POINTS 0x20000 /* the two planes of Unicode that have cased letters and emoji */
-#define MR_MAPPER_UNUSUAL_CASE 1        /* in place of a lower-case letter: only CPython can tell */
+#define MR_MAPPER_UNUSUAL_CASE 1        /* returned instead of a lower-case letter: fall back to CPython */
 
-/* Each operation with what its first operand is. The other operands are the registers a, b and c. */
+/* Each operation, and the kind of its `target` operand. The other operands are the registers a, b and c. */
 #define MR_MAPPER_OPERATIONS(X)                                                                                    \
     X(END, REGISTER)         /* the record is done */                                                              \
     X(FALL_BACK, REGISTER)   /* CPython must run the record */                                                     \
@@ -71,7 +72,7 @@ typedef struct {
     uint16_t a, b, c;
 } mr_mapper_instruction;
 
-/* Bits, so that one test covers several types. 0 marks a free slot of a set. */
+/* Value types. They are bit flags, so that one test covers several types. 0 marks an empty slot of a set. */
 enum {
     MR_MAPPER_NONE = 1,
     MR_MAPPER_BOOL = 2,
@@ -81,7 +82,7 @@ enum {
     MR_MAPPER_BYTES = 32,
     MR_MAPPER_LIST = 64,
     MR_MAPPER_TUPLE = 128,
-    MR_MAPPER_SET = 256, /* a constant hash table; its size is that of the slots, a power of two, and one is free */
+    MR_MAPPER_SET = 256, /* a constant hash table of `size` slots, a power of two; at least one is empty */
 
     MR_MAPPER_INTEGRAL = MR_MAPPER_BOOL | MR_MAPPER_INT,
     MR_MAPPER_NUMBER = MR_MAPPER_INTEGRAL | MR_MAPPER_FLOAT,
@@ -97,7 +98,7 @@ typedef struct mr_mapper_value {
         const uint8_t *text;
         const struct mr_mapper_value *items;
     };
-    uint32_t size; /* bytes of text, or items; else 0 */
+    uint32_t size; /* number of bytes or items; 0 for other types */
     uint32_t type;
 } mr_mapper_value;
 
@@ -113,56 +114,57 @@ typedef struct {
 } mr_mapper_pair;
 
 typedef struct {
-    uint32_t start; /* in the input */
+    uint32_t start; /* offset in the input */
     uint32_t size;
-    uint32_t is_declined; /* the machine must leave it to the caller */
-    uint32_t pairs_end;   /* out: the index after that of its last pair */
+    uint32_t is_declined; /* set by the caller to force a fallback to CPython */
+    uint32_t pairs_end;   /* output: the index after the record's last pair */
 } mr_mapper_record;
 
-/* Returns the lower case of a character above ASCII if that is always one character with as many bytes, and else
- * MR_MAPPER_UNUSUAL_CASE. */
+/* Returns the lower case of a non-ASCII code point if it is always a single character of the same UTF-8 length.
+ * Otherwise returns MR_MAPPER_UNUSUAL_CASE. */
 typedef uint32_t (*mr_mapper_lower_fn)(uint32_t point);
 
 typedef struct {
     const mr_mapper_instruction *code;
-    mr_mapper_value *registers; /* the first one gets the record; others begin with the program's constants */
-    uint32_t record_type;       /* bytes, or str if the caller declines the records that are not UTF-8 */
+    /* Register 0 receives the record; the others are initialized with the program's constants. */
+    mr_mapper_value *registers;
+    uint32_t record_type; /* bytes, or str if the caller sets is_declined on invalid UTF-8 */
 
-    /* What the shuffle takes. */
-    const char *key_type; /* the letters of a KeyCodec; empty: the task has had no key yet */
-    uint32_t value_types; /* 0: every value counts as the int 1 */
+    /* The types that the shuffle accepts. */
+    const char *key_type; /* the type letters of a KeyCodec; empty until the task's first key */
+    uint32_t value_types; /* accepted value types; 0 replaces every value with the int 1 */
 
-    /* What the running Python says about characters. */
+    /* Unicode properties, taken from the running Python. */
     mr_mapper_value spaces; /* the bitmap of white space in a str: bit p % 8 of byte p / 8 for the code point p */
     mr_mapper_lower_fn lower;
-    uint32_t *lower_cache; /* MR_MAPPER_CACHED_POINTS results of `lower`; 0: not asked yet */
+    uint32_t *lower_cache; /* MR_MAPPER_CACHED_POINTS results of `lower`; 0 if not cached yet */
 
-    /* The caller's buffers, each with its end and its first free place. A record that exceeds one falls back. */
+    /* Caller-allocated buffers: start, end and next free position. A record that overflows a buffer falls back. */
     uint8_t *text, *text_end, *next_text;
     mr_mapper_value *items, *items_end, *next_item;
     mr_mapper_pair *pairs, *pairs_end, *next_pair;
 
-    /* Of the current record. */
-    int64_t work_left;        /* in bytes that instructions may scan */
-    mr_mapper_value measured; /* the last long str whose characters were counted, and */
-    uint32_t measured_length; /* their number */
+    /* State of the current record. */
+    int64_t work_left;        /* remaining work budget, in bytes that instructions may scan */
+    mr_mapper_value measured; /* the last long str whose characters were counted */
+    uint32_t measured_length; /* its cached character count */
 } mr_mapper;
 
 typedef enum {
     MR_MAPPER_PAUSED,   /* the records are done, or the batch of pairs is full */
     MR_MAPPER_UNUSUAL,  /* CPython must run the next record */
-    MR_MAPPER_FIRST_KEY /* the same, but only because its first key decides the type of the task's keys */
+    MR_MAPPER_FIRST_KEY /* CPython must run the next record, only to determine the task's key type from it */
 } mr_mapper_stop;
 
-/* Validates instructions, and replaces the numbers of their registers by offsets in bytes. Returns the index of the
- * first one that is not safe to run, or `count` if all are. */
+/* Validates the instructions, and converts their register numbers to byte offsets. Returns the index of the first
+ * unsafe instruction, or `count` if all are safe. */
 size_t mr_mapper_prepare(mr_mapper_instruction *code, size_t count, size_t register_count);
 
-/* Adds a member to the slots of a set. Returns 0 if sets cannot have it. */
+/* Inserts a member into the hash slots of a constant set. Returns 0 if it is not a scalar. */
 int mr_mapper_set_add(mr_mapper_value *slots, uint32_t slot_count, const mr_mapper_value *member);
 
-/* Runs records from the index *next on, and advances it past those that are done. Their pairs are then
- * [pairs, next_pair), and are valid until the next call. `input` must be the same buffer in all calls. */
+/* Runs the program on the records starting at index *next, and advances *next past the completed records. Their output
+ * is in [pairs, next_pair) until the next call. `input` must be the same buffer in all calls. */
 mr_mapper_stop mr_mapper_run(mr_mapper *machine, const uint8_t *input, mr_mapper_record *records, size_t count,
                              size_t *next);
 

@@ -1,13 +1,16 @@
-/* int(), float() and arithmetic in the mapper machine. What leaves int64, or raises an error in Python, falls back. */
+/* int(), float() and arithmetic in the mapper machine. Operations that overflow int64, or would raise in Python, fall
+ * back to CPython. */
 #ifndef MR_MAPPER_NUMBERS_H
 #define MR_MAPPER_NUMBERS_H
 
 #include "mapper/mr_mapper_text.h"
 #include "values/mr_number.h"
 
-#define NUMBER_BYTES_MAX 64 /* far below Python's least limit on the digits of an int, which counts leading zeros */
+#define NUMBER_BYTES_MAX 64 /* far below Python's smallest limit on the digits of an int, which counts leading zeros \
+                             */
 
-/* Parses a number that is long, has a plus or an exponent, or has white space around it, such as the CR of CRLF. */
+/* Slow path: parses a number that is long or has a plus sign, an exponent or surrounding whitespace (such as the CR of
+ * CRLF). Returns 0 to fall back to CPython. */
 NEVER_INLINE int parse_number(value *result, value text, int is_float)
 {
     int64_t integer;
@@ -20,6 +23,7 @@ NEVER_INLINE int parse_number(value *result, value text, int is_float)
     return mr_int64_parse(text.text, text.size, &integer) == MR_OK && set_int(result, integer);
 }
 
+/* Computes int(operand). Returns 0 to fall back to CPython. */
 ALWAYS_INLINE int to_int(value *result, value operand)
 {
     int64_t integer;
@@ -32,6 +36,7 @@ ALWAYS_INLINE int to_int(value *result, value operand)
     return parse_number(result, operand, 0);
 }
 
+/* Computes float(operand). Returns 0 to fall back to CPython. */
 ALWAYS_INLINE int to_float(value *result, value operand)
 {
     double real;
@@ -42,7 +47,7 @@ ALWAYS_INLINE int to_float(value *result, value operand)
     return parse_number(result, operand, 1);
 }
 
-/* Exponentiation by squaring; the exponent is not negative. */
+/* Computes base ** exponent by repeated squaring, for exponent >= 0. Returns 0 on overflow. */
 NEVER_INLINE int int_power(value *result, int64_t base, int64_t exponent)
 {
     int64_t power = 1;
@@ -55,7 +60,8 @@ NEVER_INLINE int int_power(value *result, int64_t base, int64_t exponent)
     return set_int(result, power);
 }
 
-/* C rounds a quotient towards zero, and Python rounds it down. */
+/* Computes Python's // or % for ints, correcting C's rounding towards zero to rounding down. Returns 0 on overflow or
+ * division by zero. */
 ALWAYS_INLINE int divide_ints(value *result, int64_t dividend, int64_t divisor, int wants_remainder)
 {
     if (!divisor || (dividend == INT64_MIN && divisor == -1))
@@ -67,19 +73,21 @@ ALWAYS_INLINE int divide_ints(value *result, int64_t dividend, int64_t divisor, 
     return set_int(result, dividend / divisor - was_rounded_up);
 }
 
-/* The same for floats. floor(dividend / divisor) would be wrong where the division rounds, as in 1 // 0.1. */
+/* Computes Python's // or % for floats. floor(dividend / divisor) would be wrong when the division rounds, as in 1 //
+ * 0.1. Returns 0 to fall back to CPython. */
 NEVER_INLINE int divide_floats(value *result, double dividend, double divisor, int wants_remainder)
 {
     const double estimate = dividend / divisor;
     if (!(fabs(estimate) < 0x1p49)) /* below this, the rounding errors of the quotient stay far from one half */
         return 0;
-    const double remainder = fmod(dividend, divisor); /* which is exact */
+    const double remainder = fmod(dividend, divisor); /* fmod() is exact */
     const int was_rounded_up = remainder != 0 && (remainder < 0) != (divisor < 0);
     if (wants_remainder)
         return set_float(result, copysign(was_rounded_up ? remainder + divisor : remainder, divisor));
     return set_float(result, copysign(round((dividend - remainder) / divisor) - was_rounded_up, estimate));
 }
 
+/* Applies an arithmetic operation to two ints. Returns 0 to fall back to CPython. */
 ALWAYS_INLINE int calculate_ints(value *result, mr_mapper_operation operation, int64_t left, int64_t right)
 {
     int64_t integer;
@@ -97,6 +105,7 @@ ALWAYS_INLINE int calculate_ints(value *result, mr_mapper_operation operation, i
     }
 }
 
+/* Applies an arithmetic operation to two floats. Returns 0 to fall back to CPython. */
 ALWAYS_INLINE int calculate_floats(value *result, mr_mapper_operation operation, double left, double right)
 {
     switch (operation) {
@@ -108,7 +117,7 @@ ALWAYS_INLINE int calculate_floats(value *result, mr_mapper_operation operation,
         return set_float(result, left * right);
     case MR_MAPPER_DIVIDE:
         return right != 0 && set_float(result, left / right);
-    case MR_MAPPER_POWER: { /* CPython calls the same function, and has rules of its own outside the normal range */
+    case MR_MAPPER_POWER: { /* CPython also calls pow(), but has its own rules outside the normal range */
         const double power = pow(left, right);
         return (isnormal(power) || (left == 0 && right > 0)) && set_float(result, power);
     }
@@ -117,7 +126,7 @@ ALWAYS_INLINE int calculate_floats(value *result, mr_mapper_operation operation,
     }
 }
 
-/* Does one of the operations from ADD to POWER. */
+/* Applies an arithmetic operation (ADD to POWER) to two numbers. Returns 0 to fall back to CPython. */
 ALWAYS_INLINE int calculate(value *result, mr_mapper_operation operation, value left, value right)
 {
     double left_real, right_real;

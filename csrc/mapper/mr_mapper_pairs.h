@@ -1,6 +1,7 @@
-/* Encodes the pairs that the mapper machine yields, with the bytes that mrcore/kernels/python/codec.pyx gives them.
+/* Encodes the pairs that the mapper machine yields, byte for byte as mrcore/kernels/python/codec.pyx does.
  *
- * A pair that the shuffle might refuse falls back, so that the error names the line of the user's generator.
+ * A pair that the shuffle might reject falls back to CPython, so that the error points to the line in the user's
+ * generator.
  */
 #ifndef MR_MAPPER_PAIRS_H
 #define MR_MAPPER_PAIRS_H
@@ -8,60 +9,63 @@
 #include "mapper/mr_mapper_text.h"
 #include "shuffle/mr_record.h"
 
-#define DEPTH_MAX 8         /* of tuples in tuples */
-#define HEADER_BYTES_MAX 11 /* of a tag and a LEB128 */
+#define DEPTH_MAX 8         /* maximum nesting of tuples */
+#define HEADER_BYTES_MAX 11 /* a tag byte and a LEB128 number */
 
 enum { TAG_NONE, TAG_FALSE, TAG_TRUE, TAG_INT, TAG_FLOAT, TAG_STR, TAG_BYTES, TAG_TUPLE };
 
+/* Appends the low `size` bytes of `number` to the text buffer, big-endian. Returns 0 if the buffer is full. */
 ALWAYS_INLINE int put_big_endian(mr_mapper *machine, uint64_t number, size_t size)
 {
-    uint8_t *room = allocate_text(machine, size);
-    for (size_t index = 0; room && index < size; index++)
-        room[index] = (uint8_t)(number >> 8 * (size - 1 - index));
-    return room != NULL;
+    uint8_t *out = allocate_text(machine, size);
+    for (size_t index = 0; out && index < size; index++)
+        out[index] = (uint8_t)(number >> 8 * (size - 1 - index));
+    return out != NULL;
 }
 
-/* Copies text, and returns whether it has no zero byte. */
-ALWAYS_INLINE int copy_text(uint8_t *room, value text)
+/* Copies text in whole vectors. Returns 1 if it contains no zero byte. */
+ALWAYS_INLINE int copy_text(uint8_t *out, value text)
 {
     uint64_t zeros = 0;
-    for (size_t at = 0; at < text.size; at += VECTOR) {
-        const vector bytes = vector_at(text.text + at);
-        zeros |= mask_of((vector)(bytes == 0)) & first_bits(text.size - at);
-        memcpy(room + at, &bytes, VECTOR);
+    for (size_t offset = 0; offset < text.size; offset += VECTOR) {
+        const vector bytes = vector_at(text.text + offset);
+        zeros |= mask_of((vector)(bytes == 0)) & first_bits(text.size - offset);
+        memcpy(out + offset, &bytes, VECTOR);
     }
     return !zeros;
 }
 
-/* The codec checks that a key which begins with FF does not have the bytes of None. */
+/* Returns whether a key starts with FF. Such a key might equal the encoding of None, which the codec must check. */
 ALWAYS_INLINE int may_imitate_none(value text)
 {
     return text.text[0] == 0xFF && text.size;
 }
 
-/* Consumes the next letter of the keys' type, which must be this one. Without a type, any letter passes. */
+/* Consumes the next letter of the key type, and returns whether it is `letter`. Any letter matches if there is no key
+ * type yet. */
 ALWAYS_INLINE int expect_letter(const mr_mapper *machine, const char **letters, char letter)
 {
     return !machine->key_type[0] || *(*letters)++ == letter;
 }
 
-/* Appends a key that is not plain text, or an element of a key. */
+/* Appends the order-preserving encoding of a key or tuple element to the text buffer, checking it against the key type
+ * in *letters. Returns 0 to fall back to CPython. */
 static int put_key(mr_mapper *machine, value key, const char **letters, int depth)
 {
     const uint64_t sign = (uint64_t)1 << 63;
     if (key.type & MR_MAPPER_TEXT) {
-        uint8_t *room = allocate_text(machine, key.size);
-        return room && expect_letter(machine, letters, key.type == MR_MAPPER_STR ? 's' : 'b') &&
-               !may_imitate_none(key) && copy_text(room, key) && put_big_endian(machine, 0, 2);
+        uint8_t *out = allocate_text(machine, key.size);
+        return out && expect_letter(machine, letters, key.type == MR_MAPPER_STR ? 's' : 'b') &&
+               !may_imitate_none(key) && copy_text(out, key) && put_big_endian(machine, 0, 2);
     }
     switch (key.type) {
     case MR_MAPPER_BOOL:
         return expect_letter(machine, letters, '?') && put_big_endian(machine, (uint64_t)key.integer, 1);
-    case MR_MAPPER_INT: /* the largest one begins as None does */
+    case MR_MAPPER_INT: /* the encoding of INT64_MAX starts like that of None */
         return expect_letter(machine, letters, 'i') && key.integer != INT64_MAX &&
                put_big_endian(machine, (uint64_t)key.integer ^ sign, 8);
     case MR_MAPPER_FLOAT:
-        key.real += 0.0; /* -0.0 is 0.0 */
+        key.real += 0.0; /* normalizes -0.0 to 0.0 */
         return expect_letter(machine, letters, 'f') &&
                put_big_endian(machine, (uint64_t)key.integer ^ (key.integer < 0 ? UINT64_MAX : sign), 8);
     case MR_MAPPER_TUPLE:
@@ -76,37 +80,38 @@ static int put_key(mr_mapper *machine, value key, const char **letters, int dept
     }
 }
 
+/* Appends the tagged encoding of a value to the text buffer. Returns 0 to fall back to CPython. */
 static int put_value(mr_mapper *machine, value element, int depth)
 {
-    uint8_t *at = allocate_text(machine, (size_t)HEADER_BYTES_MAX + element.size);
-    if (!at || depth == DEPTH_MAX)
+    uint8_t *out = allocate_text(machine, (size_t)HEADER_BYTES_MAX + element.size);
+    if (!out || depth == DEPTH_MAX)
         return 0;
     switch (element.type) {
     case MR_MAPPER_NONE:
-        *at++ = TAG_NONE;
+        *out++ = TAG_NONE;
         break;
     case MR_MAPPER_BOOL:
-        *at++ = element.integer ? TAG_TRUE : TAG_FALSE;
+        *out++ = element.integer ? TAG_TRUE : TAG_FALSE;
         break;
     case MR_MAPPER_INT:
-        *at++ = TAG_INT;
-        at = mr_varint_put(at, mr_zigzag(element.integer));
+        *out++ = TAG_INT;
+        out = mr_varint_put(out, mr_zigzag(element.integer));
         break;
     case MR_MAPPER_FLOAT:
-        *at++ = TAG_FLOAT;
-        memcpy(at, &element.real, sizeof(double));
-        at += sizeof(double);
+        *out++ = TAG_FLOAT;
+        memcpy(out, &element.real, sizeof(double));
+        out += sizeof(double);
         break;
     case MR_MAPPER_STR:
     case MR_MAPPER_BYTES:
-        *at++ = element.type == MR_MAPPER_STR ? TAG_STR : TAG_BYTES;
-        at = mr_varint_put(at, element.size);
-        copy_text(at, element);
-        at += element.size;
+        *out++ = element.type == MR_MAPPER_STR ? TAG_STR : TAG_BYTES;
+        out = mr_varint_put(out, element.size);
+        copy_text(out, element);
+        out += element.size;
         break;
     case MR_MAPPER_TUPLE:
-        *at++ = TAG_TUPLE;
-        machine->next_text = mr_varint_put(at, element.size);
+        *out++ = TAG_TUPLE;
+        machine->next_text = mr_varint_put(out, element.size);
         for (size_t index = 0; index < element.size; index++)
             if (!put_value(machine, load(element.items + index), depth + 1))
                 return 0;
@@ -114,11 +119,11 @@ static int put_value(mr_mapper *machine, value element, int depth)
     default:
         return 0;
     }
-    machine->next_text = at;
+    machine->next_text = out;
     return 1;
 }
 
-/* Returns the type of the keys if they are text, which is its own encoding and need not be copied; else 0. */
+/* Returns the key type if it is str or bytes, which need no encoding or copy. Otherwise returns 0. */
 ALWAYS_INLINE uint32_t plain_key_type(const mr_mapper *machine)
 {
     if (machine->key_type[0] == 's')
@@ -126,6 +131,7 @@ ALWAYS_INLINE uint32_t plain_key_type(const mr_mapper *machine)
     return machine->key_type[0] == 'b' ? MR_MAPPER_BYTES : 0;
 }
 
+/* Sets a pair's key: by reference if its type is `plain_type`, otherwise encoded. Returns 0 to fall back to CPython. */
 ALWAYS_INLINE int set_pair_key(mr_mapper *machine, mr_mapper_pair *pair, value key, uint32_t plain_type)
 {
     if (__builtin_expect(key.type == plain_type, 1)) {
@@ -140,6 +146,7 @@ ALWAYS_INLINE int set_pair_key(mr_mapper *machine, mr_mapper_pair *pair, value k
     return is_encoded;
 }
 
+/* Sets a pair's value: inline for an int, otherwise encoded. Returns 0 to fall back to CPython. */
 ALWAYS_INLINE int set_pair_value(mr_mapper *machine, mr_mapper_pair *pair, value element)
 {
     if (element.type == MR_MAPPER_INT || !machine->value_types) {
@@ -153,6 +160,7 @@ ALWAYS_INLINE int set_pair_value(mr_mapper *machine, mr_mapper_pair *pair, value
     return is_encoded;
 }
 
+/* Implements `yield key, element`. Returns 0 to fall back to CPython. */
 ALWAYS_INLINE int emit(mr_mapper *machine, value key, value element, uint32_t plain_type)
 {
     if (machine->next_pair == machine->pairs_end)
@@ -161,6 +169,7 @@ ALWAYS_INLINE int emit(mr_mapper *machine, value key, value element, uint32_t pl
     return set_pair_key(machine, pair, key, plain_type) && set_pair_value(machine, pair, element);
 }
 
+/* Implements `for key in keys: yield key, element`, encoding the value once. Returns 0 to fall back to CPython. */
 NEVER_INLINE int emit_each(mr_mapper *machine, value keys, value element, uint32_t plain_type)
 {
     mr_mapper_pair *pair = machine->next_pair;

@@ -1,7 +1,7 @@
 /* The methods of str and bytes in the mapper machine.
  *
- * Records are short, so wider vectors than the baseline's 16 bytes would not repay a dispatch. The padding around all
- * text lets a loop read whole vectors, and mask off what lies past the end.
+ * Records are short, so vectors wider than the baseline's 16 bytes would not be worth a runtime dispatch. The padding
+ * around all text lets a loop read whole vectors and mask off the bytes past the end.
  */
 #ifndef MR_MAPPER_TEXT_H
 #define MR_MAPPER_TEXT_H
@@ -30,7 +30,7 @@ ALWAYS_INLINE vector vector_at(const uint8_t *text)
     return bytes;
 }
 
-/* Returns the highest bit of each byte. */
+/* Returns a mask with the top bit of each byte. */
 ALWAYS_INLINE uint64_t mask_of(vector bytes)
 {
 #if defined(__SSE2__)
@@ -44,18 +44,19 @@ ALWAYS_INLINE uint64_t mask_of(vector bytes)
 #endif
 }
 
+/* Returns 0xFF for each byte in [first, last], and 0 for the others. */
 ALWAYS_INLINE vector in_range(vector bytes, uint8_t first, uint8_t last)
 {
     return (vector)(bytes - first <= (uint8_t)(last - first));
 }
 
-/* Returns the mask of the first bytes of a lane. */
+/* Returns a mask with the lowest `count` bits set; all 64 bits if `count` is larger. */
 ALWAYS_INLINE uint64_t first_bits(size_t count)
 {
     return (((uint64_t)1 << count % LANE) - 1) | (0 - (uint64_t)(count >= LANE));
 }
 
-/* Removes the lowest bit of a mask, and returns its position. */
+/* Clears the lowest set bit of a mask, and returns its position. */
 ALWAYS_INLINE size_t pop_bit(uint64_t *mask)
 {
     const size_t position = (unsigned)__builtin_ctzll(*mask);
@@ -63,12 +64,13 @@ ALWAYS_INLINE size_t pop_bit(uint64_t *mask)
     return position;
 }
 
+/* Returns a mask of the bytes in lane[0, 64) whose value is in [first, last]. */
 ALWAYS_INLINE uint64_t mask_of_range(const uint8_t *lane, uint8_t first, uint8_t last)
 {
     uint64_t mask = 0;
-    for (size_t at = 0; at < LANE; at += VECTOR) {
-        const vector bytes = vector_at(lane + at);
-        mask |= mask_of(first == last ? (vector)(bytes == first) : in_range(bytes, first, last)) << at;
+    for (size_t offset = 0; offset < LANE; offset += VECTOR) {
+        const vector bytes = vector_at(lane + offset);
+        mask |= mask_of(first == last ? (vector)(bytes == first) : in_range(bytes, first, last)) << offset;
     }
     return mask;
 }
@@ -78,89 +80,91 @@ ALWAYS_INLINE int is_continuation(uint8_t byte)
     return (byte & 0xC0) == 0x80;
 }
 
+/* Returns whether a bitmap of characters contains a code point. */
 ALWAYS_INLINE int has_point(value bitmap, uint32_t point)
 {
     return point / 8 < bitmap.size && bitmap.text[point / 8] >> point % 8 & 1;
 }
 
-/* Returns room for new text, or NULL if there is none. */
+/* Allocates `size` bytes from the text buffer. Returns NULL if it is full. */
 ALWAYS_INLINE uint8_t *allocate_text(mr_mapper *machine, size_t size)
 {
-    uint8_t *room = machine->next_text;
-    if ((size_t)(machine->text_end - room) < size)
+    uint8_t *start = machine->next_text;
+    if ((size_t)(machine->text_end - start) < size)
         return NULL;
     machine->next_text += size;
-    return room;
+    return start;
 }
 
 /* ---- split() ---- */
 
-/* Returns the bytes of a lane that belong to white space above ASCII. *overhang has those of a character that began in
- * the lane before, and gets those in the next lane. */
-NEVER_INLINE uint64_t mask_of_wide_spaces(value spaces, const uint8_t *lane, uint64_t inside, uint64_t *overhang)
+/* Returns a mask of the bytes in a 64-byte lane that belong to non-ASCII whitespace. *carry passes the remaining bytes
+ * of a character that crosses a lane boundary from one call to the next. */
+NEVER_INLINE uint64_t mask_of_wide_spaces(value spaces, const uint8_t *lane, uint64_t valid_mask, uint64_t *carry)
 {
-    /* Only characters that begin with C2, E1 9A, E2 or E3 80 are looked up. A test tries all others on each Python. */
+    /* Only characters that start with C2, E1 9A, E2 or E3 80 are looked up. A test verifies on each Python version that
+     * no other character is whitespace. */
     uint64_t candidates = 0;
-    for (size_t at = 0; at < LANE; at += VECTOR) {
-        const vector first = vector_at(lane + at);
-        const vector second = vector_at(lane + at + 1);
+    for (size_t offset = 0; offset < LANE; offset += VECTOR) {
+        const vector first = vector_at(lane + offset);
+        const vector second = vector_at(lane + offset + 1);
         const vector by_first = (vector)((first == 0xC2) | (first == 0xE2));
         const vector by_both = (vector)(((first == 0xE1) & (second == 0x9A)) | ((first == 0xE3) & (second == 0x80)));
-        candidates |= mask_of(by_first | by_both) << at;
+        candidates |= mask_of(by_first | by_both) << offset;
     }
-    uint64_t mask = *overhang;
-    *overhang = 0;
-    for (candidates &= inside; candidates;) {
-        const size_t at = pop_bit(&candidates);
-        const uint8_t *end = lane + at;
+    uint64_t mask = *carry;
+    *carry = 0;
+    for (candidates &= valid_mask; candidates;) {
+        const size_t offset = pop_bit(&candidates);
+        const uint8_t *end = lane + offset;
         if (has_point(spaces, mr_utf8_next(&end))) {
-            const uint64_t bytes = first_bits((size_t)(end - lane) - at);
-            mask |= bytes << at;
-            *overhang = bytes >> 1 >> (LANE - 1 - at);
+            const uint64_t bytes = first_bits((size_t)(end - lane) - offset);
+            mask |= bytes << offset;
+            *carry = bytes >> 1 >> (LANE - 1 - offset);
         }
     }
     return mask;
 }
 
-/* Returns the bytes of a lane that are white space, or lie past the `size` bytes that are left of the text. */
+/* Returns a mask of the bytes in a 64-byte lane that are whitespace or lie past the remaining `size` bytes of text. */
 ALWAYS_INLINE uint64_t mask_of_spaces(const mr_mapper *machine, const uint8_t *lane, size_t size, int is_str,
-                                      uint64_t *overhang)
+                                      uint64_t *carry)
 {
     uint64_t mask = ~first_bits(size);
     vector all_bytes = {0};
-    for (size_t at = 0; at < LANE; at += VECTOR) {
-        const vector bytes = vector_at(lane + at);
+    for (size_t offset = 0; offset < LANE; offset += VECTOR) {
+        const vector bytes = vector_at(lane + offset);
         /* In a str, the separators 1C to 1F are white space too. */
         const vector blanks = is_str ? in_range(bytes, 0x1C, ' ') : (vector)(bytes == ' ');
-        mask |= mask_of(blanks | in_range(bytes, '\t', '\r')) << at;
+        mask |= mask_of(blanks | in_range(bytes, '\t', '\r')) << offset;
         all_bytes |= bytes;
     }
     if (is_str && mask_of(all_bytes))
-        mask |= mask_of_wide_spaces(machine->spaces, lane, first_bits(size), overhang);
+        mask |= mask_of_wide_spaces(machine->spaces, lane, first_bits(size), carry);
     return mask;
 }
 
-/* Whether the items of one more lane, and a last one, fit from `item` on. */
+/* Returns whether the item buffer, starting at `item`, can hold all items of one more lane plus a final item. */
 ALWAYS_INLINE int has_room_for_lane(const mr_mapper *machine, const value *item)
 {
     return machine->items_end - item > LANE;
 }
 
-/* This function and the next write items from machine->next_item on, and return their end, or NULL without room. They
- * may stop once they have more than `splits_max`. */
+/* Splits text at whitespace, writing the words at machine->next_item. Returns the end of the items, or NULL if the
+ * buffer is full. May stop early once there are more than `splits_max` items. */
 ALWAYS_INLINE value *split_at_spaces(const mr_mapper *machine, value text, size_t splits_max, int is_str)
 {
     value *item = machine->next_item;
-    uint64_t overhang = 0;
+    uint64_t carry = 0;
     uint64_t after_space = 1; /* whether the byte before the lane is white space */
-    size_t open_start = 0;    /* of a word that reaches into the lane */
+    size_t open_start = 0;    /* start of a word that began in an earlier lane */
     for (size_t lane = 0; lane <= text.size && (size_t)(item - machine->next_item) <= splits_max; lane += LANE) {
         if (!has_room_for_lane(machine, item))
             return NULL;
-        const uint64_t spaces = mask_of_spaces(machine, text.text + lane, text.size - lane, is_str, &overhang);
-        const uint64_t before = spaces << 1 | after_space;
-        uint64_t starts = ~spaces & before;
-        uint64_t ends = spaces & ~before;
+        const uint64_t spaces = mask_of_spaces(machine, text.text + lane, text.size - lane, is_str, &carry);
+        const uint64_t follows_space = spaces << 1 | after_space;
+        uint64_t starts = ~spaces & follows_space;
+        uint64_t ends = spaces & ~follows_space;
         if (!after_space && ends)
             *item++ = text_between(text, open_start, lane + pop_bit(&ends));
         while (ends)
@@ -172,13 +176,15 @@ ALWAYS_INLINE value *split_at_spaces(const mr_mapper *machine, value text, size_
     return item;
 }
 
-/* Whether a text has a part at this offset, where its first byte is known to be. */
-ALWAYS_INLINE int continues_at(mr_mapper *machine, value text, size_t at, value part)
+/* Returns whether `part` occurs in `text` at `offset`, and charges the comparison to the work budget. */
+ALWAYS_INLINE int continues_at(mr_mapper *machine, value text, size_t offset, value part)
 {
     machine->work_left -= part.size;
-    return text.size - at >= part.size && mr_bytes_same(text.text + at, part.text, part.size);
+    return text.size - offset >= part.size && mr_bytes_same(text.text + offset, part.text, part.size);
 }
 
+/* Splits text at a separator, writing the fields at machine->next_item. Returns the end of the items, or NULL if the
+ * buffer or work budget is exhausted. May stop early once there are more than `splits_max` items. */
 ALWAYS_INLINE value *split_at_separator(mr_mapper *machine, value text, size_t splits_max, value separator)
 {
     const uint8_t first_byte = separator.text[0];
@@ -189,10 +195,10 @@ ALWAYS_INLINE value *split_at_separator(mr_mapper *machine, value text, size_t s
             return NULL;
         uint64_t candidates = mask_of_range(text.text + lane, first_byte, first_byte) & first_bits(text.size - lane);
         while (candidates) {
-            const size_t at = lane + pop_bit(&candidates);
-            if (separator.size == 1 || (at >= start && continues_at(machine, text, at, separator))) {
-                *item++ = text_between(text, start, at);
-                start = at + separator.size;
+            const size_t offset = lane + pop_bit(&candidates);
+            if (separator.size == 1 || (offset >= start && continues_at(machine, text, offset, separator))) {
+                *item++ = text_between(text, start, offset);
+                start = offset + separator.size;
             }
         }
     }
@@ -200,11 +206,12 @@ ALWAYS_INLINE value *split_at_separator(mr_mapper *machine, value text, size_t s
     return item;
 }
 
+/* Computes text.split(separator, limit). Returns 0 to fall back to CPython. */
 NEVER_INLINE int split(mr_mapper *machine, value *result, value text, const value *separator, const value *limit)
 {
     if (limit->type != MR_MAPPER_INT)
         return 0;
-    const size_t splits_max = (size_t)limit->integer; /* a negative one becomes too large to matter */
+    const size_t splits_max = (size_t)limit->integer; /* a negative limit wraps around to "unlimited" */
     value *items = machine->next_item;
     value *end = NULL;
     if (separator->type == MR_MAPPER_NONE && text.type == MR_MAPPER_STR)
@@ -225,7 +232,7 @@ NEVER_INLINE int split(mr_mapper *machine, value *result, value text, const valu
 
 /* ---- strip() ---- */
 
-/* Strips bytes, which is also right for a str if the bitmap has only ASCII. */
+/* Strips the bytes in `bitmap` from the given sides. Also correct for a str if the bitmap contains only ASCII. */
 ALWAYS_INLINE value strip_bytes(value text, value bitmap, int sides)
 {
     size_t start = 0;
@@ -237,6 +244,7 @@ ALWAYS_INLINE value strip_bytes(value text, value bitmap, int sides)
     return text_between(text, start, stop);
 }
 
+/* Strips the code points in `bitmap` from the given sides of UTF-8 text. */
 ALWAYS_INLINE value strip_characters(value text, value bitmap, int sides)
 {
     const uint8_t *start = text.text;
@@ -259,6 +267,8 @@ ALWAYS_INLINE value strip_characters(value text, value bitmap, int sides)
     return text_between(text, (size_t)(start - text.text), (size_t)(stop - text.text));
 }
 
+/* Computes strip(), lstrip() or rstrip(). `bitmap` is the set of `characters`, unless that is None. Returns 0 to fall
+ * back to CPython. */
 ALWAYS_INLINE int strip(const mr_mapper *machine, value *result, value text, value characters, value bitmap, int sides)
 {
     if (characters.type == MR_MAPPER_NONE && (text.type & MR_MAPPER_TEXT))
@@ -272,15 +282,15 @@ ALWAYS_INLINE int strip(const mr_mapper *machine, value *result, value text, val
 
 /* ---- lower() ---- */
 
-/* Lowers the characters above ASCII, in a copy of the text. */
+/* Lowercases the non-ASCII characters of `text` into `copy`. Returns 0 to fall back to CPython. */
 NEVER_INLINE int lower_wide(const mr_mapper *machine, value text, uint8_t *copy)
 {
     uint32_t *cache = machine->lower_cache;
     for (size_t lane = 0; lane < text.size; lane += LANE) {
         uint64_t leads = mask_of_range(text.text + lane, 0xC0, 0xFF) & first_bits(text.size - lane);
         while (leads) {
-            const size_t at = lane + pop_bit(&leads);
-            const uint8_t *next = text.text + at;
+            const size_t offset = lane + pop_bit(&leads);
+            const uint8_t *next = text.text + offset;
             const uint32_t point = mr_utf8_next(&next);
             const int is_cached = point < MR_MAPPER_CACHED_POINTS;
             uint32_t lowered = is_cached ? cache[point] : 0;
@@ -292,23 +302,24 @@ NEVER_INLINE int lower_wide(const mr_mapper *machine, value text, uint8_t *copy)
                 cache[point] = lowered;
             if (lowered == MR_MAPPER_UNUSUAL_CASE)
                 return 0;
-            mr_utf8_put(copy + at, lowered, mr_utf8_point_size(lowered));
+            mr_utf8_put(copy + offset, lowered, mr_utf8_point_size(lowered));
         }
     }
     return 1;
 }
 
+/* Computes text.lower(): ASCII with vectors, then any other characters. Returns 0 to fall back to CPython. */
 ALWAYS_INLINE int lower(mr_mapper *machine, value *result, value text)
 {
     uint8_t *copy = text.type & MR_MAPPER_TEXT ? allocate_text(machine, text.size) : NULL;
     if (!copy)
         return 0;
-    vector all_bytes = {0}; /* and some past the end, which at worst cause a needless call */
-    for (size_t at = 0; at < text.size; at += VECTOR) {
-        vector bytes = vector_at(text.text + at);
+    vector all_bytes = {0}; /* includes bytes past the end, which at worst cause a needless lower_wide() */
+    for (size_t offset = 0; offset < text.size; offset += VECTOR) {
+        vector bytes = vector_at(text.text + offset);
         all_bytes |= bytes;
         bytes |= in_range(bytes, 'A', 'Z') & 0x20;
-        memcpy(copy + at, &bytes, VECTOR);
+        memcpy(copy + offset, &bytes, VECTOR);
     }
     if (text.type == MR_MAPPER_STR && (mask_of(all_bytes) & first_bits(text.size)) && !lower_wide(machine, text, copy))
         return 0;
@@ -318,7 +329,7 @@ ALWAYS_INLINE int lower(mr_mapper *machine, value *result, value text)
 
 /* ---- searching and joining ---- */
 
-/* Does startswith() or endswith(). */
+/* Computes startswith() for LEFT or endswith() for RIGHT. Returns 0 to fall back to CPython. */
 ALWAYS_INLINE int has_affix(mr_mapper *machine, value *result, value text, value affixes, int side)
 {
     const int is_tuple = affixes.type == MR_MAPPER_TUPLE;
@@ -334,6 +345,7 @@ ALWAYS_INLINE int has_affix(mr_mapper *machine, value *result, value text, value
     return (text.type & MR_MAPPER_TEXT) && set_bool(result, 0);
 }
 
+/* Computes `part in text`. Returns 0 to fall back to CPython. */
 NEVER_INLINE int is_substring(mr_mapper *machine, value *result, value part, value text)
 {
     machine->work_left -= text.size;
@@ -353,12 +365,13 @@ NEVER_INLINE int is_substring(mr_mapper *machine, value *result, value part, val
     return set_bool(result, !part.size);
 }
 
+/* Computes left + right for two str or two bytes. Returns 0 to fall back to CPython. */
 NEVER_INLINE int concatenate(mr_mapper *machine, value *result, value left, value right)
 {
     uint8_t *joined = are_text(left, right) ? allocate_text(machine, (size_t)left.size + right.size) : NULL;
     if (!joined)
         return 0;
-    memmove(joined, left.text, left.size); /* text of an earlier record may overlap */
+    memmove(joined, left.text, left.size); /* stale text from an earlier record may overlap */
     memmove(joined + left.size, right.text, right.size);
     return set_value(result, (value){.text = joined, .size = left.size + right.size, .type = left.type});
 }

@@ -1,7 +1,7 @@
-/* The values of the mapper machine: their truth, their order, and sets of them.
+/* Values of the mapper machine: truth testing, comparison and set membership.
  *
- * Like the other parts of mr_mapper.c, a function here returns 0 if the record must fall back. `result` may be the
- * register of an operand, so operands are passed by value.
+ * As in the other parts of mr_mapper.c, an operation returns 0 if the record must fall back to CPython. `result` may be
+ * the register of an operand, so operands are passed by value.
  */
 #ifndef MR_MAPPER_VALUES_H
 #define MR_MAPPER_VALUES_H
@@ -12,18 +12,19 @@
 #include "mapper/mr_mapper.h"
 
 #define ALWAYS_INLINE static inline __attribute__((always_inline))
-#define NEVER_INLINE static __attribute__((noinline)) /* leaves the processor's registers to the frequent cases */
+#define NEVER_INLINE static __attribute__((noinline)) /* keeps CPU registers free for the common cases */
 
-#define EXACT_INT_MAX ((int64_t)1 << 53) /* a double holds every int up to this one */
+#define EXACT_INT_MAX ((int64_t)1 << 53) /* a double represents every int up to this exactly */
 
 typedef mr_mapper_value value;
 
-/* Field by field, because one wide load would wait for the narrow stores that have just written them. */
+/* Copies a value field by field, because one wide load would stall on the narrow stores that just wrote it. */
 ALWAYS_INLINE value load(const volatile value *source)
 {
     return (value){.integer = source->integer, .size = source->size, .type = source->type};
 }
 
+/* Stores a result and returns 1, which means success. */
 ALWAYS_INLINE int set_value(value *result, value source)
 {
     *result = source;
@@ -40,7 +41,8 @@ ALWAYS_INLINE int set_int(value *result, int64_t integer)
     return set_value(result, (value){.integer = integer, .type = MR_MAPPER_INT});
 }
 
-/* NaN is left to CPython: keys and some aggregates refuse it, and `in` finds it by identity. */
+/* Stores a float result. Returns 0 for NaN, to fall back to CPython: keys and some aggregates reject NaN, and `in`
+ * matches it by identity. */
 ALWAYS_INLINE int set_float(value *result, double real)
 {
     return !isnan(real) && set_value(result, (value){.real = real, .type = MR_MAPPER_FLOAT});
@@ -58,7 +60,7 @@ ALWAYS_INLINE int is_true(value operand)
     return operand.type == MR_MAPPER_FLOAT ? operand.real != 0 : operand.size != 0;
 }
 
-/* Whether both are str, or both are bytes. */
+/* Returns whether both values are str, or both are bytes. */
 ALWAYS_INLINE int are_text(value left, value right)
 {
     return (left.type & right.type & MR_MAPPER_TEXT) != 0;
@@ -69,7 +71,7 @@ ALWAYS_INLINE int are_integral(value left, value right)
     return (left.type & MR_MAPPER_INTEGRAL) && (right.type & MR_MAPPER_INTEGRAL);
 }
 
-/* Converts a number without rounding it. */
+/* Converts a number to a double. Returns 0 if it is not a number, or might be rounded. */
 ALWAYS_INLINE int to_double(value number, double *real)
 {
     if (number.type == MR_MAPPER_FLOAT) {
@@ -80,12 +82,13 @@ ALWAYS_INLINE int to_double(value number, double *real)
     return (number.type & MR_MAPPER_INTEGRAL) && number.integer >= -EXACT_INT_MAX && number.integer <= EXACT_INT_MAX;
 }
 
-/* Converts a double as int() does. */
+/* Computes int(real). Returns 0 if the result does not fit int64. */
 ALWAYS_INLINE int truncate_double(value *result, double real)
 {
     return real >= -0x1p63 && real < 0x1p63 && set_int(result, (int64_t)real);
 }
 
+/* Computes left == right. Returns 0 to fall back to CPython. */
 ALWAYS_INLINE int equal(value *result, value left, value right)
 {
     double left_real, right_real;
@@ -97,45 +100,48 @@ ALWAYS_INLINE int equal(value *result, value left, value right)
     if (!(types & ~MR_MAPPER_NUMBER))
         return to_double(left, &left_real) && to_double(right, &right_real) &&
                set_bool(result, left_real == right_real);
+    /* Containers fall back, unless compared with None. Of the remaining cases, only None == None is true. */
     if ((types & ~MR_MAPPER_SCALAR) && !(types & MR_MAPPER_NONE))
         return 0;
     return set_bool(result, types == MR_MAPPER_NONE);
 }
 
+/* Computes left < right. Returns 0 to fall back to CPython. */
 ALWAYS_INLINE int less(value *result, value left, value right)
 {
     double left_real, right_real;
     if (are_integral(left, right))
         return set_bool(result, left.integer < right.integer);
-    if (are_text(left, right)) { /* UTF-8 has the order of its code points */
+    if (are_text(left, right)) { /* UTF-8 bytes sort in code point order */
         const int order = memcmp(left.text, right.text, left.size < right.size ? left.size : right.size);
         return set_bool(result, order ? order < 0 : left.size < right.size);
     }
     return to_double(left, &left_real) && to_double(right, &right_real) && set_bool(result, left_real < right_real);
 }
 
-/* Returns the one form that a set has for all equal scalars, such as 1, 1.0 and True. */
+/* Returns the canonical form of a set member, so that equal scalars such as 1, 1.0 and True become identical. */
 ALWAYS_INLINE value canonical(value scalar)
 {
-    value whole;
+    value as_int;
     if (scalar.type == MR_MAPPER_BOOL)
         scalar.type = MR_MAPPER_INT;
-    if (scalar.type == MR_MAPPER_FLOAT && truncate_double(&whole, scalar.real) && (double)whole.integer == scalar.real)
-        return whole;
+    if (scalar.type == MR_MAPPER_FLOAT && truncate_double(&as_int, scalar.real) &&
+        (double)as_int.integer == scalar.real)
+        return as_int;
     return scalar;
 }
 
-/* Returns the slot of a set that has a canonical scalar, or the free one where it belongs (linear probing). */
+/* Returns the index of the set slot that holds a canonical scalar, or of the empty slot where it belongs. */
 ALWAYS_INLINE size_t slot_of(const value *slots, uint32_t slot_count, value scalar)
 {
-    const uint64_t multiplier = 0x9E3779B97F4A7C15ull; /* of Fibonacci hashing */
+    const uint64_t multiplier = 0x9E3779B97F4A7C15ull; /* Fibonacci hashing, with linear probing */
     const int is_text = (scalar.type & MR_MAPPER_TEXT) != 0;
     uint64_t hash = is_text ? 0 : (uint64_t)scalar.integer;
     if (is_text) {
-        size_t at = 0;
-        for (; at + 8 <= scalar.size; at += 8)
-            hash = (hash ^ hash >> 32 ^ mr_bytes_load(scalar.text + at, 8)) * multiplier;
-        hash ^= mr_bytes_load(scalar.text + at, 8) & (((uint64_t)1 << 8 * (scalar.size - at)) - 1);
+        size_t offset = 0;
+        for (; offset + 8 <= scalar.size; offset += 8)
+            hash = (hash ^ hash >> 32 ^ mr_bytes_load(scalar.text + offset, 8)) * multiplier;
+        hash ^= mr_bytes_load(scalar.text + offset, 8) & (((uint64_t)1 << 8 * (scalar.size - offset)) - 1);
     }
     for (size_t index = (hash ^ hash >> 32) * multiplier >> 40;; index++) {
         index &= slot_count - 1;
@@ -148,6 +154,7 @@ ALWAYS_INLINE size_t slot_of(const value *slots, uint32_t slot_count, value scal
     }
 }
 
+/* Computes `scalar in set`. Returns 0 if the operands are not a scalar and a set. */
 ALWAYS_INLINE int is_member(value *result, value scalar, value set)
 {
     if (set.type != MR_MAPPER_SET || !(scalar.type & MR_MAPPER_SCALAR))

@@ -3,68 +3,71 @@
 #include "shuffle/mr_word_code.h"
 #include "values/mr_number.h"
 
-#define SMALL 40    /* up to this size, insertion is faster than counting */
-#define CODED 1024  /* from this size on, making a code for the words pays */
-#define SAMPLE 512  /* words from which a code is made */
-#define TINY 4      /* up to this size, equal words are followed by whole comparisons */
-#define TIES 0.125  /* expected ties for each entry at which no further byte gets a pass */
-#define COPY 16     /* bytes of a key that are copied at once */
-#define AHEAD 12    /* entries ahead whose records are prefetched */
-#define OVERHEAD 48 /* most bytes written for a record besides its key and value */
+#define INSERTION_MAX 40   /* up to this many entries, insertion sort is faster than counting */
+#define CODED_MIN 1024     /* from this many entries, building a code for the words pays off */
+#define SAMPLE 512         /* words sampled to build that code */
+#define FULL_COMPARE_MAX 4 /* up to this many entries with equal words are sorted by their full keys */
+#define TIES_TARGET 0.125  /* no more radix passes are added at this many expected ties per entry */
+#define COPY 16            /* key bytes copied at a time */
+#define AHEAD 12           /* prefetch distance, in entries */
+#define OVERHEAD 48        /* maximum output bytes per record in addition to its key and value */
 
-#define UNCACHED 16384 /* from so many entries on, their keys may exceed the L2 cache */
+#define PREFETCH_MIN 16384 /* from this many entries, the keys may exceed the L2 cache */
 
 typedef mr_bucket_entry entry;
 
-/* Reads a LEB128 number, which is mostly one byte. The byte at `end` must be readable. */
-static inline const uint8_t *number(const uint8_t *at, const uint8_t *end, uint64_t *value)
+/* Reads a LEB128 number, with a fast path for one byte. Returns its end, or NULL if it is invalid. The byte at `end`
+ * must be readable. */
+static inline const uint8_t *read_varint(const uint8_t *cursor, const uint8_t *end, uint64_t *value)
 {
-    *value = *at;
-    return __builtin_expect(*value < 0x80 && at < end, 1) ? at + 1 : mr_varint_get(at, end, value);
+    *value = *cursor;
+    return __builtin_expect(*value < 0x80 && cursor < end, 1) ? cursor + 1 : mr_varint_get(cursor, end, value);
 }
 
+/* Validates the `size` bytes of records that were just copied to the end of sorter->data, and adds a sort entry for
+ * each. With `has_bytes`, values are byte strings; otherwise they are counts. */
 static inline mr_status add_entries(mr_bucket_sorter *sorter, size_t size, const int has_bytes)
 {
-    const uint8_t *data = sorter->data, *at = data + sorter->used, *end = at + size;
+    const uint8_t *data = sorter->data, *cursor = data + sorter->used, *end = cursor + size;
     entry *next = sorter->entries + sorter->count, *stop = sorter->entries + sorter->capacity;
-    while (at < end) {
-        uint64_t len = *at, value;
-        /* With one byte for each number, the next record is found by a single load. */
-        if (__builtin_expect(len < 0x80 && len + 2 <= (uint64_t)(end - at) && next != stop, 1) &&
-            __builtin_expect(has_bytes ? !at[len + 1] : at[len + 1] < 0x80, 1)) {
-            *next++ = (entry){mr_word_padded(at + 1, len), (uint32_t)(at + 1 - data), (uint32_t)len};
-            at += len + 2;
+    while (cursor < end) {
+        uint64_t len = *cursor, value;
+        /* Fast path: if both varints are one byte, a single load locates the next record. */
+        if (__builtin_expect(len < 0x80 && len + 2 <= (uint64_t)(end - cursor) && next != stop, 1) &&
+            __builtin_expect(has_bytes ? !cursor[len + 1] : cursor[len + 1] < 0x80, 1)) {
+            *next++ = (entry){mr_word_padded(cursor + 1, len), (uint32_t)(cursor + 1 - data), (uint32_t)len};
+            cursor += len + 2;
             continue;
         }
-        if (next == stop || !(at = number(at, end, &len)) || len >= (uint64_t)(end - at))
+        if (next == stop || !(cursor = read_varint(cursor, end, &len)) || len >= (uint64_t)(end - cursor))
             return MR_CORRUPT;
-        *next++ = (entry){mr_word_padded(at, len), (uint32_t)(at - data), (uint32_t)len};
-        if (!(at = number(at + len, end, &value)) || (has_bytes && value > (uint64_t)(end - at)))
+        *next++ = (entry){mr_word_padded(cursor, len), (uint32_t)(cursor - data), (uint32_t)len};
+        if (!(cursor = read_varint(cursor + len, end, &value)) || (has_bytes && value > (uint64_t)(end - cursor)))
             return MR_CORRUPT;
-        at += has_bytes ? value : 0;
+        cursor += has_bytes ? value : 0;
     }
     sorter->used += size;
     sorter->count = (size_t)(next - sorter->entries);
     return MR_OK;
 }
 
-mr_status mr_bucket_load(mr_bucket_sorter *sorter, uint32_t range, const uint8_t **at, const uint8_t *end)
+mr_status mr_bucket_load(mr_bucket_sorter *sorter, uint32_t range, const uint8_t **cursor, const uint8_t *end)
 {
-    while (*at < end) {
-        if (end - *at <= MR_CHUNK_HEAD)
+    while (*cursor < end) {
+        if (end - *cursor <= MR_CHUNK_HEAD)
             return MR_CORRUPT;
-        uint64_t head = mr_double_get(*at);
-        size_t size = (size_t)(head >> 32), most = size / 2 < MR_CHUNK_RECORDS ? size / 2 : MR_CHUNK_RECORDS;
-        if ((uint32_t)head != range)
-            return (uint32_t)head > range ? MR_OK : MR_CORRUPT;
-        if (!size || size > (size_t)(end - *at) - MR_CHUNK_HEAD)
+        uint64_t header = mr_double_get(*cursor);
+        size_t size = (size_t)(header >> 32), max_records = size / 2 < MR_CHUNK_RECORDS ? size / 2 : MR_CHUNK_RECORDS;
+        if ((uint32_t)header != range)
+            return (uint32_t)header > range ? MR_OK : MR_CORRUPT;
+        if (!size || size > (size_t)(end - *cursor) - MR_CHUNK_HEAD)
             return MR_CORRUPT;
-        if (size > sorter->room - sorter->used || most > sorter->capacity - sorter->count)
+        if (size > sorter->room - sorter->used || max_records > sorter->capacity - sorter->count)
             return sorter->used ? MR_NEED_ROOM : MR_CORRUPT;
-        memcpy(sorter->data + sorter->used, *at + MR_CHUNK_HEAD, size);
+        memcpy(sorter->data + sorter->used, *cursor + MR_CHUNK_HEAD, size);
         if (sorter->format ? add_entries(sorter, size, 1) : add_entries(sorter, size, 0))
             return MR_CORRUPT;
-        *at += MR_CHUNK_HEAD + size;
+        *cursor += MR_CHUNK_HEAD + size;
     }
     return MR_OK;
 }
@@ -72,23 +75,24 @@ mr_status mr_bucket_load(mr_bucket_sorter *sorter, uint32_t range, const uint8_t
 static void insertion_sort(entry *entries, size_t n)
 {
     for (size_t i = 1; i < n; i++) {
-        entry moved = entries[i];
+        entry item = entries[i];
         size_t j = i;
-        for (; j && entries[j - 1].word > moved.word; j--)
+        for (; j && entries[j - 1].word > item.word; j--)
             entries[j] = entries[j - 1];
-        entries[j] = moved;
+        entries[j] = item;
     }
 }
 
-/* Sorts by whole words in one counting pass if there are few different ones, as in names with common parts. Otherwise
- * it soon returns 0. */
+/* Sorts entries by prefix word in one counting pass, if there are at most WORDS_MAX distinct words, as in names with
+ * common parts. Otherwise returns 0 early, leaving the entries unchanged. */
 static __attribute__((noinline)) int sort_few_words(entry *entries, size_t n, entry *scratch)
 {
     enum { BITS = 8, SLOTS = 1 << BITS, WORDS_MAX = 64 };
     uint64_t words[SLOTS] = {0};
-    uint32_t places[SLOTS] = {0};
-    entry found[WORDS_MAX];
+    uint32_t positions[SLOTS] = {0};
+    entry distinct[WORDS_MAX];
     size_t count = 0;
+    /* Count each distinct word in a hash table, and remember each entry's slot. */
     for (size_t i = 0; i < n; i++) {
         const uint64_t word = entries[i].word;
         size_t slot = word * 0x9E3779B97F4A7C15u >> (64 - BITS);
@@ -98,24 +102,26 @@ static __attribute__((noinline)) int sort_few_words(entry *entries, size_t n, en
             if (count == WORDS_MAX)
                 return 0;
             words[slot] = word;
-            found[count++] = (entry){word, (uint32_t)slot, 0};
+            distinct[count++] = (entry){word, (uint32_t)slot, 0};
             break;
         }
-        places[slot]++;
+        positions[slot]++;
         scratch[i] = (entry){slot, entries[i].at, entries[i].len};
     }
-    insertion_sort(found, count);
-    for (uint32_t i = 0, before = 0; i < count; i++) {
-        uint32_t size = places[found[i].at];
-        places[found[i].at] = before;
-        before += size;
+    /* Sort the distinct words, convert their counts to start positions, and scatter the entries. */
+    insertion_sort(distinct, count);
+    for (uint32_t i = 0, start = 0; i < count; i++) {
+        uint32_t size = positions[distinct[i].at];
+        positions[distinct[i].at] = start;
+        start += size;
     }
     for (size_t i = 0; i < n; i++)
-        entries[places[scratch[i].word]++] = (entry){words[scratch[i].word], scratch[i].at, scratch[i].len};
+        entries[positions[scratch[i].word]++] = (entry){words[scratch[i].word], scratch[i].at, scratch[i].len};
     return 1;
 }
 
-/* Counts the values of up to four bytes of the words, from bit `shift` up. Four usually decide the order. */
+/* Computes the histograms of up to four bytes of the prefix words, starting at bit `shift`. Four bytes usually decide
+ * the order. */
 static void count_bytes(const entry *entries, size_t n, int shift, int bytes, uint32_t (*out)[256])
 {
     uint32_t counts[4][256] = {{0}};
@@ -128,37 +134,40 @@ static void count_bytes(const entry *entries, size_t n, int shift, int bytes, ui
     memcpy(out, counts, (size_t)bytes * sizeof *counts);
 }
 
-/* Sorts by the leading bytes of the words, and returns the number of lower bits that it has ignored. */
+/* Radix-sorts entries by the leading bytes of their prefix words. Returns the number of low bits left unsorted. */
 static __attribute__((noinline)) int radix_sort(entry *entries, size_t n, entry *scratch)
 {
     uint64_t differing = 0; /* the bits in which some words differ */
     for (size_t i = 1; i < n; i++)
         differing |= entries[i].word ^ entries[0].word;
     uint32_t counts[8][256];
-    int shifts[8], passes = 0, shift = 56, counted = 64; /* the lowest bit that is counted */
-    for (double ties = (double)n; shift >= 0 && ties > TIES; shift -= 8) {
+    int shifts[8], passes = 0, shift = 56, counted_from = 64; /* the lowest bit that has a histogram */
+    /* Choose the bytes to sort by, from the top. Each byte multiplies the expected ties per entry by the probability
+     * that two entries share that byte. */
+    for (double ties = (double)n; shift >= 0 && ties > TIES_TARGET; shift -= 8) {
         if (!(differing >> shift & 0xFF))
             continue;
-        if (shift < counted) {
-            counted = shift > 24 ? shift - 24 : 0;
-            count_bytes(entries, n, counted, (shift - counted) / 8 + 1, counts + counted / 8);
+        if (shift < counted_from) {
+            counted_from = shift > 24 ? shift - 24 : 0;
+            count_bytes(entries, n, counted_from, (shift - counted_from) / 8 + 1, counts + counted_from / 8);
         }
-        uint64_t pairs = 0; /* of entries with the same byte */
-        for (uint32_t digit = 0, before = 0, *count = counts[shift / 8]; digit < 256; digit++) {
+        uint64_t pairs = 0; /* pairs of entries with the same byte */
+        for (uint32_t digit = 0, start = 0, *count = counts[shift / 8]; digit < 256; digit++) {
             uint32_t size = count[digit];
             pairs += (uint64_t)size * size;
-            count[digit] = before;
-            before += size;
+            count[digit] = start;
+            start += size;
         }
         ties *= (double)pairs / ((double)n * (double)n);
         shifts[passes++] = shift;
     }
+    /* Scatter by the chosen bytes, least significant first. */
     entry *from = entries, *to = scratch;
     while (passes--) {
-        const int by = shifts[passes];
-        uint32_t *place = counts[by / 8];
+        const int pass_shift = shifts[passes];
+        uint32_t *positions = counts[pass_shift / 8];
         for (size_t i = 0; i < n; i++)
-            to[place[from[i].word >> by & 0xFF]++] = from[i];
+            to[positions[from[i].word >> pass_shift & 0xFF]++] = from[i];
         entry *sorted = to;
         to = from;
         from = sorted;
@@ -168,17 +177,18 @@ static __attribute__((noinline)) int radix_sort(entry *entries, size_t n, entry 
     return shift + 8;
 }
 
-/* An entry in eight bytes: from the top, the code of its word, the length of its key, and the key's offset. Two arrays
- * of these fit where the entries were, so that a large bucket and its records stay in the L2 cache. */
+/* An entry packed into eight bytes. From the top: the code of its word, the key length and the key offset. Two arrays
+ * of these fit in the space of the entries, so that a large bucket and its records stay in the L2 cache. */
 typedef uint64_t __attribute__((may_alias)) packed_entry;
 enum {
-    AT_BITS = 27,
-    LEN_BITS = 64 - MR_WORD_CODE_BITS - AT_BITS,
-    CODE_SHIFT = AT_BITS + LEN_BITS,
+    OFFSET_BITS = 27,
+    LEN_BITS = 64 - MR_WORD_CODE_BITS - OFFSET_BITS,
+    CODE_SHIFT = OFFSET_BITS + LEN_BITS,
     DIGIT_BITS = MR_WORD_CODE_BITS / 2,
     DIGITS = 1 << DIGIT_BITS,
 };
 
+/* Returns whether every key offset and length fits its bit field in a packed_entry. */
 static int can_pack(const entry *entries, size_t n)
 {
     uint32_t offsets = 0;
@@ -187,10 +197,11 @@ static int can_pack(const entry *entries, size_t n)
         offsets |= entries[i].at;
         lengths |= entries[i].len;
     }
-    return !(offsets >> AT_BITS) && !(lengths >> LEN_BITS);
+    return !(offsets >> OFFSET_BITS) && !(lengths >> LEN_BITS);
 }
 
-/* Sorts by the codes of the words (mr_word_code.h) in two passes, and replaces each word by its code plus 1. */
+/* Sorts entries by short order-preserving codes of their words (mr_word_code.h), in two radix passes. Replaces each
+ * word with its code plus 1. */
 static __attribute__((noinline)) void sort_by_codes(entry *entries, size_t n)
 {
     uint64_t sample[SAMPLE];
@@ -201,38 +212,40 @@ static __attribute__((noinline)) void sort_by_codes(entry *entries, size_t n)
 
     packed_entry *front = (packed_entry *)entries;
     packed_entry *back = front + n;
-    uint32_t low[DIGITS] = {0};
-    uint32_t high[DIGITS] = {0};
+    uint32_t low_starts[DIGITS] = {0};
+    uint32_t high_starts[DIGITS] = {0};
+    /* Pack the entries in place, and count both digits of each code. */
     for (size_t i = 0; i < n; i++) {
-        const uint32_t number = mr_word_code_of(&code, &entries[i].word);
-        low[number % DIGITS]++;
-        high[number / DIGITS]++;
-        front[i] = (uint64_t)number << CODE_SHIFT | (uint64_t)entries[i].len << AT_BITS | entries[i].at;
+        const uint32_t word_code = mr_word_code_of(&code, &entries[i].word);
+        low_starts[word_code % DIGITS]++;
+        high_starts[word_code / DIGITS]++;
+        front[i] = (uint64_t)word_code << CODE_SHIFT | (uint64_t)entries[i].len << OFFSET_BITS | entries[i].at;
     }
     for (uint32_t digit = 0, low_before = 0, high_before = 0; digit < DIGITS; digit++) {
-        low_before += low[digit];
-        low[digit] = low_before - low[digit];
-        high_before += high[digit];
-        high[digit] = high_before - high[digit];
+        low_before += low_starts[digit];
+        low_starts[digit] = low_before - low_starts[digit];
+        high_before += high_starts[digit];
+        high_starts[digit] = high_before - high_starts[digit];
     }
 #pragma GCC unroll 2
     for (size_t i = 0; i < n; i++) {
-        const uint64_t moved = front[i];
-        back[low[(moved >> CODE_SHIFT) % DIGITS]++] = moved;
+        const uint64_t item = front[i];
+        back[low_starts[(item >> CODE_SHIFT) % DIGITS]++] = item;
     }
 #pragma GCC unroll 2
     for (size_t i = 0; i < n; i++) {
-        const uint64_t moved = back[i];
-        front[high[moved >> (CODE_SHIFT + DIGIT_BITS)]++] = moved;
+        const uint64_t item = back[i];
+        front[high_starts[item >> (CODE_SHIFT + DIGIT_BITS)]++] = item;
     }
-    for (size_t i = n; i--;) { /* backwards, because an entry overwrites two packed ones */
+    for (size_t i = n; i--;) { /* unpack backwards, because each entry overwrites two packed entries */
         const uint64_t packed = front[i];
-        const uint32_t len = (packed >> AT_BITS) % (1u << LEN_BITS);
-        entries[i] = (entry){(packed >> CODE_SHIFT) + 1, packed % (1u << AT_BITS), len};
+        const uint32_t len = (packed >> OFFSET_BITS) % (1u << LEN_BITS);
+        entries[i] = (entry){(packed >> CODE_SHIFT) + 1, packed % (1u << OFFSET_BITS), len};
     }
 }
 
-/* Returns a greater depth up to which all keys agree. The steps double, so the cost is linear in the bytes skipped. */
+/* Skips bytes that all keys share after `depth`, and returns the new depth. The steps double, so the cost is linear in
+ * the bytes skipped. */
 static size_t skip_common(const uint8_t *data, const entry *entries, size_t n, size_t depth)
 {
     for (size_t step = 32;; depth += step, step *= 2) {
@@ -244,69 +257,75 @@ static size_t skip_common(const uint8_t *data, const entry *entries, size_t n, s
     }
 }
 
-/* Sorts a few entries whose keys agree before `depth` by the rest of their keys, however many words that takes. */
+/* Insertion-sorts a few entries by their full keys, which agree before `depth`. Sets `word` to 0 for duplicates. */
 static void sort_by_keys(const uint8_t *data, entry *entries, size_t n, size_t depth)
 {
     for (size_t i = 1; i < n; i++) {
-        entry moved = entries[i];
+        entry item = entries[i];
         size_t j = i;
         int order = 1;
         for (; j; j--) {
-            const entry *before = &entries[j - 1];
-            order = mr_bytes_compare(data + before->at + depth, before->len - depth, data + moved.at + depth,
-                                     moved.len - depth);
+            const entry *previous = &entries[j - 1];
+            order = mr_bytes_compare(data + previous->at + depth, previous->len - depth, data + item.at + depth,
+                                     item.len - depth);
             if (order <= 0)
                 break;
-            entries[j] = *before;
+            entries[j] = *previous;
         }
-        entries[j] = (entry){order != 0, moved.at, moved.len};
+        entries[j] = (entry){order != 0, item.at, item.len};
     }
 }
 
+/* Sets each entry's word to the prefix word of its key at offset `depth`. */
 static inline void load_words(const uint8_t *data, entry *entries, size_t n, size_t depth)
 {
     for (size_t i = 0; i < n; i++)
         entries[i].word = mr_word_padded(data + entries[i].at + depth, entries[i].len - depth);
 }
 
-/* Sorts entries whose keys agree before `depth`, and which hold their words there. */
+/* Sorts entries whose keys agree before offset `depth` and whose words were loaded at `depth`. Sets `word` to 0 in each
+ * entry whose key equals the previous key. */
 static void sort_group(const uint8_t *data, entry *entries, size_t n, entry *scratch, size_t depth)
 {
     int may_code = 1; /* a code that left most entries tied is not tried again at the same depth */
     while (n > 1) {
+        /* If all words are equal, either the keys are duplicates or later bytes decide. */
         const uint64_t first = entries[0].word;
-        size_t equal = 1;
-        while (equal < n && entries[equal].word == first)
-            equal++;
-        if (equal == n && mr_word_is_whole(first)) {
+        size_t equal_count = 1;
+        while (equal_count < n && entries[equal_count].word == first)
+            equal_count++;
+        if (equal_count == n && mr_word_is_whole(first)) {
             for (size_t i = 1; i < n; i++)
                 entries[i].word = 0;
             return;
         }
-        if (equal == n && n <= TINY) {
+        if (equal_count == n && n <= FULL_COMPARE_MAX) {
             sort_by_keys(data, entries, n, depth + MR_WORD_BYTES);
             return;
         }
-        if (equal == n) {
+        if (equal_count == n) {
             depth = skip_common(data, entries, n, depth + MR_WORD_BYTES);
             load_words(data, entries, n, depth);
             may_code = 1;
             continue;
         }
-        int ignored = 0;
+        /* Otherwise, sort by the words, at least partially. */
+        int unsorted_bits = 0;
         int is_coded = 0;
-        if (n <= SMALL) {
+        if (n <= INSERTION_MAX) {
             insertion_sort(entries, n);
         } else if (!sort_few_words(entries, n, scratch)) {
-            is_coded = may_code && n >= CODED && can_pack(entries, n);
+            is_coded = may_code && n >= CODED_MIN && can_pack(entries, n);
             if (is_coded)
                 sort_by_codes(entries, n);
             else
-                ignored = radix_sort(entries, n, scratch);
+                unsorted_bits = radix_sort(entries, n, scratch);
             may_code = 0;
         }
-        const uint64_t sorted_bits = UINT64_MAX << ignored;
-        size_t large = 0, large_size = 0;
+        /* Sort each group of ties. A group of more than half the entries is handled by the outer loop instead of by
+         * recursion. */
+        const uint64_t sorted_bits = UINT64_MAX << unsorted_bits;
+        size_t large_start = 0, large_size = 0;
         size_t prefetched = 0;
         for (size_t to = 1; to < n; to++) {
             if (__builtin_expect(((entries[to].word ^ entries[to - 1].word) & sorted_bits) != 0, 1))
@@ -314,7 +333,7 @@ static void sort_group(const uint8_t *data, entry *entries, size_t n, entry *scr
             const size_t from = to - 1;
             while (to < n && !((entries[to].word ^ entries[from].word) & sorted_bits))
                 to++;
-            if (n >= UNCACHED) { /* small groups of ties would each wait for their keys */
+            if (n >= PREFETCH_MIN) { /* otherwise each small group would stall on loading its keys */
                 for (prefetched = prefetched > to ? prefetched : to; prefetched < n && prefetched < to + AHEAD;
                      prefetched++)
                     __builtin_prefetch(data + entries[prefetched].at + depth + MR_WORD_BYTES);
@@ -322,13 +341,13 @@ static void sort_group(const uint8_t *data, entry *entries, size_t n, entry *scr
             if (is_coded) /* the codes have replaced the words */
                 load_words(data, entries + from, to - from, depth);
             if (to - from > n / 2) {
-                large = from;
+                large_start = from;
                 large_size = to - from;
             } else {
                 sort_group(data, entries + from, to - from, scratch, depth);
             }
         }
-        entries += large;
+        entries += large_start;
         n = large_size;
     }
 }
@@ -339,23 +358,23 @@ void mr_bucket_sort(mr_bucket_sorter *sorter)
     sorter->next = 0;
 }
 
-/* Reads the number behind a key, which mr_bucket_load() has checked. */
+/* Reads the varint after a record's key, which mr_bucket_load() has validated. Returns the end of the varint. */
 static inline const uint8_t *value_of(const mr_bucket_sorter *sorter, const entry *record, uint64_t *value)
 {
-    return number(sorter->data + record->at + record->len, sorter->data + sorter->used, value);
+    return read_varint(sorter->data + record->at + record->len, sorter->data + sorter->used, value);
 }
 
-/* Writes lines for as long as keys are short, occur once in the bucket, and have a count from 1 to 9. Most do where
- * a table could not combine them, which is when there are many. Returns the first entry that it has not written. */
+/* Fast path: writes "key TAB count" lines while keys are short, unique in the bucket, and have a count from 1 to 9.
+ * That is typical when there are too many distinct keys for the combiner. Returns the first unwritten entry. */
 static inline size_t write_small_counts(const mr_bucket_sorter *sorter, size_t next, uint8_t **out, const uint8_t *end)
 {
     enum { LINE_MAX = COPY + 4 };
     const uint8_t *data = sorter->data;
     const entry *entries = sorter->entries;
-    const size_t fitting = next + (size_t)(end - *out) / LINE_MAX;
-    const size_t last = sorter->count > AHEAD ? sorter->count - AHEAD : 0;
-    const size_t stop = fitting < last ? fitting : last;
-    uint8_t *at = *out;
+    const size_t capacity_limit = next + (size_t)(end - *out) / LINE_MAX;
+    const size_t prefetch_limit = sorter->count > AHEAD ? sorter->count - AHEAD : 0;
+    const size_t stop = capacity_limit < prefetch_limit ? capacity_limit : prefetch_limit;
+    uint8_t *cursor = *out;
     for (; next < stop; next++) {
         const uint8_t *key = data + entries[next].at;
         const size_t len = entries[next].len;
@@ -364,31 +383,33 @@ static inline size_t write_small_counts(const mr_bucket_sorter *sorter, size_t n
             break;
         __builtin_prefetch(data + entries[next + AHEAD].at);
         __builtin_prefetch(data + entries[next + AHEAD].at + COPY - 1);
-        memcpy(at, key, COPY);
-        at[len] = '\t';
-        at[len + 1] = (uint8_t)('0' + zigzag / 2);
-        at[len + 2] = '\n';
-        at += len + 3;
+        memcpy(cursor, key, COPY);
+        cursor[len] = '\t';
+        cursor[len + 1] = (uint8_t)('0' + zigzag / 2);
+        cursor[len + 2] = '\n';
+        cursor += len + 3;
     }
-    *out = at;
+    *out = cursor;
     return next;
 }
 
-static mr_status write_counts(const mr_bucket_sorter *sorter, mr_emit emit, int64_t least, uint8_t **out,
-                              const uint8_t *end, size_t *next, uint64_t *records, size_t *want)
+/* Sums the counts of equal keys, starting at entry *next, and writes each key whose sum is at least `min_count`.
+ * Advances *next and *out. */
+static mr_status write_counts(const mr_bucket_sorter *sorter, mr_emit emit, int64_t min_count, uint8_t **out,
+                              const uint8_t *end, size_t *next, uint64_t *records, size_t *bytes_needed)
 {
     const entry *entries = sorter->entries;
-    size_t retry =
+    size_t next_fast_entry =
         0; /* where small counts are mixed with others, changing between the two loops costs more than it saves */
     while (*next < sorter->count) {
-        if (emit == MR_EMIT_LINES && least <= 1 && *next >= retry) {
+        if (emit == MR_EMIT_LINES && min_count <= 1 && *next >= next_fast_entry) {
             const size_t first = *next;
             *next = write_small_counts(sorter, first, out, end);
             *records += *next - first;
-            retry = *next - first < 2 ? *next + 32 : 0;
+            next_fast_entry = *next - first < 2 ? *next + 32 : 0;
         }
         const entry record = entries[*next];
-        if ((*want = (size_t)record.len + OVERHEAD) > (size_t)(end - *out))
+        if ((*bytes_needed = (size_t)record.len + OVERHEAD) > (size_t)(end - *out))
             return MR_NEED_FLUSH;
         int64_t sum = 0;
         do {
@@ -401,32 +422,33 @@ static mr_status write_counts(const mr_bucket_sorter *sorter, mr_emit emit, int6
             if (!mr_int64_add(sum, mr_unzigzag(count), &sum))
                 return MR_OVERFLOW;
         } while (++*next < sorter->count && !entries[*next].word);
-        if (sum < least)
+        if (sum < min_count)
             continue;
         ++*records;
         if (emit == MR_EMIT_NOTHING)
             continue;
-        uint8_t *at = emit == MR_EMIT_RECORDS ? mr_varint_put(*out, record.len) : *out;
+        uint8_t *cursor = emit == MR_EMIT_RECORDS ? mr_varint_put(*out, record.len) : *out;
         if (record.len <= 2 * COPY)
-            memcpy(at, sorter->data + record.at, 2 * COPY);
+            memcpy(cursor, sorter->data + record.at, 2 * COPY);
         else
-            mr_bytes_copy(at, sorter->data + record.at, record.len);
-        at += record.len;
+            mr_bytes_copy(cursor, sorter->data + record.at, record.len);
+        cursor += record.len;
         if (emit == MR_EMIT_RECORDS) {
-            *out = mr_varint_put(at, mr_zigzag(sum));
+            *out = mr_varint_put(cursor, mr_zigzag(sum));
             continue;
         }
-        at[0] = '\t';
-        at[1] = (uint8_t)('0' + (uint8_t)sum);
-        at += (uint64_t)sum < 10 ? 2 : 1 + mr_int64_format(sum, at + 1);
-        *at = '\n';
-        *out = at + 1;
+        cursor[0] = '\t';
+        cursor[1] = (uint8_t)('0' + (uint8_t)sum);
+        cursor += (uint64_t)sum < 10 ? 2 : 1 + mr_int64_format(sum, cursor + 1);
+        *cursor = '\n';
+        *out = cursor + 1;
     }
     return MR_OK;
 }
 
+/* Writes sorted line records, starting at entry *next, as text or as records. Advances *next and *out. */
 static mr_status write_lines(const mr_bucket_sorter *sorter, mr_emit emit, uint8_t **out, const uint8_t *end,
-                             size_t *next, uint64_t *records, size_t *want)
+                             size_t *next, uint64_t *records, size_t *bytes_needed)
 {
     for (; *next < sorter->count; ++*next) {
         const entry *record = &sorter->entries[*next];
@@ -439,33 +461,34 @@ static mr_status write_lines(const mr_bucket_sorter *sorter, mr_emit emit, uint8
         uint64_t value_len;
         const uint8_t *key = sorter->data + record->at, *value = value_of(sorter, record, &value_len);
         size_t size = (size_t)(value + value_len - key);
-        if ((*want = size + OVERHEAD) > (size_t)(end - *out))
+        if ((*bytes_needed = size + OVERHEAD) > (size_t)(end - *out))
             return MR_NEED_FLUSH;
         if (emit == MR_EMIT_RECORDS) {
             *out = (uint8_t *)memcpy(mr_varint_put(*out, record->len), key, size) + size;
         } else if (emit == MR_EMIT_LINES) {
-            uint8_t *after = mr_line_of_record(sorter->format, key, record->len, value, (size_t)value_len, *out);
-            if (!after)
+            uint8_t *line_end = mr_line_of_record(sorter->format, key, record->len, value, (size_t)value_len, *out);
+            if (!line_end)
                 return MR_CORRUPT;
-            *out = after;
+            *out = line_end;
         }
         ++*records;
     }
     return MR_OK;
 }
 
-mr_status mr_bucket_write(mr_bucket_sorter *sorter, mr_emit emit, int64_t least, uint8_t *out, size_t room,
-                          size_t *written, size_t *want)
+mr_status mr_bucket_write(mr_bucket_sorter *sorter, mr_emit emit, int64_t min_count, uint8_t *out, size_t capacity,
+                          size_t *written, size_t *bytes_needed)
 {
-    const mr_bucket_sorter held = *sorter; /* copies, which the bytes that are written cannot alias */
-    size_t next = held.next, needed = 0;
+    const mr_bucket_sorter local = *sorter; /* local copies, which byte stores cannot alias */
+    size_t next = local.next, needed = 0;
     uint64_t records = 0;
-    uint8_t *at = out;
-    mr_status status = held.format ? write_lines(&held, emit, &at, out + room, &next, &records, &needed)
-                                   : write_counts(&held, emit, least, &at, out + room, &next, &records, &needed);
+    uint8_t *cursor = out;
+    mr_status status = local.format
+                           ? write_lines(&local, emit, &cursor, out + capacity, &next, &records, &needed)
+                           : write_counts(&local, emit, min_count, &cursor, out + capacity, &next, &records, &needed);
     sorter->next = next;
     sorter->records_out += records;
-    *written = (size_t)(at - out);
-    *want = needed;
+    *written = (size_t)(cursor - out);
+    *bytes_needed = needed;
     return status;
 }
