@@ -399,8 +399,8 @@ static mr_status write_counts(const mr_bucket_sorter *sorter, mr_emit emit, int6
                               const uint8_t *end, size_t *next, uint64_t *records, size_t *bytes_needed)
 {
     const entry *entries = sorter->entries;
-    size_t next_fast_entry =
-        0; /* where small counts are mixed with others, changing between the two loops costs more than it saves */
+    /* Back off from the fast path when it stops early: switching between the two loops costs more than it saves. */
+    size_t next_fast_entry = 0;
     while (*next < sorter->count) {
         if (emit == MR_EMIT_LINES && min_count <= 1 && *next >= next_fast_entry) {
             const size_t first = *next;
