@@ -4,9 +4,9 @@
 A line is ``key TAB value`` for a pair, or one column. The first value of a column determines its type::
 
     str, bytes   as they are, but backslash, TAB and LF as \\\\, \\t, \\n
-    int, float   decimal; the shortest that reads back
-    number       both of them: an int has no point, a float has one, an exponent or letters
-    literal      of all other types: a Python literal, escaped in the same way
+    int, float   the shortest decimal form that round-trips
+    number       ints and floats mixed; only a float has a point, an exponent or letters
+    literal      all other types: a Python literal, escaped in the same way
 
 The first column, which has the keys, may also be of these types. In other columns such values are pickled::
 
@@ -14,10 +14,10 @@ The first column, which has the keys, may also be of these types. In other colum
     decimal                 as ``str`` shows it
     repr                    literals, and the ``repr`` of dates, times, timedeltas, Decimals and tuples with them
 
-Some values are written after a mark with which no escaped text begins: those of another type than their column, and
-those that no literal can express. The mark is ``\\:`` before a literal, and ``\\!`` before the base64 of a pickle. If
-the only column is text, of type ``str line`` or ``bytes line``, its lines are the elements as they are. Then nothing
-is escaped or marked, and an element that is not a line of that type is refused.
+A value that does not have its column's type, or that no literal can express, is preceded by a *mark* that escaped text
+cannot start with: ``\\:`` before a literal, and ``\\!`` before a base64-encoded pickle. If the only column is text
+(type ``str line`` or ``bytes line``), each element is written unchanged as a line. Nothing is then escaped or marked,
+and an element that is not a line of that type is rejected.
 
 *Keyed* output consists of value records (``csrc/shuffle/mr_record.h``) whose values are lines or encoded elements, so
 that its files can be merged by key.
@@ -45,11 +45,11 @@ from decimal import Decimal
 
 cdef enum:
     WRITE_BYTES = 256 << 10   # text is written in pieces of about this size
-    RECORD_BYTES = 32 << 10   # size of a keyed record, about
-    BLOCK_BYTES = 48 << 10    # least size of a block of such records, about that of a run file's
-    NESTED_MAX = 20           # levels of containers in a literal
+    RECORD_BYTES = 32 << 10   # approximate size of a keyed record
+    BLOCK_BYTES = 48 << 10    # minimum size of a block of keyed records; similar to a run file's blocks
+    NESTED_MAX = 20           # maximum nesting of containers in a literal
 
-cdef enum:  # how a value can be written, where that of a tuple is the last one among those of its elements
+cdef enum:  # the notation that a value needs; a tuple needs the highest of its elements'
     AS_LITERAL, AS_CALL, AS_PICKLE
 
 INT_PLAIN = 1 << 63  # a larger int may be too long for a literal
@@ -57,31 +57,33 @@ INT_PLAIN = 1 << 63  # a larger int may be too long for a literal
 _KEY_SCALARS = {date: "date", datetime: "datetime", time: "time", Decimal: "decimal"}
 cdef str LITERAL = "literal"
 _LITERALS = ("literal", "repr")
-ONLY_NONE = "none"  # the type of keyed lines that have only the key None so far, and are written as literals
+ONLY_NONE = "none"  # the column type of keyed lines while the only key so far is None, written as a literal
 _NUMBERS = ("int", "float", "number")
-# the types of a column of text
+# The column types of an output whose only column is text.
 STR_LINE = "str line"
 BYTES_LINE = "bytes line"
 LINES = (STR_LINE, BYTES_LINE)
-SHOWN = 60  # most characters of an element in a message
+SHOWN = 60  # maximum number of characters of an element shown in an error
 
 
 cdef class Output(Sink):
-    """Takes the elements of a task's output.
+    """A sink that serializes a task's output elements.
 
     Args:
-        write: called with a view of finished bytes, which the next call overwrites. These are text or, with
-            ``keyed``, a block of whole records.
-        codec: encodes elements, if ``columns`` is 0.
-        columns: 2 for lines of pairs, 1 for lines of one column, 0 for encoded elements; -1 if each element is bytes
-            that are written as they are.
-        keyed: whether the output is keyed, as described above; :meth:`begin` sets the key.
-        literal: ``literal(value, marked)`` returns the text of a value, with the mark that it needs.
-        types: the types of the columns, if the first values are not to determine them.
-        limit, enough: raise ``enough`` instead of taking more than ``limit`` elements.
+        write: called with a view of finished bytes, which the next call overwrites. They are text or, with ``keyed``, a
+            block of whole records.
+        codec: encodes the elements if ``columns`` is 0.
+        columns: 2 for lines of pairs, 1 for single-column lines, 0 for encoded elements, and -1 if the elements are
+            bytes to write unchanged.
+        keyed: whether elements are wrapped in records under the key set by :meth:`begin`, so that files can be merged.
+        literal: ``literal(value, marked)`` returns a value as a literal or pickle, with the prefix that it needs.
+        types: the column types. By default they are inferred from the first values.
+        limit, enough: the exception ``enough`` is raised instead of accepting more than ``limit`` elements.
 
-    ``records`` is the number of elements. ``payload_bytes`` is the size of keyed elements without their keys; their sum
-    over all tasks of a stage does not depend on how the tasks divide the elements.
+    Attributes:
+        records: the number of elements written.
+        payload_bytes: the size of the keyed elements without their keys. Its sum over a stage's tasks does not depend
+            on how the elements are divided among them.
     """
 
     def __init__(self, write, ValueCodec codec=None, *, int columns=2, bint keyed=False, literal=None,
@@ -105,6 +107,7 @@ cdef class Output(Sink):
         return tuple(self.kinds)
 
     cdef int take(self, object element) except -1:
+        """Writes one element. If it pairs a key with a group's value iterator, the values are written as a list."""
         if self.records == self.limit:
             raise self.enough
         if type(element) is tuple and len(<tuple>element) == 2:
@@ -118,25 +121,29 @@ cdef class Output(Sink):
         return self.end_element()
 
     cdef bint take_sum(self, char kind, const uint8_t *key, size_t size, int64_t total) except -1:
-        """Takes a pair without making its objects, if its key is text and the columns have its types.
+        """Writes the line ``key TAB total`` without creating Python objects.
+
+        Returns False, writing nothing, unless the key is text and the column types already match.
 
         Args:
-            kind, key: the first letter of the keys' type, and the encoded key.
+            kind: the first letter of the keys' type code.
+            key: the encoded key.
         """
         if self.columns != 2 or self.records == self.limit or kind not in (c"s", c"b"):
             return False
         if self.kinds[0] != ("str" if kind == c"s" else "bytes") or self.kinds[1] != "int" or is_none_key(key, size):
             return False
         put_escaped(self.payload, key, size)
-        cdef uint8_t *at = room_for(self.payload, MR_INT64_CHARS + 2)
-        cdef size_t digits = mr_int64_format(total, at + 1)
-        at[0] = c"\t"
-        at[digits + 1] = c"\n"
+        cdef uint8_t *cursor = room_for(self.payload, MR_INT64_CHARS + 2)
+        cdef size_t digits = mr_int64_format(total, cursor + 1)
+        cursor[0] = c"\t"
+        cursor[digits + 1] = c"\n"
         self.payload.used += digits + 2
         self.end_element()
         return True
 
     cdef int end_element(self) except -1:
+        """Counts the element just written, and ends the record or flushes the buffer if it is large enough."""
         self.records += 1
         if self.keyed:
             if self.payload.used >= RECORD_BYTES:
@@ -146,6 +153,7 @@ cdef class Output(Sink):
         return 0
 
     cdef int put_line(self, object element) except -1:
+        """Appends an element as a line of one or two columns, or as raw bytes."""
         if self.columns < 0:
             return self.payload.put(<const uint8_t *>PyBytes_AS_STRING(element), PyBytes_GET_SIZE(element))
         if self.columns == 1:
@@ -159,7 +167,7 @@ cdef class Output(Sink):
         return append_byte(self.payload, c"\n")
 
     cdef int put_element(self, object element) except -1:
-        """Writes the only column of a line: text as it is, everything else like a column of pairs."""
+        """Writes the only column of a line: text unescaped, and any other value as a typed column."""
         cdef const char *text
         cdef Py_ssize_t size
         kind = STR_LINE if isinstance(element, str) else BYTES_LINE if isinstance(element, (bytes, bytearray)) else None
@@ -185,12 +193,15 @@ cdef class Output(Sink):
         return append(self.payload, text, size)
 
     cdef int put_column(self, object value, int column) except -1:
+        """Writes one field of a line, and sets or widens its column's type. A value of another type is marked."""
         cdef str kind = column_type_of(value)
+        # Fast path: the value has the column's type.
         if kind is self.kinds[column]:
             if kind is not LITERAL:
                 return self.put_plain(value)
             if self.put_nested(value):
                 return 0
+        # The key column has extra types for None, dates, times and Decimals.
         if column == 0 and (kind == "literal" or self.kinds[0] is ONLY_NONE):
             if self.keyed and self.kinds[0] is None and value is None and (
                     is_none_key(self.key.bytes, self.key.used)):
@@ -199,10 +210,11 @@ cdef class Output(Sink):
                 if value is None:
                     return self.put_literal(value, False)
                 self.kinds[0] = "literal"
-            if way_of(value, 0) == AS_CALL:
+            if notation_of(value, 0) == AS_CALL:
                 return self.put_call(value)
         if self.kinds[column] is None:
             self.kinds[column] = kind
+        # Ints and floats combine to "number". Any other mismatch needs a mark.
         if kind != self.kinds[column] and not (kind == "literal" and self.kinds[column] == "repr"):
             if kind not in _NUMBERS or self.kinds[column] not in _NUMBERS:
                 return self.put_literal(value, True)
@@ -212,7 +224,7 @@ cdef class Output(Sink):
         return self.put_plain(value)
 
     cdef int put_call(self, object value) except -1:
-        """Writes a value of the first column that is or has a date, a time or a Decimal."""
+        """Writes a first-column value that is or contains a date, time or Decimal, as plain text or as its repr."""
         kind = _KEY_SCALARS.get(type(value), "repr")
         if kind in ("datetime", "time") and value.fold:
             kind = "repr"
@@ -223,7 +235,7 @@ cdef class Output(Sink):
             return self.payload.put(<const uint8_t *>PyBytes_AS_STRING(text), PyBytes_GET_SIZE(text))
         if self.kinds[0] in _LITERALS:
             self.kinds[0] = "repr"
-        elif self.kinds[0] not in _KEY_SCALARS.values():  # such a file may have a version that knows no calls
+        elif self.kinds[0] not in _KEY_SCALARS.values():  # this file's format version may not allow such reprs
             return self.put_literal(value, True)
         else:
             self.payload.put(<const uint8_t *>b"\\:", 2)
@@ -231,26 +243,28 @@ cdef class Output(Sink):
         return put_escaped(self.payload, <const uint8_t *>PyBytes_AS_STRING(text), PyBytes_GET_SIZE(text))
 
     cdef int put_plain(self, object value) except -1:
+        """Writes a str, bytes, int or float in its plain form, or as a marked literal if it has none."""
         cdef const char *text
         cdef Py_ssize_t size
-        cdef uint8_t[SHORT_UTF8_BYTES] space
+        cdef uint8_t[SHORT_UTF8_BYTES] utf8_buffer
         if type(value) is bytes:
             return put_escaped(self.payload, <const uint8_t *>PyBytes_AS_STRING(value), PyBytes_GET_SIZE(value))
         if type(value) is str:
-            text = short_utf8_of(value, &size, space)
-            if text == NULL:  # lone surrogates, for which a literal has escapes
+            text = short_utf8_of(value, &size, utf8_buffer)
+            if text == NULL:  # lone surrogates, which only a literal can escape
                 return self.put_literal(value, True)
             return put_escaped(self.payload, <const uint8_t *>text, size)
         if put_number(self.payload, value):
             return 0
         try:
-            shown = repr(value)
+            value_repr = repr(value)
         except ValueError:  # an int with more digits than Python converts
             return self.put_literal(value, True)
-        text = _c.PyUnicode_AsUTF8AndSize(shown, &size)
+        text = _c.PyUnicode_AsUTF8AndSize(value_repr, &size)
         return append(self.payload, text, size)
 
     cdef int put_literal(self, object value, bint marked) except -1:
+        """Writes a value as a Python literal, with a mark if ``marked``. Falls back to the ``literal`` callback."""
         cdef bytes text
         cdef size_t start = self.payload.used
         if marked:
@@ -262,7 +276,7 @@ cdef class Output(Sink):
         return self.payload.put(<const uint8_t *>PyBytes_AS_STRING(text), PyBytes_GET_SIZE(text))
 
     cdef bint put_nested(self, object value) except -1:
-        """Does :func:`put_repr`, but writes nothing if that declines the value."""
+        """Writes the value's escaped repr natively. Returns False, writing nothing, if the value is not supported."""
         cdef size_t start = self.payload.used
         if put_repr(self.payload, value, 0):
             return True
@@ -270,13 +284,14 @@ cdef class Output(Sink):
         return False
 
     cdef int begin(self, const uint8_t *key, size_t size) except -1:
-        """Sets the key of the elements that follow. Keys must not descend."""
+        """Sets the key of the elements that follow. Keys must be in non-decreasing order."""
         if self.payload.used and self.keyed:
             self.close_record()
         self.key.used = 0
         return append(self.key, key, size)
 
     cdef int close_record(self) except -1:
+        """Moves the buffered elements into one record under the current key, and flushes the block if it is full."""
         cdef Scratch block = self.block
         if not self.payload.used:
             return 0
@@ -289,14 +304,14 @@ cdef class Output(Sink):
         return 0
 
     cdef int flush(self) except -1:
-        cdef Scratch full = self.block if self.keyed else self.payload
-        if full.used:
-            self.write(<uint8_t[:full.used]>full.bytes)
-            full.used = 0
+        cdef Scratch buffer = self.block if self.keyed else self.payload
+        if buffer.used:
+            self.write(<uint8_t[:buffer.used]>buffer.bytes)
+            buffer.used = 0
         return 0
 
     def finish(self):
-        """Writes what is left."""
+        """Writes any buffered output."""
         if self.keyed:
             self.close_record()
         self.flush()
@@ -313,9 +328,9 @@ cdef inline str column_type_of(object value):
 
 
 cdef bint put_repr(Scratch out, object value, int depth) except -1:
-    """Writes the escaped repr of a value, if that is a literal without ints beyond int64.
+    """Writes the escaped repr of a value that is a Python literal with no ints beyond int64, and returns True.
 
-    Returns False for any other value, after writing a part of it. One that contains itself is too deep.
+    Returns False for any other value, possibly after writing part of it. A cyclic value hits the depth limit.
     """
     cdef bint is_first = True
     if type(value) is int or type(value) is float:
@@ -354,7 +369,7 @@ cdef bint put_repr(Scratch out, object value, int depth) except -1:
 
 
 cdef inline bint put_number(Scratch out, object value) except -1:
-    """Writes an int64 or a finite float. Returns False for another int or float."""
+    """Writes an int or float. Returns False if the int is outside int64, or the float is not finite."""
     cdef int overflow = 0
     cdef int64_t number
     cdef size_t size
@@ -376,7 +391,7 @@ cdef inline int put_scalar_repr(Scratch out, object value) except -1:
     cdef size_t start = out.used
     cdef const char *text = NULL
     cdef Py_ssize_t size = 0
-    cdef uint8_t[SHORT_UTF8_BYTES] space
+    cdef uint8_t[SHORT_UTF8_BYTES] utf8_buffer
     if type(value) is bytes:
         append_byte(out, c"b")
         text = PyBytes_AS_STRING(value)
@@ -388,19 +403,22 @@ cdef inline int put_scalar_repr(Scratch out, object value) except -1:
         if put_quoted(out, <const uint8_t *>text, size):
             return 0
         out.used = start
-    shown = repr(value)  # which has escapes for lone surrogates
-    text = short_utf8_of(shown, &size, space)
+    value_repr = repr(value)  # repr escapes lone surrogates
+    text = short_utf8_of(value_repr, &size, utf8_buffer)
     return put_escaped(out, <const uint8_t *>text, size)
 
 
-cdef int way_of(object value, int depth) except -1:
-    """Returns AS_CALL if the value's repr is a literal but for calls that make dates, times and Decimals."""
+cdef int notation_of(object value, int depth) except -1:
+    """Returns how a key must be written: AS_LITERAL, AS_CALL or AS_PICKLE.
+
+    AS_CALL means that its repr is a literal except for constructor calls of dates, times and Decimals.
+    """
     cdef type kind = type(value)
-    cdef int way = AS_LITERAL
+    cdef int notation = AS_LITERAL
     if kind is tuple and depth < NESTED_MAX:
         for element in <tuple>value:
-            way = max(way, way_of(element, depth + 1))
-        return way
+            notation = max(notation, notation_of(element, depth + 1))
+        return notation
     if kind is str or kind is bytes or kind is bool or value is None:
         return AS_LITERAL
     if kind is int or kind is float:
@@ -413,6 +431,7 @@ cdef int way_of(object value, int depth) except -1:
 
 
 cdef int put_record(Scratch out, const uint8_t *key, size_t key_size, const uint8_t *value, size_t size) except -1:
+    """Appends a record: the key and the value, each preceded by its length as a varint."""
     out.reserve(key_size + size + MR_RECORD_OVERHEAD)
     out.used = mr_varint_put(out.bytes + out.used, key_size) - out.bytes
     out.put(key, key_size)
@@ -431,38 +450,39 @@ def mixed_lines(str kind not None, str other not None):
 
 
 cdef bint put_quoted(Scratch out, const uint8_t *text, size_t size) noexcept:
-    """Writes a string in single quotes. There must be room for it.
+    """Writes text in single quotes, for which the caller has reserved ``size + 2`` bytes.
 
-    Returns False if Python's repr would differ from its bytes in single quotes.
+    Returns False if the text needs escaping, so that the result differs from Python's repr.
     """
-    cdef uint8_t *at = out.bytes + out.used
-    cdef uint8_t odd = 0
+    cdef uint8_t *cursor = out.bytes + out.used
+    cdef uint8_t needs_escape = 0
     cdef size_t i
-    at[0] = c"'"
-    at += 1
+    cursor[0] = c"'"
+    cursor += 1
     for i in range(size):  # without a branch, so that the loop is vectorised
-        at[i] = text[i]
-        odd |= (text[i] < 0x20) | (text[i] > 0x7E) | (text[i] == c"'") | (text[i] == c"\\")
-    at[size] = c"'"
+        cursor[i] = text[i]
+        needs_escape |= (text[i] < 0x20) | (text[i] > 0x7E) | (text[i] == c"'") | (text[i] == c"\\")
+    cursor[size] = c"'"
     out.used += size + 2
-    return odd == 0
+    return needs_escape == 0
 
 
 cdef int put_escaped(Scratch out, const uint8_t *text, size_t size) except -1:
+    """Appends text with backslash, TAB and LF escaped."""
     cdef size_t i
-    cdef uint8_t *at
+    cdef uint8_t *cursor
     cdef uint8_t byte
-    at = room_for(out, 2 * size)
+    cursor = room_for(out, 2 * size)
     for i in range(size):
         byte = text[i]
         if byte == c"\\" or byte == c"\t" or byte == c"\n":
-            at[0] = c"\\"
-            at[1] = byte if byte == c"\\" else c"t" if byte == c"\t" else c"n"
-            at += 2
+            cursor[0] = c"\\"
+            cursor[1] = byte if byte == c"\\" else c"t" if byte == c"\t" else c"n"
+            cursor += 2
         else:
-            at[0] = byte
-            at += 1
-    out.used = at - out.bytes
+            cursor[0] = byte
+            cursor += 1
+    out.used = cursor - out.bytes
     return 0
 
 
@@ -474,35 +494,35 @@ def escape(bytes text not None):
 
 
 def lines_of(const uint8_t[::1] block not None):
-    """Returns the text of a block of keyed lines."""
-    cdef const uint8_t *at = &block[0] if block.shape[0] else NULL
-    cdef const uint8_t *end = at + block.shape[0]
+    """Returns the concatenated lines in a block of keyed records, without their keys."""
+    cdef const uint8_t *cursor = &block[0] if block.shape[0] else NULL
+    cdef const uint8_t *end = cursor + block.shape[0]
     cdef const uint8_t *key
     cdef const uint8_t *value
     cdef size_t key_size, size
     cdef Scratch out = Scratch()
-    while at < end:
-        at = mr_record_decode_bytes(at, end, &key, &key_size, &value, &size)
-        if at == NULL:
+    while cursor < end:
+        cursor = mr_record_decode_bytes(cursor, end, &key, &key_size, &value, &size)
+        if cursor == NULL:
             raise CorruptionError("a record of lines does not parse")
         out.put(value, size)
     return (<const char *>out.bytes)[:out.used] if out.used else b""
 
 
 def put_typed(const uint8_t[::1] block not None, parse, Output output not None):
-    """Writes the lines of a block of keyed lines again, with their keys, to an output with other column types.
+    """Rewrites the lines in a block of keyed records to an output with different column types, keeping their keys.
 
     Args:
-        parse: returns the element of a line.
+        parse: a function that converts a line back to its element.
     """
-    cdef const uint8_t *at = &block[0] if block.shape[0] else NULL
-    cdef const uint8_t *end = at + block.shape[0]
+    cdef const uint8_t *cursor = &block[0] if block.shape[0] else NULL
+    cdef const uint8_t *end = cursor + block.shape[0]
     cdef const uint8_t *key
     cdef const uint8_t *value
     cdef size_t key_size, size
-    while at < end:
-        at = mr_record_decode_bytes(at, end, &key, &key_size, &value, &size)
-        if at == NULL:
+    while cursor < end:
+        cursor = mr_record_decode_bytes(cursor, end, &key, &key_size, &value, &size)
+        if cursor == NULL:
             raise CorruptionError("a record of lines does not parse")
         output.begin(key, key_size)
         for line in (<const char *>value)[:size].split(b"\n")[:-1]:
@@ -510,34 +530,34 @@ def put_typed(const uint8_t[::1] block not None, parse, Output output not None):
 
 
 def elements_of(const uint8_t[::1] block not None, loads):
-    """Returns the elements of a block of keyed values, as a list."""
-    cdef const uint8_t *at = &block[0] if block.shape[0] else NULL
-    cdef const uint8_t *end = at + block.shape[0]
+    """Decodes the elements in a block of keyed records, and returns them as a list."""
+    cdef const uint8_t *cursor = &block[0] if block.shape[0] else NULL
+    cdef const uint8_t *end = cursor + block.shape[0]
     cdef const uint8_t *key
     cdef const uint8_t *value
     cdef size_t key_size, size
     cdef ValueCodec codec = ValueCodec(None, loads)
-    found = []
-    while at < end:
-        at = mr_record_decode_bytes(at, end, &key, &key_size, &value, &size)
-        if at == NULL:
+    elements = []
+    while cursor < end:
+        cursor = mr_record_decode_bytes(cursor, end, &key, &key_size, &value, &size)
+        if cursor == NULL:
             raise CorruptionError("a record of elements does not parse")
-        while value < at:
-            if value_end(value, at) == NULL:
+        while value < cursor:
+            if value_end(value, cursor) == NULL:
                 raise CorruptionError("an element does not parse")
-            found.append(codec.decode(&value, at))
-    return found
+            elements.append(codec.decode(&value, cursor))
+    return elements
 
 
 def first_elements(const uint8_t[::1] block not None, int64_t count):
-    """Returns the first ``count`` elements of a block of keyed values as a block, and what is in that.
+    """Truncates a block of keyed records to its first ``count`` elements.
 
     Returns:
-        The block, and how many elements, records and bytes of elements it has.
+        The truncated block, its element count, its record count, and the size of its elements in bytes.
     """
     cdef const uint8_t *begin = &block[0] if block.shape[0] else NULL
-    cdef const uint8_t *at = begin
-    cdef const uint8_t *end = at + block.shape[0]
+    cdef const uint8_t *cursor = begin
+    cdef const uint8_t *end = cursor + block.shape[0]
     cdef const uint8_t *record
     cdef const uint8_t *key
     cdef const uint8_t *value = NULL
@@ -547,19 +567,20 @@ def first_elements(const uint8_t[::1] block not None, int64_t count):
     cdef int64_t records = 0
     cdef int64_t payload = 0
     cdef Scratch out = Scratch()
-    while at < end and elements < count:
-        record = at
-        at = mr_record_decode_bytes(at, end, &key, &key_size, &value, &size)
+    while cursor < end and elements < count:
+        record = cursor
+        cursor = mr_record_decode_bytes(cursor, end, &key, &key_size, &value, &size)
         next = value
-        while at != NULL and next != NULL and next < at and elements < count:
-            next = value_end(next, at)
+        while cursor != NULL and next != NULL and next < cursor and elements < count:
+            next = value_end(next, cursor)
             elements += 1
-        if at == NULL or next == NULL:
+        if cursor == NULL or next == NULL:
             raise CorruptionError("a record of elements does not parse")
         records += 1
         payload += next - value
-        if next < at:
+        if next < cursor:
+            # The cut falls inside this record, so re-encode it with fewer elements.
             out.put(begin, record - begin)
             put_record(out, key, key_size, value, next - value)
             return (<const char *>out.bytes)[:out.used], elements, records, payload
-    return block[:at - begin], elements, records, payload
+    return block[:cursor - begin], elements, records, payload

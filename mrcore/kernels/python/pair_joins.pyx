@@ -1,5 +1,5 @@
 # cython: language_level=3
-"""The two halves of ``cogroup()`` and of a join of ``(key, value)`` pairs.
+"""The map and reduce functions of ``cogroup()`` and of joins of ``(key, value)`` pairs.
 
 A join is a reduce-side join. Each value is tagged with the number of its input, the pairs of all inputs are shuffled
 together, and the values of a key arrive one input after the other.
@@ -13,21 +13,21 @@ cdef enum:
 
 
 def checked_pair(method, element):
-    """Returns the key and the value of a tuple or list. Plain unpacking would also take ``"ab"``, or a dict."""
+    """Returns a two-item tuple or list as a pair, or raises. Plain unpacking would also accept ``"ab"`` or a dict."""
     if not isinstance(element, (tuple, list)) or len(element) != 2:
-        got = f"{type(element).__name__} {reprlib.repr(element)}"
-        raise YieldError(f"{method}() needs (key, value) pairs, got {got}: call key_by() or map() first")
+        actual = f"{type(element).__name__} {reprlib.repr(element)}"
+        raise YieldError(f"{method}() needs (key, value) pairs, got {actual}: call key_by() or map() first")
     return element[0], element[1]
 
 
 def tagged(method, side, pair):
-    """Returns a pair whose value says from which input it is."""
+    """Returns ``(key, (side, value))``, where ``side`` identifies the input that the pair came from."""
     key, value = pair if type(pair) is tuple and len(<tuple>pair) == 2 else checked_pair(method, pair)
     return key, (side, value)
 
 
 def cogrouped(Py_ssize_t sides, group):
-    """Returns a key with a list of the values of each input."""
+    """Splits a group's tagged values by input, and returns ``(key, tuple with one list per input)``."""
     cdef tuple lists = tuple([[] for _ in range(sides)])
     cdef Py_ssize_t side
     key, values = group
@@ -37,7 +37,7 @@ def cogrouped(Py_ssize_t sides, group):
 
 
 def filtered_pairs(group, bint wants_match):
-    """Yields the left pairs of one key for a semi join, which wants a match, or for an anti join."""
+    """Yields the left pairs of one key for a semi join (``wants_match``) or an anti join."""
     cdef bint has_right = False
     cdef int side
     key, values = group
@@ -52,9 +52,9 @@ def joined_pairs(group, bint keeps_left, bint keeps_right, held, Py_ssize_t bloc
     """Yields the joined pairs of one key.
 
     Args:
-        keeps_left, keeps_right: whether the values of that input are joined with None if the other has none.
-        held: a :class:`mrcore.engine.rows.spilled_rows.HeldRows`, which sees the right values after each
-            ``block_rows`` of them, and moves them to a file if they are too many. With None, they stay in memory.
+        keeps_left, keeps_right: whether that input's values are paired with None if the other input has no values.
+        held: a :class:`mrcore.engine.rows.spilled_rows.HeldRows` that measures the right values after every
+            ``block_rows`` values, and spills them if they are too large. If None, they stay in memory.
     """
     cdef list rights = []
     cdef bint is_spilled = False
@@ -65,7 +65,7 @@ def joined_pairs(group, bint keeps_left, bint keeps_right, held, Py_ssize_t bloc
         if side == RIGHT:
             rights.append(value)
             if held is not None and len(rights) % block_rows == 0:
-                if len(rights) == block_rows and not is_spilled:  # it still has the values of an earlier key
+                if len(rights) == block_rows and not is_spilled:  # `held` may still have an earlier key's values
                     held.clear()
                 held.measure(rights)
                 is_spilled = held.is_spilled

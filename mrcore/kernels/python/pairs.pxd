@@ -21,7 +21,7 @@ cdef extern from "shuffle/mr_table_batch.h" nogil:
     mr_status mr_table_add_batch(mr_table *table, mr_table_batch *batch, mr_table_pair *left)
 
 cdef extern from "Python.h":
-    # With borrowed references, which Cython does not count.
+    # Declared with raw pointers, so that Cython does no reference counting.
     PyObject *type_of "(PyObject *)Py_TYPE"(PyObject *item)
     bint is_tuple "PyTuple_CheckExact"(PyObject *item)
     bint is_bytes "PyBytes_CheckExact"(PyObject *item)
@@ -33,15 +33,15 @@ cdef extern from "Python.h":
     Py_ssize_t length_of "PyUnicode_GET_LENGTH"(PyObject *text)
 
 cdef enum:
-    NO_RECORD = -1  # value of the cell while no record is being processed
-    ANYTHING = 0    # which values a fold can take
+    NO_RECORD = -1  # stored in a feed's `cell` while no record is being processed
+    ANYTHING = 0    # the kinds of values that a fold accepts
     NUMBERS = 1
     ORDERED = 2
 
 
 cdef class PairWriter(Sink):
     cdef object owner, place, fold
-    cdef int wanted     # which values the fold takes
+    cdef int wanted     # the values that the fold accepts: ANYTHING, NUMBERS or ORDERED
     cdef readonly KeyCodec keys
     cdef ValueCodec values
     cdef SortBuffer buffer
@@ -54,17 +54,17 @@ cdef class PairWriter(Sink):
     cdef int64_t *number
     cdef size_t waiting
     cdef bint ones, has_leading
-    cdef bint counts_ones  # the table takes only the value 1
-    cdef readonly bint is_uniform  # the order of values matters, but so far the table could take them all
+    cdef bint counts_ones  # the table accepts only the value 1
+    cdef readonly bint is_uniform  # value order matters, but every value so far was eligible for the table
     cdef uint32_t partitions
     cdef public int64_t bypass
     cdef readonly int64_t pairs, added
-    cdef mr_table_batch batch  # short keys wait here, and others in `text`
-    cdef bint is_full   # of the batch
-    cdef PyObject *text_type  # bytes or str, if a key of this class is encoded as its text alone; else NULL
-    cdef PyObject *plain  # the same while there is a table; else NULL
-    cdef object last    # the int that was added last, and
-    cdef int64_t last_number  # its value in C
+    cdef mr_table_batch batch  # the buffered short keys; longer keys are in `text`
+    cdef bint is_full   # whether `batch` is full
+    cdef PyObject *text_type  # bytes or str, if such keys are encoded as their raw text; else NULL
+    cdef PyObject *plain  # equal to `text_type` while there is a table; else NULL
+    cdef object last    # the last int object added, which the fast path recognizes by identity
+    cdef int64_t last_number  # its value
     cdef int wait(self, const uint8_t *key, size_t size, int64_t number) except -1
     cdef int take_encoded(self, object element) except -1
     cdef int take_int(self, const uint8_t *key, size_t size, int64_t number) except -1
@@ -82,9 +82,9 @@ cdef class PairWriter(Sink):
 
 
 cdef inline bint take_word(PairWriter writer, PyObject *element) noexcept:
-    """Takes a pair like those of ``yield word, 1``: short text, and the same int as before.
+    """Buffers a pair like that of ``yield word, 1``: a short text key, and the same int object as the last pair.
 
-    Returns False for any other pair, and if the batch is full. So it never fails, and is small enough to be inlined.
+    Returns False for any other pair, or if the batch is full. It never raises, and is small enough to be inlined.
     """
     cdef PyObject *key
     cdef const char *text
@@ -99,7 +99,7 @@ cdef inline bint take_word(PairWriter writer, PyObject *element) noexcept:
     if is_bytes(key):
         text = bytes_of(key)
         size = size_of(key)
-    elif PyUnicode_IS_COMPACT_ASCII(key):  # whose text follows its header, as that of bytes does
+    elif PyUnicode_IS_COMPACT_ASCII(key):  # the characters directly follow the object header, as in bytes
         text = ascii_of(key)
         size = length_of(key)
     else:

@@ -1,12 +1,13 @@
 # cython: language_level=3
-"""Brings pairs from users' functions to the combiner table and the sort buffer, one at a time, without a list of them.
+"""Streams the pairs of user functions into the combiner table and the sort buffer, without building a list.
 
-A :class:`RecordFeed` cuts text into records and runs a chain on each; an :class:`ElementFeed` does the same with
-elements. A :class:`PairWriter` is at the end of the chain. Both feeds skip the records that they are told to skip.
-They store where the current record begins in a cell, which another process may read after this one has died. If
-integers are added up, keys wait in batches, so that the cache lines of the table are prefetched before they
-are needed. All other values go directly into the sort buffer, in the encoding of ``mrcore/kernels/python/codec.pyx``.
-So do integers that the table cannot add without leaving int64.
+A :class:`RecordFeed` splits text into records and runs a chain on each; an :class:`ElementFeed` runs a chain on a list
+of elements. Both can skip given records. They store the current record's offset in a shared int64, the ``cell``, which
+another process can read if this one dies.
+
+A :class:`PairWriter` ends the chain. If ints are summed, it buffers keys in batches, so that the table's cache lines
+can be prefetched. All other values, and ints whose sum would overflow int64, go directly to the sort buffer, encoded by
+``mrcore/kernels/python/codec.pyx``.
 """
 cimport cython
 from cpython.bytes cimport PyBytes_FromStringAndSize
@@ -37,7 +38,7 @@ from mrcore.kernels.text.tokenize import TOKENIZERS
 cdef enum:
     BATCH = 256
     KEY_MAX = 4096  # longer keys do not wait
-    TEXT = 64 << 10
+    KEY_BUFFER_BYTES = 64 << 10
     PREFIX = 2      # bytes of the partition before each key, if a function chooses it
 
 
@@ -45,7 +46,7 @@ PREFIX_BYTES = PREFIX
 
 
 class RecordTooLarge(Exception):
-    """There is no room for a record of ``size`` bytes."""
+    """A record of ``size`` bytes does not fit even in an empty buffer."""
 
     def __init__(self, size):
         self.size = size
@@ -53,23 +54,26 @@ class RecordTooLarge(Exception):
 
 @cython.final
 cdef class PairWriter(Sink):
-    """Takes ``(key, value)`` pairs into a sort buffer of values, through a table if there is one.
+    """Writes ``(key, value)`` pairs to a sort buffer, summing ints in a combiner table first if there is one.
 
     Args:
-        owner: its ``flush_table()`` empties the table into the buffer, and its ``spill()`` empties the buffer.
-        keys, values: the codecs.
-        buffer: of the kind ``"values"``.
-        table: adds up values that are integers.
-        ones: whether every value counts as 1, whatever it is.
-        place, partitions: if given, ``place(key, partitions)`` modulo ``partitions`` is written before each key, as
-            two bytes.
-        fold: the kind of the :class:`mrcore.kernels.python.fold.Folder` that will get the values, or None. A value that
-            it can never take is refused here, while its record is being processed.
-        leading: for values whose order matters, which of them a table may take: ``"ints"`` or ``"ones"``. At the first
-            other value, ``owner.leave_table()`` must empty the table and take it away. If a pair is then too large,
-            ``owner.enlarge_buffer()`` returns whether the buffer has got the memory of the table.
+        owner: provides ``flush_table()``, which empties the table into the buffer, and ``spill()``, which empties the
+            buffer.
+        keys, values: the key codec and the value codec.
+        buffer: a sort buffer of kind ``"values"``.
+        table: the combiner table, which sums int values by key.
+        ones: whether every value counts as 1.
+        place, partitions: a partitioner and the partition count. If given, ``place(key, partitions) % partitions`` is
+            written as two bytes before each key.
+        fold: the kind of the :class:`mrcore.kernels.python.fold.Folder` that will receive the values, or None. A value
+            that it could never accept is rejected here, while its input record is still known.
+        leading: if the order of values matters, the values that the table may combine: ``"ints"`` or ``"ones"``. At the
+            first other value, ``owner.leave_table()`` must flush and remove the table. If a pair is then too large,
+            ``owner.enlarge_buffer()`` returns whether it gave the table's memory to the buffer.
 
-    ``pairs`` is the number of pairs taken, and ``added`` is how many of them bypassed the table.
+    Attributes:
+        pairs: the number of pairs received.
+        added: the number of pairs that bypassed the table.
     """
 
     def __init__(self, owner, KeyCodec keys not None, ValueCodec values not None, SortBuffer buffer not None,
@@ -89,18 +93,18 @@ cdef class PairWriter(Sink):
         self.fold = fold
         self.wanted = ANYTHING if ones else NUMBERS if fold in ("sum", "mean") else ORDERED if fold in ("min", "max") \
             else ANYTHING
-        self.last = object()  # an object that cannot be a user's value, as None could be
+        self.last = object()  # a sentinel; None could be a user's value
         self.last_number = 1
         self.key = Scratch()
         self.value = Scratch()
         self.past = Scratch()
-        self.pages = Pages(TEXT + MR_TABLE_ADD_SLACK + (BATCH + 2) * (sizeof(uint32_t) + sizeof(int64_t)))
+        self.pages = Pages(KEY_BUFFER_BYTES + MR_TABLE_ADD_SLACK + (BATCH + 2) * (sizeof(uint32_t) + sizeof(int64_t)))
         self.text = <uint8_t *>self.pages.address
-        self.number = <int64_t *>(self.text + TEXT + MR_TABLE_ADD_SLACK)
+        self.number = <int64_t *>(self.text + KEY_BUFFER_BYTES + MR_TABLE_ADD_SLACK)
         self.offset = <uint32_t *>(self.number + BATCH + 2)
 
     def replace(self, CountTable table, SortBuffer buffer not None):
-        """Continues with another table and buffer. No key may be waiting."""
+        """Switches to another table and sort buffer. No keys may be buffered."""
         self.table = table
         self.buffer = buffer
         self.text_type = NULL
@@ -118,10 +122,10 @@ cdef class PairWriter(Sink):
                 self.take_encoded(element)
 
     cdef int take_encoded(self, object element) except -1:
-        """Takes any pair."""
+        """Validates and encodes any pair, and adds it to the table or the sort buffer. This is the slow path."""
         cdef const uint8_t *text = NULL
         cdef Py_ssize_t size = 0
-        cdef uint8_t[SHORT_UTF8_BYTES] space
+        cdef uint8_t[SHORT_UTF8_BYTES] key_buffer
         if type(element) is not tuple or PyTuple_GET_SIZE(element) != 2:
             raise YieldError(f"not a (key, value) pair: {describe(element)}")
         key = <object>PyTuple_GET_ITEM(element, 0)
@@ -130,19 +134,20 @@ cdef class PairWriter(Sink):
         cdef bint is_for_table = self.table is not None and (value is self.last or self.ones or self.keep_number(value))
         if self.is_uniform and not is_for_table and not self.keep_number(value):
             self.leave_table()
+        # A text key of the established type needs no codec.
         if type_of(<PyObject *>key) == self.text_type:
-            text = <const uint8_t *>text_of(key, &size, space)
+            text = <const uint8_t *>text_of(key, &size, key_buffer)
         if text == NULL:
             self.encode_key(key)
             text = self.key.bytes
             size = self.key.used
-        elif size < MR_RADIX_ADD_SLACK and text != space:  # the table and the buffer read beyond its end
-            _c.mr_bytes_copy(space, text, size)
-            text = space
+        elif size < MR_RADIX_ADD_SLACK and text != key_buffer:  # the table and buffer read past a key's end
+            _c.mr_bytes_copy(key_buffer, text, size)
+            text = key_buffer
         return self.wait(text, size, self.last_number) if is_for_table else self.add_value(text, size, value)
 
     cdef int take_int(self, const uint8_t *key, size_t size, int64_t number) except -1:
-        """Does :meth:`take` with a key that is encoded in the type of ``keys``, and has 16 readable bytes."""
+        """Consumes a pair with an int value. The key must be encoded as by ``keys``, and have 16 readable bytes."""
         cdef bint suits_table = number == 1 or not self.counts_ones
         self.pairs += 1
         if suits_table and self.table is not None:
@@ -154,19 +159,20 @@ cdef class PairWriter(Sink):
         return self.add(key, size, self.value.bytes, self.value.used)
 
     cdef int take_value(self, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size) except -1:
-        """Does the same with an encoded value that is no int, and that the fold can take."""
+        """Consumes a pair whose key and value are encoded. The value must suit the fold, and not be an int."""
         self.pairs += 1
         if self.is_uniform:
             self.leave_table()
         return self.add(key, size, value, value_size)
 
     cdef int leave_table(self) except -1:
+        """Has the owner flush and remove the combiner table, so that later values keep their order."""
         self.is_uniform = False
         self.owner.leave_table()
         return 0
 
     cdef bint keep_number(self, object value) except -1:
-        """Makes a value the last number. Returns False if the table cannot take it."""
+        """Caches an int in ``last`` and ``last_number``. Returns False if the table cannot sum this value."""
         cdef int overflow = 0
         if type(value) is not int:
             return False
@@ -178,7 +184,7 @@ cdef class PairWriter(Sink):
         return True
 
     cdef int encode_key(self, object key) except -1:
-        """Encodes a key into ``self.key``, with readable bytes after it."""
+        """Encodes a key into ``self.key``, after any partition prefix, and followed by readable padding."""
         self.key.used = 0
         if self.place is not None:
             room_for(self.key, PREFIX)
@@ -196,8 +202,8 @@ cdef class PairWriter(Sink):
         return 0
 
     cdef int put_partition(self, object key) except -1:
-        """Writes the partition before the encoded key. Errors of ``place`` are passed on as they are."""
-        if self.keys.has_other_forms:  # or the function could part equal keys, by their zones for example
+        """Calls the user's partitioner, and writes its result before the encoded key. Its exceptions propagate."""
+        if self.keys.has_other_forms:  # normalize, or the partitioner could separate equal keys, e.g. by zone
             key = self.keys.decode(self.key.bytes + PREFIX, self.key.used - PREFIX)
         cdef uint32_t partition = self.place(key, self.partitions) % self.partitions
         self.key.bytes[0] = <uint8_t>(partition >> 8)
@@ -205,6 +211,7 @@ cdef class PairWriter(Sink):
         return 0
 
     cdef int add_value(self, const uint8_t *key, size_t size, object value) except -1:
+        """Checks that the fold accepts ``value``, encodes it, and adds the pair to the sort buffer."""
         if self.wanted != ANYTHING and type(value) is not int and not (self.wanted == NUMBERS and type(value) is float):
             check_value(self.fold, value)
         self.value.used = 0
@@ -212,10 +219,10 @@ cdef class PairWriter(Sink):
         return self.add(key, size, self.value.bytes, self.value.used)
 
     cdef int wait(self, const uint8_t *key, size_t size, int64_t number) except -1:
-        """Adds a key to those that wait. Of a short one, 16 bytes are read."""
+        """Buffers a key and its int for the table, unless they must bypass it. Reads at least 16 bytes of the key."""
         cdef size_t used = self.offset[self.waiting]
         if size > KEY_MAX or self.bypass > 0:
-            if size > TEXT and self.is_uniform:  # the key may need the memory that the table has taken
+            if size > KEY_BUFFER_BYTES and self.is_uniform:  # the key may need the table's memory
                 self.leave_table()
             return self.add_number(key, size, number)
         if size <= MR_TABLE_BATCH_KEY_MAX:
@@ -223,7 +230,7 @@ cdef class PairWriter(Sink):
                 self.add_batch()
             self.is_full = mr_table_batch_put(&self.batch, key, size, number)
             return 0
-        if self.waiting == BATCH or TEXT - used < size:
+        if self.waiting == BATCH or KEY_BUFFER_BYTES - used < size:
             self.pass_on()
             used = 0
         _c.mr_bytes_copy(self.text + used, key, size)
@@ -233,8 +240,8 @@ cdef class PairWriter(Sink):
         return 0
 
     cdef int add_number(self, const uint8_t *key, size_t size, int64_t number) except -1:
-        """Adds a key to the buffer directly, without the table."""
-        if key != self.key.bytes:  # a copy with readable bytes after it; self.key may be in use
+        """Adds a key and its int directly to the sort buffer, bypassing the table."""
+        if key != self.key.bytes:  # copy to get readable padding; self.key may be in use
             self.past.used = 0
             self.past.reserve(size + MR_RADIX_ADD_SLACK)
             self.past.put(key, size)
@@ -245,21 +252,21 @@ cdef class PairWriter(Sink):
         return self.add(key, size, self.value.bytes, self.value.used)
 
     cdef int add_batch(self) except -1:
-        """Adds the short waiting keys to the table."""
-        cdef mr_table_pair left
+        """Adds the buffered short keys to the table. A pair whose sum would overflow goes to the sort buffer."""
+        cdef mr_table_pair overflowed
         cdef _c.mr_status status
         while True:
-            status = mr_table_add_batch(&self.table.table, &self.batch, &left)
+            status = mr_table_add_batch(&self.table.table, &self.batch, &overflowed)
             if status == _c.MR_OK:
                 self.is_full = False
                 return 0
             if status == _c.MR_OVERFLOW:
-                self.add_number(<const uint8_t *>&left, mr_table_pair_len(&left), left.value)
+                self.add_number(<const uint8_t *>&overflowed, mr_table_pair_len(&overflowed), overflowed.value)
             elif not self.table.grow():
                 self.owner.flush_table()
 
     cdef int pass_on(self) except -1:
-        """Adds the long waiting keys to the table."""
+        """Adds the buffered long keys to the table. A pair whose sum would overflow goes to the sort buffer."""
         cdef size_t next = 0
         cdef size_t n = self.waiting
         cdef _c.mr_status status
@@ -275,7 +282,7 @@ cdef class PairWriter(Sink):
         return 0
 
     def take_ones(self, CountTable table not None):
-        """Adds the keys of a table that has counted ones to the buffer; see :class:`Groups` for their values."""
+        """Adds each key of a count table to the sort buffer, with a run of that many 1s (see :class:`Groups`)."""
         cdef mr_table_cursor cursor
         cdef uint8_t[32] short_key  # at least MR_TABLE_SCRATCH and MR_RADIX_ADD_SLACK
         cdef const uint8_t *key
@@ -301,22 +308,23 @@ cdef class PairWriter(Sink):
         self.add(padded, len(key), values, len(values))
 
     def sample(self, CountTable table, int64_t pairs, int64_t bytes_max=1 << 62):
-        """Counts the next ``pairs`` keys that bypass the table in another table, then calls ``owner.sampled()``.
+        """Counts the next ``pairs`` keys that go to the sort buffer in ``table``, then calls ``owner.sampled()``.
 
-        The call comes before the last of these pairs is added, and earlier if they would exceed ``bytes_max``.
+        That call comes before the last of these pairs is added, or earlier if their size would exceed ``bytes_max``.
         """
         self.sample_room = bytes_max
         self.samples = table
         self.sampling = pairs
 
     cdef int add_sample(self, const uint8_t *key, size_t size) except -1:
+        """Counts a key in the sample table, and notifies the owner once the sample is complete."""
         cdef uint32_t[2] offset
         cdef int64_t number = 1
         cdef size_t next = 0
         offset[0] = 0
         offset[1] = <uint32_t>min(size, <size_t>KEY_MAX)
         self.samples.add(key, offset, &number, 1, &next)
-        if size > TEXT:  # as in wait()
+        if size > KEY_BUFFER_BYTES:  # the key may need the table's memory
             self.is_uniform = False
         self.sampling = 0 if self.sample_room < 0 else self.sampling - 1
         if not self.sampling:
@@ -324,7 +332,7 @@ cdef class PairWriter(Sink):
         return 0
 
     cdef int add(self, const uint8_t *key, size_t size, const uint8_t *value, size_t value_size) except -1:
-        """Adds an encoded pair to the buffer."""
+        """Adds an encoded pair to the sort buffer, spilling if it is full. Raises RecordTooLarge if it cannot fit."""
         cdef uint32_t chunks_wanted = 0
         self.added += 1
         if self.sampling:
@@ -342,22 +350,22 @@ cdef class PairWriter(Sink):
                     raise RecordTooLarge(size + value_size) from None
 
     def finish(self):
-        """Adds the waiting keys to the table, after the last pair was taken."""
+        """Adds all buffered keys to the table. Call it after the last pair."""
         if self.table is not None:
             self.add_batch()
         self.pass_on()
 
 
-cdef inline const char *text_of(object key, Py_ssize_t *size, uint8_t *space) except? NULL:
-    """Returns the text of bytes or a str, if that is how the key is encoded; else NULL."""
+cdef inline const char *text_of(object key, Py_ssize_t *size, uint8_t *buffer) except? NULL:
+    """Returns the encoding of a bytes or str key if that is just its raw text, or NULL if it needs the codec."""
     if type(key) is str:
-        return short_utf8_of(key, size, space)
+        return short_utf8_of(key, size, buffer)
     size[0] = size_of(<PyObject *>key)
     return NULL if may_imitate_none(bytes_of(<PyObject *>key)) else bytes_of(<PyObject *>key)
 
 
 cdef int check_value(str fold, object value) except -1:
-    """Refuses a value that the fold cannot take, whatever the other values of its key are."""
+    """Raises YieldError for a value that the fold cannot accept, regardless of the key's other values."""
     if fold == "sum" or fold == "mean":
         if not isinstance(value, (float, int)):
             raise YieldError(f"{fold.title()} needs ints or floats, got {type(value).__name__}: "
@@ -368,6 +376,7 @@ cdef int check_value(str fold, object value) except -1:
 
 
 cdef str describe(object element):
+    """Returns the type and shortened repr of an element, for an error message."""
     if element is None:
         return "None"
     if type(element) is tuple:
@@ -387,19 +396,21 @@ cdef str short(object element):
 
 
 cdef class RecordFeed:
-    """Runs a chain on the records of text. It is a sink for :class:`mrcore.engine.text.keys.KeyFeed`.
+    """Splits text into records, and runs a chain on each. It is a sink for :class:`mrcore.engine.text.keys.KeyFeed`.
 
     Args:
-        chain: gets each record as ``bytes`` or, with an encoding, as ``str``.
-        tokenizer: determines what a record is; one of :data:`mrcore.kernels.text.tokenize.TOKENIZERS`.
-        lower: fold ``A-Z`` to ``a-z``.
-        encoding: of the text, or None.
-        cell: an int64 that always holds the offset of the current record, or -1 outside of :meth:`feed`. After an
-            error it holds the offset of the record that failed.
+        chain: receives each record as ``bytes`` or, with an encoding, as ``str``.
+        tokenizer: defines a record; one of :data:`mrcore.kernels.text.tokenize.TOKENIZERS`.
+        lower: whether to fold ``A-Z`` to ``a-z``.
+        encoding: the text's encoding, or None for bytes.
+        cell: an int64 that always holds the offset of the current record, or -1 outside of :meth:`feed`. After an error
+            it holds the offset of the record that failed.
 
-    The caller sets ``base`` to the offset of the fed data in its file. ``offset`` is that of the current record.
-    Records at the offsets in ``skip``, a set or None, are neither decoded nor run. They count in ``skipped``, not in
-    ``records``.
+    Attributes:
+        base: the file offset of the data being fed, which the caller sets.
+        offset: the file offset of the current record.
+        skip: a set of offsets, or None. These records are neither decoded nor run, and count in ``skipped`` instead of
+            ``records``.
     """
 
     def __init__(self, Chain chain not None, str tokenizer="lines", bint lower=False, str encoding=None, *, cell=None):
@@ -411,42 +422,43 @@ cdef class RecordFeed:
         self.cell = cell_of(cell)
 
     def feed(self, const uint8_t[::1] data, size_t start, size_t stop, bint final):
-        """Runs the records of ``data[start:stop]`` that end inside it.
+        """Runs the chain on each complete record in ``data[start:stop]``, and returns the offset to resume from.
 
-        Arguments and result are as for :meth:`mrcore.kernels.shuffle.combiner.CountTable.feed`.
-
-        Raises what the chain raises, and UnicodeDecodeError. :attr:`offset` then says at which record.
+        The arguments and the result are as for :meth:`mrcore.kernels.shuffle.combiner.CountTable.feed`. After an
+        exception from the chain or a UnicodeDecodeError, :attr:`offset` identifies the record.
         """
         cdef _c.mr_tokenize_fn tokenize = dispatch().tokenize[self.tokenizer]
         cdef _c.mr_token_block block
-        cdef size_t at = start
-        cdef size_t size, ended, begun
-        cdef size_t first = 0
-        cdef bint open = False
+        cdef size_t block_start = start
+        cdef size_t size, end_index, start_index
+        cdef size_t record_start = 0
+        cdef bint in_record = False
         if start > stop or stop > <size_t>data.shape[0]:
-            raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes")
+            raise IndexError(f"the range [{start}, {stop}) is not within the {data.shape[0]} bytes of data")
         block.inside = 0
-        while at < stop:
-            size = min(stop - at, <size_t>_c.MR_TOKEN_BLOCK)
-            tokenize(&data[at], size, &block)
-            begun = 0
-            for ended in range(block.ends):
-                if not open:
-                    first = at + block.start[begun]
-                    begun += 1
-                open = False
-                self.run(&data[0] + first, at + block.end[ended] - first, first)
-            if begun < block.starts:
-                first = at + block.start[begun]
-                open = True
-            at += size
-        if open and final:
-            self.run(&data[0] + first, stop - first, first)
-            open = False
+        # The tokenizer lists the record starts and ends in each block. A record may span blocks.
+        while block_start < stop:
+            size = min(stop - block_start, <size_t>_c.MR_TOKEN_BLOCK)
+            tokenize(&data[block_start], size, &block)
+            start_index = 0
+            for end_index in range(block.ends):
+                if not in_record:
+                    record_start = block_start + block.start[start_index]
+                    start_index += 1
+                in_record = False
+                self.run(&data[0] + record_start, block_start + block.end[end_index] - record_start, record_start)
+            if start_index < block.starts:
+                record_start = block_start + block.start[start_index]
+                in_record = True
+            block_start += size
+        if in_record and final:
+            self.run(&data[0] + record_start, stop - record_start, record_start)
+            in_record = False
         self.cell[0] = NO_RECORD
-        return first if open else stop
+        return record_start if in_record else stop
 
     cdef int run(self, const uint8_t *text, size_t size, size_t at) except -1:
+        """Publishes the offset of the record at ``at``, then decodes it and runs the chain, unless it is skipped."""
         self.offset = self.base + at
         self.cell[0] = self.offset
         if self.skip is not None and self.offset in self.skip:
@@ -464,15 +476,16 @@ cdef class RecordFeed:
 
 
 cdef class ElementFeed:
-    """Runs a chain on elements, one after the other.
+    """Runs a chain on each element of a list.
 
     Args:
-        chain: gets each element.
-        cell: as for :class:`RecordFeed`, but with the index of the element.
+        chain: receives each element.
+        cell: a shared int64 that holds the current element's ``offset``, as for :class:`RecordFeed`.
 
-    ``offset`` is the index of the current element among all that were fed, or the offset that :meth:`feed` was given
-    for it. ``records`` is the number of elements that were run. ``skip`` and ``skipped`` are as for
-    :class:`RecordFeed`.
+    Attributes:
+        offset: the index of the current element among all elements fed, or the offset passed to :meth:`feed` for it.
+        records: the number of elements that were run.
+        skip, skipped: the set of offsets to skip (or None), and the number of elements skipped.
     """
 
     def __init__(self, Chain chain not None, *, cell=None):
@@ -480,7 +493,7 @@ cdef class ElementFeed:
         self.cell = cell_of(cell)
 
     def feed(self, list elements not None, list offsets=None):
-        """Runs elements. Raises what the chain raises; :attr:`offset` then says at which element."""
+        """Runs the chain on each element. If the chain raises, :attr:`offset` identifies the element."""
         cdef Py_ssize_t index
         for index, element in enumerate(elements):
             if offsets is not None:
@@ -495,9 +508,9 @@ cdef class ElementFeed:
         self.cell[0] = NO_RECORD
 
 
-cdef int64_t[::1] cell_of(object given):
-    """Returns the given cell, or a new one if there is none."""
-    cdef int64_t[::1] cell = memoryview(bytearray(8)).cast("q") if given is None else given
+cdef int64_t[::1] cell_of(object shared):
+    """Returns the int64 in which to publish the current record's offset: ``shared``, or a new one if that is None."""
+    cdef int64_t[::1] cell = memoryview(bytearray(8)).cast("q") if shared is None else shared
     if not cell.shape[0]:
-        raise IndexError("a cell of no bytes")
+        raise IndexError("cell must hold one int64, but is empty")
     return cell

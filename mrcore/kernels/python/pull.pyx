@@ -1,5 +1,5 @@
 # cython: language_level=3
-"""Runs a chain of functions on demand, as the iterator that the function of ``map_partitions()`` gets.
+"""Runs a chain of user functions lazily, as the iterator that is passed to a ``map_partitions()`` function.
 
 :class:`mrcore.kernels.python.chain.Chain` pushes each element to a sink. Here the consumer pulls, and the functions run
 only as far as the next element needs. Both give the same elements.
@@ -18,23 +18,25 @@ from contextvars import copy_context
 from mrcore.kernels.python.chain import STEPS
 
 cdef enum:
-    BUFFERED_MAX = 4096  # elements; two switches of threads then take a few nanoseconds for each
-    NO_RECORD = -1       # value of the cell while no record is being processed
+    BUFFERED_MAX = 4096  # enough elements to amortize two thread switches to a few nanoseconds each
+    NO_RECORD = -1       # stored in `cell` while no record is being processed
 
 cdef object END = object()
 
 
 @cython.final
 cdef class ScanBuffer(Sink):
-    """Holds elements with their offsets, from a scan that pushes them until a consumer pulls them.
+    """Buffers elements and their offsets between a scan that pushes them and a consumer that pulls them.
 
     Args:
-        cell: as of :class:`mrcore.kernels.python.pairs.RecordFeed`. An element's offset is read from it when the
-            element is taken, and written to it again when the element is pulled.
-        on_full: returns when the elements have been pulled.
-        on_empty: lets the scan go on; returns False if it has ended.
+        cell: the shared int64 with the current record's offset, as for :class:`mrcore.kernels.python.pairs.RecordFeed`.
+            It is saved when an element is pushed, and restored when that element is pulled.
+        on_full: blocks until the consumer has pulled all buffered elements.
+        on_empty: resumes the scan, and returns False if it has ended.
 
-    ``offset`` is that of the element that was pulled last, and ``records`` is the number of those that were pulled.
+    Attributes:
+        offset: the offset of the last element pulled.
+        records: the number of elements pulled.
     """
 
     cdef int64_t[::1] cell
@@ -46,7 +48,7 @@ cdef class ScanBuffer(Sink):
 
     def __init__(self, int64_t[::1] cell not None, on_full, on_empty):
         if not cell.shape[0]:
-            raise IndexError("a cell of no bytes")
+            raise IndexError("cell must hold one int64, but is empty")
         self.cell = cell
         self.on_full = on_full
         self.on_empty = on_empty
@@ -80,23 +82,24 @@ cdef class ScanBuffer(Sink):
 
 @cython.final
 cdef class Partition:
-    """The elements of a partition, which can be read once.
+    """A one-pass iterator over the elements of a partition, which applies a chain of user functions on demand.
 
-    If a function or the source fails, the iterator ends, and :meth:`close` raises the error again. So a consumer that
-    catches it cannot pass a part of the elements off as all of them.
+    If a function or the source fails, the iterator ends, and :meth:`close` raises the error again. A consumer that
+    catches the error therefore cannot succeed with only some of the elements.
 
     Args:
-        source: an iterable.
-        steps, ctx, calls, level: as of :class:`mrcore.kernels.python.chain.Chain`.
-        cell: names the record at work. It names none while the consumer runs, which may have read many ahead.
+        source: an iterable of input elements.
+        steps, ctx, calls, level: as for :class:`mrcore.kernels.python.chain.Chain`.
+        cell: the shared int64 with the current record's offset. It is -1 while the consumer runs, because the consumer
+            may have read many records ahead.
     """
 
     cdef list kinds, functions
-    cdef list iterators    # the source, and what each unfinished flat_map has returned
-    cdef list next_steps   # for the elements of each of them
+    cdef list iterators    # a stack: the source, then the result of each unfinished flat_map
+    cdef list next_steps   # for each iterator, the step at which its elements continue
     cdef object ctx, failure, variables
     cdef int64_t[::1] cell
-    cdef int64_t record    # what the cell had when the last element was handed out
+    cdef int64_t record    # the value of `cell` when the last element was returned
     cdef long thread
     cdef bint is_running
     cdef Calls calls
@@ -104,7 +107,7 @@ cdef class Partition:
 
     def __init__(self, source, steps, ctx, int64_t[::1] cell not None, Calls calls=None, size_t level=0):
         if not cell.shape[0]:
-            raise IndexError("a cell of no bytes")
+            raise IndexError("cell must hold one int64, but is empty")
         self.calls = calls
         self.level = level
         self.kinds = [STEPS.index(kind) for kind, _ in steps]
@@ -133,11 +136,11 @@ cdef class Partition:
             self.cell[0] = self.record
             if PyThread_get_thread_ident() == self.thread:
                 element = self.pull()
-            else:  # as in the imap() of a pool: the functions still need their task
+            else:  # another thread, as in a pool's imap(): the functions still need the task's context variables
                 element = self.variables.copy().run(self._pull)
             self.record = self.cell[0]
             self.cell[0] = NO_RECORD
-        except StopIteration as error:  # the consumer would take it for the end
+        except StopIteration as error:  # the consumer would mistake it for the end of the partition
             self.failure = RuntimeError("a function raised StopIteration")
             raise self.failure from error
         except BaseException as error:
@@ -150,6 +153,7 @@ cdef class Partition:
         return element
 
     def _pull(self):
+        """Calls the C method ``pull``, as a Python callable for ``Context.run``."""
         return self.pull()
 
     cdef object pull(self):
@@ -161,7 +165,7 @@ cdef class Partition:
                 self.calls.level = self.level + <size_t>self.next_steps[len(self.next_steps) - 1]
             element = next(self.iterators[len(self.iterators) - 1], END)
             if element is END:
-                del self.iterators[-1:]  # another thread may have closed it meanwhile
+                del self.iterators[-1:]  # a slice, because another thread may have called close()
                 del self.next_steps[-1:]
                 continue
             if not self.iterators:
@@ -193,15 +197,16 @@ cdef class Partition:
         return END
 
     cdef object flattened(self, int kind, object function, object element):
+        """Calls a ``flat_map`` or ``map_record`` function, and returns an iterator over its result."""
         if kind != FLAT_MAP:
             return iterator(function(element, self.ctx), "map", self.ctx)
-        made = _c.PyObject_CallOneArg(function, element)
-        if type(made) is tuple and len(<tuple>made) == 2:
-            check_flattened_pair(function, element, <tuple>made, self.ctx)
-        return iterator(made if self.calls is None else self.calls.flattened(made), "flat_map", self.ctx)
+        result = _c.PyObject_CallOneArg(function, element)
+        if type(result) is tuple and len(<tuple>result) == 2:
+            check_flattened_pair(function, element, <tuple>result, self.ctx)
+        return iterator(result if self.calls is None else self.calls.flattened(result), "flat_map", self.ctx)
 
     def close(self):
-        """Ends the iteration, and drops the generators that are at work. Raises the error that has ended it, if any."""
+        """Ends the iteration, releases unfinished generators, and raises any error that occurred earlier."""
         failure = self.failure
         self.failure = None
         while self.iterators:
@@ -214,9 +219,9 @@ cdef class Partition:
 
 
 def elements_returned(made, str name not None, ctx):
-    """Returns the iterator of what a function called ``name`` has returned.
+    """Returns an iterator over ``made``, the result of the user function ``name``.
 
     Raises:
-        YieldError: it is text, or not iterable.
+        YieldError: the result is text, or is not iterable.
     """
     return iterator(made, name, ctx)
