@@ -170,7 +170,11 @@ cdef class Output(Sink):
         """Writes the only column of a line: text unescaped, and any other value as a typed column."""
         cdef const char *text
         cdef Py_ssize_t size
-        kind = STR_LINE if isinstance(element, str) else BYTES_LINE if isinstance(element, (bytes, bytearray)) else None
+        kind = None
+        if isinstance(element, str):
+            kind = STR_LINE
+        elif isinstance(element, (bytes, bytearray)):
+            kind = BYTES_LINE
         if self.kinds[0] is None and kind is not None:
             self.kinds[0] = kind
         if kind is None and self.kinds[0] not in LINES:
@@ -421,8 +425,10 @@ cdef int notation_of(object value, int depth) except -1:
         return notation
     if kind is str or kind is bytes or kind is bool or value is None:
         return AS_LITERAL
-    if kind is int or kind is float:
-        return AS_LITERAL if (-INT_PLAIN <= value < INT_PLAIN if kind is int else isfinite(value)) else AS_PICKLE
+    if kind is int:
+        return AS_LITERAL if -INT_PLAIN <= value < INT_PLAIN else AS_PICKLE
+    if kind is float:
+        return AS_LITERAL if isfinite(value) else AS_PICKLE
     if kind is datetime or kind is time:
         return AS_CALL if value.tzinfo is None or type(value.tzinfo) is timezone else AS_PICKLE
     if isinstance(value, timedelta):

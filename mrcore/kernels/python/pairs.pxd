@@ -47,12 +47,12 @@ cdef class PairWriter(Sink):
     cdef SortBuffer buffer
     cdef CountTable table, samples
     cdef int64_t sampling, sample_room
-    cdef Scratch key, value, past
+    cdef Scratch key, value, past  # `past` is a padded copy of a key that bypasses the table
     cdef Pages pages
-    cdef uint8_t *text
-    cdef uint32_t *offset
-    cdef int64_t *number
-    cdef size_t waiting
+    cdef uint8_t *text  # the buffered long keys, concatenated
+    cdef uint32_t *offset  # the offset of each in `text`
+    cdef int64_t *number  # the value of each
+    cdef size_t waiting  # their count
     cdef bint ones, has_leading
     cdef bint counts_ones  # the table accepts only the value 1
     cdef readonly bint is_uniform  # value order matters, but every value so far was eligible for the table

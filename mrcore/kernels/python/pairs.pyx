@@ -36,10 +36,10 @@ from mrcore.kernels.python.fold import holds_nan
 from mrcore.kernels.text.tokenize import TOKENIZERS
 
 cdef enum:
-    BATCH = 256
-    KEY_MAX = 4096  # longer keys do not wait
-    KEY_BUFFER_BYTES = 64 << 10
-    PREFIX = 2      # bytes of the partition before each key, if a function chooses it
+    BATCH = 256  # the maximum number of buffered long keys
+    KEY_MAX = 4096  # longer keys bypass the table
+    KEY_BUFFER_BYTES = 64 << 10  # capacity for the buffered long keys
+    PREFIX = 2  # size of the partition number before each key, if a user's partitioner chooses it
 
 
 PREFIX_BYTES = PREFIX
@@ -91,8 +91,14 @@ cdef class PairWriter(Sink):
         self.place = place
         self.partitions = partitions
         self.fold = fold
-        self.wanted = ANYTHING if ones else NUMBERS if fold in ("sum", "mean") else ORDERED if fold in ("min", "max") \
-            else ANYTHING
+        if ones:
+            self.wanted = ANYTHING
+        elif fold in ("sum", "mean"):
+            self.wanted = NUMBERS
+        elif fold in ("min", "max"):
+            self.wanted = ORDERED
+        else:
+            self.wanted = ANYTHING
         self.last = object()  # a sentinel; None could be a user's value
         self.last_number = 1
         self.key = Scratch()
