@@ -1,8 +1,8 @@
 # cython: language_level=3
-"""Turns groups into output: passes each key's values through the aggregate, the reducer and the functions after it.
+"""The reduce loop, which passes each key's values through the aggregate, the reducer and later user functions.
 
-Each group has a name, by which it can be skipped: ``key`` and the first 4,096 bytes of its encoded key. If the key is
-longer, the last 16 of these bytes are the digits of a checksum.
+Each group has a *name*, by which a later attempt can skip it: ``key`` followed by the first 4,096 bytes of its encoded
+key. If the key is longer, the last 16 of these bytes are replaced by a hexadecimal hash of the whole key.
 """
 cimport cython
 from libc.string cimport memcpy
@@ -23,15 +23,15 @@ from mrcore.kernels.python.groups import ValuesReadError
 
 cdef enum:
     KEY_MAX = 4096     # most bytes of a key in the name of its group
-    MARK = 3           # bytes of "key" before them
-    SIZE = 4           # bytes of the name's length, before both
+    TAG_BYTES = 3           # bytes of "key" before them
+    LENGTH_BYTES = 4           # bytes of the name's length, before both
 
-NAME_BYTES_MAX = MARK + KEY_MAX
+NAME_BYTES_MAX = TAG_BYTES + KEY_MAX
 cdef object NO_KEY = object()
 
 
 cdef bint reads_key(object method) except -1:
-    """Whether a method ``reduce`` may use its first argument."""
+    """Returns whether a ``reduce`` method may use its key argument, judging by its bytecode."""
     import dis
 
     code = getattr(getattr(method, "__func__", None), "__code__", None)
@@ -46,28 +46,27 @@ cdef bint reads_key(object method) except -1:
 
 
 cdef class Reducer:
-    """Reduces groups.
+    """Reads sorted groups, reduces each, and passes the results through a chain to the output.
 
     Args:
-        blocks: as for :class:`mrcore.kernels.python.groups.Groups`.
-        keys, values: the codecs.
-        chain: takes ``(key, values)`` or, with ``reduce``, the elements that it makes. Its sink is ``output``.
-        output: is told each new key.
-        prefix: number of bytes before each encoded key that do not belong to it.
-        orders_by_prefix: whether the output gets these bytes, too, so that partitions do not interleave in a merge.
-        check: ``check(key, values)`` returns the values for ``fold`` or ``reduce``; None: they get them as they are.
-        fold: a :class:`Folder`, or a function of the values. Its result replaces the values of the group.
-        reduce: ``reduce(key, values, ctx)``, a generator function.
-        each: whether the chain gets ``(key, value)`` for every value instead.
-        skip: names of groups to skip, or None; ``skipped`` counts them.
-        page: where another process can read the name of the current group, after its length as uint32. The length is
-            0 while there is no name, and while the name is being written. The page needs at least 4 + NAME_BYTES_MAX
-            bytes.
-        calls: those of the chain, if its functions may get the values of groups.
-        held_bytes_max: of a group, that are held for a second function.
-        on_second_loop: called when a function's loop over a group continues an earlier one.
+        blocks: the sorted records, as for :class:`mrcore.kernels.python.groups.Groups`.
+        keys, values: the key codec and the value codec.
+        chain: receives ``(key, values)``, or the elements that ``reduce`` yields. Its sink is ``output``.
+        output: is notified of each new key.
+        prefix: the size of the partition prefix before each encoded key.
+        orders_by_prefix: whether the output's keys keep that prefix, so that partitions do not interleave in a merge.
+        check: if given, ``check(key, values)`` returns the values to pass to ``fold`` or ``reduce``.
+        fold: a :class:`Folder`, or a function of the values. Its result replaces the group's values.
+        reduce: a generator function ``reduce(key, values, ctx)``.
+        each: whether the chain receives a separate ``(key, value)`` for every value.
+        skip: the names of the groups to skip, or None. ``skipped`` counts them.
+        page: shared memory of at least 4 + NAME_BYTES_MAX bytes, from which another process can read the current
+            group's name. A uint32 length precedes the name, and is 0 while the name is absent or being written.
+        calls: the chain's call stack, if its functions may receive the values of groups.
+        held_bytes_max: the maximum number of a group's bytes to retain so that a second function can read them.
+        on_second_loop: called when a function's loop over a group continues where an earlier loop stopped.
         counted_ones: as for :class:`mrcore.kernels.python.groups.Groups`.
-        is_sum: ``fold`` and ``reduce`` give the key with the sum of its values, so the kernel may add ints for them.
+        is_sum: whether ``fold`` and ``reduce`` just sum each key's values, so that ints may be added natively.
     """
 
     cdef object reads_key  # None until reduce has returned a tuple
@@ -80,7 +79,7 @@ cdef class Reducer:
     cdef Output output
     cdef Folder folder
     cdef size_t prefix
-    cdef size_t unordered  # bytes of the prefix that the output does not get
+    cdef size_t stripped  # the number of prefix bytes that are removed from the output's keys
     cdef object check, fold, reduce, ctx, current, skip
     cdef bint each, is_sum
     cdef uint8_t[::1] page
@@ -105,17 +104,17 @@ cdef class Reducer:
         self.reduce = reduce
         self.ctx = ctx
         self.each = each
-        self.unordered = 0 if orders_by_prefix else prefix
+        self.stripped = 0 if orders_by_prefix else prefix
         self.check = check
         self.skip = skip
-        self.page = bytearray(SIZE + NAME_BYTES_MAX) if page is None else page
-        if self.page.shape[0] < SIZE + NAME_BYTES_MAX:
+        self.page = bytearray(LENGTH_BYTES + NAME_BYTES_MAX) if page is None else page
+        if self.page.shape[0] < LENGTH_BYTES + NAME_BYTES_MAX:
             raise IndexError(f"a page of {self.page.shape[0]} bytes")
 
     @property
     def key(self):
         """The current key."""
-        if self.current is NO_KEY:  # its sum was written without decoding it
+        if self.current is NO_KEY:  # the sum was written without decoding the key
             return self.keys.decode(self.output.key.bytes, self.output.key.used)
         return self.current
 
@@ -125,21 +124,22 @@ cdef class Reducer:
         return self.groups.records
 
     def run(self, int64_t groups_max):
-        """Reduces up to ``groups_max`` groups. Returns False if there are no more.
+        """Reduces up to ``groups_max`` groups, and returns False at the end of the input.
 
-        Raises what the user's functions raise.
+        Exceptions from user functions propagate.
         """
         cdef int64_t _group
         cdef int64_t total = 0
         cdef bint is_summed
         cdef bint writes_sums = not self.chain.steps and not self.prefix and self.chain.sink is self.output
         for _group in range(groups_max):
-            self.tell(0)
+            self.publish_name_size(0)
             if not self.next_group():
                 return False
-            if self.passes_over(self.groups.key.bytes + self.prefix, self.groups.key.used - self.prefix):
+            if self.skip_or_publish(self.groups.key.bytes + self.prefix, self.groups.key.used - self.prefix):
                 continue
-            self.output.begin(self.groups.key.bytes + self.unordered, self.groups.key.used - self.unordered)
+            self.output.begin(self.groups.key.bytes + self.stripped, self.groups.key.used - self.stripped)
+            # Fast paths for sums of ints: add them natively, and if possible write the line without any objects.
             is_summed = self.is_sum and self.groups.add_ints(&total)
             if is_summed and writes_sums:
                 self.current = NO_KEY
@@ -149,45 +149,49 @@ cdef class Reducer:
             if is_summed:
                 self.chain.run((self.current, total), 0)
             elif self.reduce is not None:
-                self.chain.drain(self.reduced(), 0, "reduce")
+                self.chain.drain(self.call_reduce(), 0, "reduce")
             elif self.each:
-                for one in self.value():
-                    self.chain.run((self.current, one), 0)
+                for value in self.value():
+                    self.chain.run((self.current, value), 0)
             else:
-                self.chain.run((self.current, self.for_functions(self.value())), 0)
+                self.chain.run((self.current, self.track_readers(self.value())), 0)
         return True
 
     def elements(self, int64_t groups_max, on_progress):
-        """Yields what :meth:`run` gives the chain, and calls ``on_progress()`` after each ``groups_max`` groups.
+        """Yields the elements that :meth:`run` would pass to the chain.
 
-        The output is told no keys, because what is made of these elements may belong to any of them.
+        Calls ``on_progress()`` once per ``groups_max`` groups. The output is not notified of keys, because a result
+        computed from these elements may belong to any of them.
         """
         cdef int64_t groups = 0
         while True:
-            self.tell(0)
+            self.publish_name_size(0)
             groups += 1
             if groups % groups_max == 0:
                 on_progress()
             if not self.next_group():
                 return
-            if self.passes_over(self.groups.key.bytes + self.prefix, self.groups.key.used - self.prefix):
+            if self.skip_or_publish(self.groups.key.bytes + self.prefix, self.groups.key.used - self.prefix):
                 continue
             self.current = self.key_of_group()
             if self.reduce is not None:
-                made = self.reduced()
-                yield from iterator(made if self.calls is None else self.calls.flattened(made), "reduce", self.ctx)
+                result = self.call_reduce()
+                yield from iterator(result if self.calls is None else self.calls.flattened(result), "reduce", self.ctx)
             elif self.each:
-                for one in self.value():
-                    yield self.current, one
+                for value in self.value():
+                    yield self.current, value
             else:
-                yield self.current, self.for_functions(self.value())
+                yield self.current, self.track_readers(self.value())
 
     cdef bint next_group(self) except -1:
-        """Moves on to the next key. Returns False after the last."""
+        """Advances to the next key. Returns False after the last."""
         if not self.groups.next_group():
             return False
         if self.groups.key.used < self.prefix:
-            raise CorruptionError(f"a key of {self.groups.key.used} bytes, without its partition")
+            raise CorruptionError(
+                f"a shuffle record is corrupt: it has a key of {self.groups.key.used} bytes, without its partition "
+                "prefix"
+            )
         return True
 
     cdef object key_of_group(self):
@@ -203,13 +207,15 @@ cdef class Reducer:
         return values if self.fold is None else self.fold(values)
 
     cdef object whole_key(self):
+        """Returns the current key with all its fields, which in a secondary sort is more than the grouping key."""
         return self.current
 
     cdef object values_to_reduce(self):
+        """Returns the values to pass to ``reduce``: the group's values, or only their aggregate if there is a fold."""
         return self.value() if self.fold is None else values_from((self.value(),))
 
-    cdef object for_functions(self, object values):
-        """Returns the values of a group, which from now on have a position for each function."""
+    cdef object track_readers(self, object values):
+        """Links a group's values to the call stack, so that each function has its own position, and returns them."""
         if self.calls is not None:
             (<Values?>values).calls = self.calls
             (<Values>values).on_second_loop = self.on_second_loop
@@ -217,35 +223,36 @@ cdef class Reducer:
             self.calls.level = 0
         return values
 
-    cdef object reduced(self):
-        """Returns what ``reduce`` returns for the current group."""
-        made = self.reduce(self.current, self.for_functions(self.values_to_reduce()), self.ctx)
-        if not isinstance(made, tuple):
-            return made
+    cdef object call_reduce(self):
+        """Calls the user's ``reduce`` on the current group, and returns its result, normalized if it is a tuple."""
+        result = self.reduce(self.current, self.track_readers(self.values_to_reduce()), self.ctx)
+        if not isinstance(result, tuple):
+            return result
         if self.reads_key is None:
             self.reads_key = reads_key(self.reduce)
-        # Otherwise `return min(v), max(v)` would be a pair wherever the minimum equals the key.
-        return elements_of_group(made, self.current if self.reads_key else NO_KEY, "reduce", self.ctx)
+        # Compare with the key only if reduce uses it. Otherwise `return min(v), max(v)` would be treated as a pair
+        # whenever the minimum equals the key.
+        return elements_of_group(result, self.current if self.reads_key else NO_KEY, "reduce", self.ctx)
 
-    cdef bint passes_over(self, const uint8_t *key, size_t size) except -1:
-        """Whether to skip the group of this key. If not, its name is now on the page."""
-        cdef uint8_t *at = &self.page[SIZE]
+    cdef bint skip_or_publish(self, const uint8_t *key, size_t size) except -1:
+        """Returns True if this key's group must be skipped. Otherwise writes the group's name to the shared page."""
+        cdef uint8_t *out = &self.page[LENGTH_BYTES]
         if self.skip is not None or size > KEY_MAX:
             name = group_name((<const char *>key)[:size])
             if self.skip is not None and name in self.skip:
                 self.skipped += 1
                 return True
-            key = <const uint8_t *><const char *>name + MARK
-            size = len(name) - MARK
-        memcpy(at, b"key", MARK)
-        _c.mr_bytes_copy(at + MARK, key, size)
-        self.tell(MARK + size)
+            key = <const uint8_t *><const char *>name + TAG_BYTES
+            size = len(name) - TAG_BYTES
+        memcpy(out, b"key", TAG_BYTES)
+        _c.mr_bytes_copy(out + TAG_BYTES, key, size)
+        self.publish_name_size(TAG_BYTES + size)
         return False
 
-    cdef void tell(self, size_t name_size) noexcept:
-        """Sets the length of the name on the page, exactly between the operations before and after the call.
+    cdef void publish_name_size(self, size_t name_size) noexcept:
+        """Stores the length of the current group's name in the shared page; 0 marks the name as invalid.
 
-        The process may be killed between any two instructions, so the compiler must not reorder them.
+        The process may be killed at any instruction, so fences keep the compiler from reordering this store.
         """
         _c.atomic_signal_fence(_c.memory_order_seq_cst)
         (<uint32_t *>&self.page[0])[0] = <uint32_t>name_size
@@ -254,27 +261,27 @@ cdef class Reducer:
 
 @cython.final
 cdef class GroupingReducer(Reducer):
-    """Calls ``reduce`` once for all consecutive keys with the same first fields: the reducer of a secondary sort.
+    """The reducer of a secondary sort: calls ``reduce`` once per run of keys with the same leading fields.
 
-    A group has the name and the place in the output of its first key. ``fold`` and ``check`` apply to each key.
+    A group's name and its position in the output come from its first key. ``fold`` and ``check`` apply to each key.
 
     Args:
-        fields: how many make a group. The other arguments are those of :class:`Reducer`.
+        fields: the number of leading fields that define a group. The other arguments are as for :class:`Reducer`.
     """
 
     cdef Py_ssize_t fields
-    cdef tuple last_key    # that was read: of this group or, if `is_ahead`, the first one of the next
-    cdef tuple first_key   # of this group; None before the first one
+    cdef tuple last_key    # the last key read; it starts the next group if `is_ahead`
+    cdef tuple first_key   # the first key of the current group; None before the first group
     cdef bint is_ahead, is_over
-    cdef int64_t turn      # number of the group
+    cdef int64_t group_number
 
     def __init__(self, Py_ssize_t fields, *arguments, **options):
         super().__init__(*arguments, **options)
         self.fields = fields
 
     cdef bint next_group(self) except -1:
-        self.turn += 1
-        while self.next_key():  # which reduce has not read
+        self.group_number += 1
+        while self.next_key():  # skip the keys that reduce did not read
             pass
         if self.is_over:
             return False
@@ -283,7 +290,7 @@ cdef class GroupingReducer(Reducer):
         return True
 
     cdef bint next_key(self) except -1:
-        """Moves on to the next key of this group. Returns False after the last."""
+        """Advances to the next key of the current group. Returns False after the last."""
         cdef Py_ssize_t field
         if self.is_ahead or self.is_over:
             return False
@@ -306,8 +313,8 @@ cdef class GroupingReducer(Reducer):
     cdef object values_to_reduce(self):
         cdef GroupValues values = GroupValues.__new__(GroupValues)
         values.reducer = self
-        values.turn = self.turn
-        values.of_key = Reducer.values_to_reduce(self)
+        values.group_number = self.group_number
+        values.key_values = Reducer.values_to_reduce(self)
         return values
 
 
@@ -316,8 +323,8 @@ cdef class GroupValues(Values):
     """The values of all keys of a group, in the order of the keys. Only one function can read them."""
 
     cdef GroupingReducer reducer
-    cdef int64_t turn
-    cdef Values of_key  # the values of the current key
+    cdef int64_t group_number
+    cdef Values key_values  # the values of the current key
 
     def items(self):
         """Returns an iterator of ``(key, value)``, with the whole key of each value. It consumes the values."""
@@ -331,18 +338,19 @@ cdef class GroupValues(Values):
             yield self.reducer.last_key, value
 
     cdef object take_from_source(self):
+        """Returns the group's next value, advancing to the next key as needed, or NO_VALUE after the last."""
         while self.reducer is not None:
-            if self.reducer.turn != self.turn:
+            if self.reducer.group_number != self.group_number:
                 raise ValuesReadError("the values of a group were read after it had ended: keep list(values)")
-            value = self.of_key.take()
+            value = self.key_values.take()
             if value is not NO_VALUE or not self.reducer.next_key():
                 return value
-            self.of_key = Reducer.values_to_reduce(self.reducer)
+            self.key_values = Reducer.values_to_reduce(self.reducer)
         return NO_VALUE
 
 
 def group_name(bytes key not None):
-    """Returns the name of the group of an encoded key."""
+    """Returns the name that identifies a group in skip lists. A long key is truncated, and ends with its hash."""
     if len(key) > KEY_MAX:
         key = key[:KEY_MAX - 16] + b"%016x" % xxh3_64(key)
     return b"key" + key

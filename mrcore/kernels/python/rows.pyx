@@ -1,5 +1,5 @@
 # cython: language_level=3
-"""Makes columns of the rows that functions return."""
+"""Converts the rows that user functions return to batches of columns."""
 from cpython.long cimport PyLong_AsLongLongAndOverflow
 from cpython.unicode cimport PyUnicode_AsUTF8AndSize
 from libc.string cimport memcpy
@@ -16,28 +16,26 @@ cdef enum:
 
 
 class NotRows(Exception):
-    """A value is no plain row: functions wrote it, and only they can read it."""
+    """A value is not a native row: Python functions wrote it, and only Python code can read it."""
 
 
 cdef class RowSink(Sink):
-    """Copies rows into a batch of columns.
-
-    A row that raises leaves nothing behind.
+    """Copies Python rows into batches of columns. A row that causes an exception is not added.
 
     Args:
-        names: under which a row has the value of each column: keys of a dict, or indices of a tuple.
-        convert: gets the index of a column and a value of another class, and returns it as the column's type or raises.
-        flush: gets each batch, which is valid until it returns.
+        names: the dict key or tuple index of each column's value in a row.
+        convert: called with a column index and a value of the wrong type. It returns the converted value, or raises.
+        flush: receives each batch, which is valid only during the call.
 
     Attributes:
-        rows: how many were taken so far.
+        rows: the number of rows added so far.
     """
 
     cdef Columns columns
     cdef tuple names
     cdef object convert, flush
     cdef Scratch text
-    cdef size_t held
+    cdef size_t batch_rows
     cdef readonly size_t rows
 
     def __init__(self, names, types, convert, flush):
@@ -57,20 +55,20 @@ cdef class RowSink(Sink):
             value = element[self.names[index]]
             if not self.put(column, value) and not self.put(column, self.convert(index, value)):
                 raise TypeError(f"{self.names[index]!r} must be {self.columns.types[index]}, got {value!r}")
-        self.held += 1
+        self.batch_rows += 1
         self.rows += 1
-        if self.held == _c.MR_BATCH or self.text.used >= SINK_TEXT:
+        if self.batch_rows == _c.MR_BATCH or self.text.used >= SINK_TEXT:
             self.finish()
         return 0
 
     cdef int put(self, mr_column *column, object value) except -1:
-        """Writes a value into the next row. Returns whether it is of the column's type."""
+        """Writes a value to the next row of a column. Returns False if it does not fit the column's type."""
         cdef const char *text = NULL
         cdef Py_ssize_t size = 0
         cdef int64_t number = 0
         cdef int overflow = 0
         cdef double real
-        column.null[self.held] = value is None
+        column.null[self.batch_rows] = value is None
         if _c.mr_type_is_text(column.type):
             if column.type == _c.MR_TYPE_STRING and type(value) is str:
                 text = PyUnicode_AsUTF8AndSize(value, &size)
@@ -79,8 +77,8 @@ cdef class RowSink(Sink):
                 size = len(<bytes>value)
             elif value is not None:
                 return False
-            # The text may move as it grows, so a string has its offset until the batch is complete.
-            column.strings[self.held] = _c.mr_string(<const uint8_t *>self.text.used, size)
+            # The buffer may move as it grows, so store an offset until the batch is complete.
+            column.strings[self.batch_rows] = _c.mr_string(<const uint8_t *>self.text.used, size)
             if size:
                 self.text.put(<const uint8_t *>text, size)
             return True
@@ -93,16 +91,16 @@ cdef class RowSink(Sink):
             number = value is True
         elif value is not None and count_of(value, &number) != <int>column.type:
             return False
-        column.numbers[self.held] = <uint64_t>number
+        column.numbers[self.batch_rows] = <uint64_t>number
         return not overflow
 
     cpdef finish(self):
-        """Flushes the rows that it holds."""
-        cdef size_t row, rows = self.held
+        """Passes the buffered rows to ``flush``, after counting nulls and turning string offsets into pointers."""
+        cdef size_t row, rows = self.batch_rows
         cdef uint32_t index
         cdef mr_column *column
         room_for(self.text, 1)
-        self.held = 0
+        self.batch_rows = 0
         self.text.used = 0
         for index in range(self.columns.count):
             column = &self.columns.column[index]

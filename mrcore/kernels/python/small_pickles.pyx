@@ -1,13 +1,13 @@
 # cython: language_level=3
 """Pickles and unpickles small lists and dicts of plain values, for :mod:`mrcore.kernels.python.codec`.
 
-For such a value, Python spends most of its time on setting up a pickler, its memo and its buffer. Here these are on the
-stack. Plain values are None, bool, int64, float, str, bytes, and tuples, lists and dicts of them, all of exactly these
-types. Both directions decline anything else, and the codec then calls :mod:`pickle`.
+For such a value, Python spends most of its time setting up a pickler, its memo and its buffer. Here they are on the
+stack. Plain values are None, bool, int64, float, str, bytes, and tuples, lists and dicts of these, but no subclasses.
+For anything else, the codec falls back to :mod:`pickle`.
 
-The bytes are those of ``pickle.dumps(value, 5)``, whose opcodes :mod:`pickletools` documents. Tags of our own would be
-shorter, but the size of encoded values decides when a task spills and how many partitions the next stage has, and
-pickle's memo already keeps shared and cyclic parts as they were.
+The output is identical to ``pickle.dumps(value, 5)``, whose opcodes :mod:`pickletools` documents. A custom format would
+be shorter, but the encoded size determines when a task spills and how many partitions the next stage has, and pickle's
+memo already preserves shared and cyclic references.
 """
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize, PyBytes_GET_SIZE
 from cpython.dict cimport PyDict_Next
@@ -34,13 +34,13 @@ cdef enum:  # opcodes, under their names in pickletools
 cdef enum:
     PROTOCOL_BYTES = 2
     HEAD_BYTES = 11        # the protocol, and FRAME with its length
-    FRAME_BYTES_MIN = 4    # Python writes fewer bytes without a frame
-    ITEMS_MAX = 250        # of one container; from 1,000 on, Python would write them in batches
-    MEMO_MAX = 255         # objects, so that an index takes one byte
+    FRAME_BYTES_MIN = 4    # Python omits the frame around a shorter body
+    ITEMS_MAX = 250        # per container; from 1,000 items on, Python would write them in batches
+    MEMO_MAX = 255         # so that a memo index fits in one byte
     MEMO_SLOTS = 512
     DEPTH_MAX = 16
     STACK_MAX = 1024
-    SLACK = 16 + 2 * DEPTH_MAX  # for one opcode with a number, and for those that close the open containers
+    SLACK = 16 + 2 * DEPTH_MAX  # space for one opcode with its operand, and for closing all open containers
 
 cdef const char *PROTOCOL = b"\x80\x05"
 
@@ -56,7 +56,7 @@ cdef struct Pickler:
 
 
 cdef Py_ssize_t dump_small(object value, uint8_t *out) except -1:
-    """Writes a value's pickle to SMALL_PICKLE_BYTES at ``out``. Returns its size, or 0 if it declines the value."""
+    """Pickles a value into the SMALL_PICKLE_BYTES at ``out``. Returns the size, or 0 if unsupported or too large."""
     cdef Pickler pickler
     pickler.at = out + HEAD_BYTES
     pickler.limit = out + SMALL_PICKLE_BYTES - SLACK
@@ -76,9 +76,10 @@ cdef Py_ssize_t dump_small(object value, uint8_t *out) except -1:
 
 
 cdef bint save(Pickler *pickler, object value, int depth) except -1:
+    """Writes the opcodes for a value. Returns False if its type is not supported, or a limit is exceeded."""
     cdef double real
     cdef uint64_t bits
-    cdef uint8_t[SHORT_UTF8_BYTES] space
+    cdef uint8_t[SHORT_UTF8_BYTES] utf8_buffer
     cdef Py_ssize_t size
     cdef const char *text
     if pickler.at >= pickler.limit or depth == DEPTH_MAX:
@@ -95,7 +96,7 @@ cdef bint save(Pickler *pickler, object value, int depth) except -1:
         put_with_number(pickler, BINGET, slot[0] - 1, 1)
         return True
     if type(value) is str:
-        text = short_utf8_of(value, &size, space)
+        text = short_utf8_of(value, &size, utf8_buffer)
         return text != NULL and put_text(pickler, SHORT_BINUNICODE, BINUNICODE, text, size) and memoize(pickler, value)
     if type(value) is bytes:
         text = PyBytes_AS_STRING(value)
@@ -116,6 +117,7 @@ cdef bint save(Pickler *pickler, object value, int depth) except -1:
 
 
 cdef inline bint save_int(Pickler *pickler, object value) except -1:
+    """Writes an int with the shortest opcode that fits. Returns False if it is outside int64."""
     cdef int overflow = 0
     cdef int64_t number = _c.PyLong_AsLongLongAndOverflow(value, &overflow)
     cdef size_t size = 4
@@ -134,6 +136,7 @@ cdef inline bint save_int(Pickler *pickler, object value) except -1:
 
 
 cdef bint save_list(Pickler *pickler, list items, int depth) except -1:
+    """Writes a list. Returns False if an item is not supported, or a limit is exceeded."""
     put(pickler, EMPTY_LIST)
     if len(items) > ITEMS_MAX or not memoize(pickler, items):
         return False
@@ -148,6 +151,7 @@ cdef bint save_list(Pickler *pickler, list items, int depth) except -1:
 
 
 cdef bint save_dict(Pickler *pickler, dict items, int depth) except -1:
+    """Writes a dict. Returns False if a key or value is not supported, or a limit is exceeded."""
     cdef Py_ssize_t count = len(items)
     cdef Py_ssize_t position = 0
     cdef PyObject *key
@@ -166,6 +170,7 @@ cdef bint save_dict(Pickler *pickler, dict items, int depth) except -1:
 
 
 cdef bint save_tuple(Pickler *pickler, tuple items, int depth) except -1:
+    """Writes a tuple. Returns False if an item is not supported, or a limit is exceeded."""
     if not items:
         put(pickler, EMPTY_TUPLE)
         return True
@@ -179,6 +184,7 @@ cdef bint save_tuple(Pickler *pickler, tuple items, int depth) except -1:
 
 
 cdef inline bint memoize(Pickler *pickler, object value) noexcept:
+    """Adds an object to the memo, and writes MEMOIZE. Returns False if the memo is full or already has it."""
     cdef uint8_t *slot = slot_of(pickler, value)
     if pickler.memo_count == MEMO_MAX or slot[0]:  # only a tuple that contains itself is there already
         return False
@@ -190,7 +196,7 @@ cdef inline bint memoize(Pickler *pickler, object value) noexcept:
 
 
 cdef inline uint8_t *slot_of(Pickler *pickler, object value) noexcept:
-    """Returns the slot that has an object, or the empty one that would take it."""
+    """Returns the memo's hash slot for an object, or the empty slot where it would be inserted."""
     cdef size_t index = (<size_t><PyObject *>value >> 4) & (MEMO_SLOTS - 1)  # addresses are multiples of 16
     while pickler.slots[index] and pickler.memo[pickler.slots[index] - 1] != <PyObject *>value:
         index = (index + 1) & (MEMO_SLOTS - 1)
@@ -198,6 +204,7 @@ cdef inline uint8_t *slot_of(Pickler *pickler, object value) noexcept:
 
 
 cdef inline bint put_text(Pickler *pickler, uint8_t if_short, uint8_t if_long, const char *text, size_t size) noexcept:
+    """Writes text after opcode ``if_short`` (up to 255 bytes) or ``if_long``. Returns False if it does not fit."""
     if size > <size_t>(pickler.limit - pickler.at):
         return False
     if size <= 0xFF:
@@ -215,6 +222,7 @@ cdef inline void put(Pickler *pickler, uint8_t opcode) noexcept:
 
 
 cdef inline void put_with_number(Pickler *pickler, uint8_t opcode, uint64_t number, size_t size) noexcept:
+    """Writes an opcode and a little-endian operand of ``size`` bytes. Always stores 8 operand bytes."""
     put(pickler, opcode)
     memcpy(pickler.at, &number, 8)
     pickler.at += size
@@ -237,7 +245,7 @@ cdef struct Unpickler:
 
 
 cdef object load_small(const uint8_t *pickled, size_t size):
-    """Returns the list or dict of a pickle; None if it declines the bytes, as it does with damaged ones."""
+    """Unpickles a small list or dict. Returns None if the pickle is unsupported or corrupt."""
     cdef Unpickler unpickler
     cdef uint64_t frame_size = 0
     cdef size_t index
@@ -265,7 +273,10 @@ cdef object load_small(const uint8_t *pickled, size_t size):
 
 
 cdef inline bint run_opcode(Unpickler *unpickler) except -1:
-    """Runs the next opcode. The stack has room for one more object, and after the first opcode it is never empty."""
+    """Executes the next opcode. Returns False if it is unsupported or malformed.
+
+    The stack must have space for one more object. After the first opcode it is never empty.
+    """
     cdef uint8_t opcode = unpickler.at[0]
     cdef uint64_t number = 0
     cdef uint64_t size = 0
@@ -328,7 +339,10 @@ cdef inline bint run_opcode(Unpickler *unpickler) except -1:
 
 
 cdef bint load_items(Unpickler *unpickler, uint8_t opcode, Py_ssize_t count) except -1:
-    """Moves objects from the stack into a container: the top ``count``, or with -1 all above the last mark."""
+    """Pops the top ``count`` objects (-1: all above the last MARK) into a new tuple, or the list or dict below.
+
+    Returns False if the stack does not match the opcode.
+    """
     cdef PyObject **stack = unpickler.stack
     cdef Py_ssize_t height = unpickler.height
     cdef Py_ssize_t first = height
@@ -341,7 +355,7 @@ cdef bint load_items(Unpickler *unpickler, uint8_t opcode, Py_ssize_t count) exc
     if opcode in (TUPLE, TUPLE1, TUPLE2, TUPLE3):
         items = PyTuple_New(height - first)
         for index in range(first, height):
-            PyTuple_SET_ITEM(items, index - first, <object>stack[index])  # which takes over the reference
+            PyTuple_SET_ITEM(items, index - first, <object>stack[index])  # steals the reference
         unpickler.height = remaining
         return push(unpickler, items)
     if stack[remaining - 1] == NULL:
@@ -360,19 +374,22 @@ cdef bint load_items(Unpickler *unpickler, uint8_t opcode, Py_ssize_t count) exc
 
 
 cdef inline bint load_text(Unpickler *unpickler, size_t size, bint is_str) except -1:
+    """Reads a str or bytes of ``size`` bytes, and pushes it. Returns False if the input is too short."""
     cdef const uint8_t *text = unpickler.at
     if size > <size_t>(unpickler.end - text):
         return False
     unpickler.at += size
     if is_str:
         return push(unpickler, str_of(text, size, "surrogatepass"))
-    # A new object even for one byte, as Python's unpickler makes: sharing shows if the output pickles the value.
+    # Create a new object even for one byte, as Python's unpickler does. A shared object would change the bytes if the
+    # output pickles the value again.
     copy = PyBytes_FromStringAndSize(NULL, size)
     _c.mr_bytes_copy(<uint8_t *>PyBytes_AS_STRING(copy), text, size)
     return push(unpickler, copy)
 
 
 cdef inline bint get_number(Unpickler *unpickler, size_t size, uint64_t *number) noexcept:
+    """Reads a little-endian number of ``size`` bytes. Returns False if the input is too short."""
     if size > <size_t>(unpickler.end - unpickler.at):
         return False
     number[0] = 0
@@ -395,12 +412,12 @@ cdef inline void pop_to(Unpickler *unpickler, Py_ssize_t height) noexcept:
 
 
 def dumps(value):
-    """Returns the pickle of a list or dict, or None if it declines the value; for tests."""
+    """Returns the pickle of a list or dict, or None if it is not supported. Used by tests."""
     cdef uint8_t[SMALL_PICKLE_BYTES] pickled
     cdef Py_ssize_t size = dump_small(value, pickled)
     return (<const char *>pickled)[:size] if size else None
 
 
 def loads(bytes pickled not None):
-    """Returns the list or dict of a pickle, or None if it declines the bytes; for tests."""
+    """Returns the list or dict in a pickle, or None if it is not supported. Used by tests."""
     return load_small(pickled, len(pickled))

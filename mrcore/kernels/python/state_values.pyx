@@ -1,9 +1,10 @@
 # cython: language_level=3
-"""Encodes ``ctx.state`` and accumulators so that an object which a state holds twice stays one object.
+"""Encodes ``ctx.state`` and accumulators, preserving the identity of objects that a state references twice.
 
-:mod:`mrcore.kernels.python.codec` encodes each member of a tuple by itself, which is several times faster than pickling
-the tuple, but copies what the members share. So a tuple is pickled whole unless a walk proves that they share nothing.
-The walk borrows its references, and runs no Python code: an object with a reference count of 1 cannot be met again.
+:mod:`mrcore.kernels.python.codec` encodes each member of a tuple separately. That is several times faster than pickling
+the tuple, but duplicates any object that the members share. A tuple is therefore pickled whole unless a traversal
+proves that nothing is shared. The traversal borrows its references and runs no Python code, so an object with a
+reference count of 1 cannot occur twice.
 """
 from cpython.dict cimport PyDict_Next
 from cpython.object cimport PyObject_TypeCheck, PyTypeObject
@@ -19,27 +20,31 @@ cdef extern from "Python.h":
     Py_ssize_t Py_REFCNT(PyObject *value)
 
 cdef enum:
-    SEEN_MAX = 32  # they are searched linearly, and a larger state is pickled about as fast as it is split
+    SEEN_MAX = 32  # visited objects are searched linearly; a larger state is about as fast to pickle whole
     DEPTH_MAX = 16
 
 cdef tuple IMMUTABLE_TYPES = (str, bytes, datetime, date, timedelta, Decimal)
 
 cdef struct Walk:
     bint tracks_immutables
-    bint has_opaque  # an object whose parts the walk cannot see
+    bint has_opaque  # found an object whose contents cannot be traversed
     size_t mutable_count
     size_t seen_count
     PyObject *seen[SEEN_MAX]
 
 
 cdef int encode_state(ValueCodec codec, PyObject *state, Scratch out, bint tracks_immutables) except -1:
-    """Appends a state. With ``tracks_immutables``, strings, dates and tuples keep their identity, too."""
+    """Appends an encoded state, pickling a tuple whole if its members may share a mutable object.
+
+    With ``tracks_immutables``, shared strings, dates and tuples keep their identity too.
+    """
     cdef Walk walk
     if type(<object>state) is tuple:
         walk.tracks_immutables = tracks_immutables
         walk.has_opaque = False
         walk.mutable_count = 0
         walk.seen_count = 0
+        # An opaque object may refer to any other object that was visited.
         if may_repeat(&walk, state, 0) or (
             walk.has_opaque and (walk.mutable_count > 1 or (tracks_immutables and walk.seen_count))
         ):
@@ -48,7 +53,7 @@ cdef int encode_state(ValueCodec codec, PyObject *state, Scratch out, bint track
 
 
 cdef bint may_repeat(Walk *walk, PyObject *value, int depth) except -1:
-    """Returns whether a value or a part of it was met before, or the walk has reached a limit."""
+    """Returns whether a value or anything in it was already visited, or the traversal has reached a limit."""
     cdef type kind = type(<object>value)
     cdef Py_ssize_t index = 0
     cdef PyObject *key
@@ -81,6 +86,7 @@ cdef bint may_repeat(Walk *walk, PyObject *value, int depth) except -1:
 
 
 cdef inline bint was_seen(Walk *walk, PyObject *value) noexcept:
+    """Marks an object as visited. Returns True if it was visited before, or if the visited list is now full."""
     cdef size_t index
     if Py_REFCNT(value) == 1:
         return False
@@ -93,7 +99,7 @@ cdef inline bint was_seen(Walk *walk, PyObject *value) noexcept:
 
 
 def encode_states(states, dumps, bint tracks_immutables=False):
-    """Returns encoded states, one after the other, for :func:`mrcore.kernels.python.codec.decode_values`."""
+    """Returns the concatenated encodings of states, for :func:`mrcore.kernels.python.codec.decode_values`."""
     cdef Scratch out = Scratch()
     cdef ValueCodec codec = ValueCodec(dumps, None, small_pickles=False)
     for state in states:

@@ -1,5 +1,5 @@
 # cython: language_level=3
-"""Folds the values of groups with users' functions: one of two arguments, an aggregate, or a combiner."""
+"""Folds the values of groups with user functions: a binary function, a custom aggregate, or a combiner."""
 cimport cython
 from cpython.object cimport PyObject
 
@@ -26,7 +26,7 @@ cdef class BinaryFolder(Folder):
 
     cdef object function
     cdef bint is_sum
-    cdef Scratch first  # a copy of the group's first value, because looking for a second may give up its block
+    cdef Scratch first  # a copy of the group's first value, because reading the second may release its block
 
     def __init__(self, function, ValueCodec codec not None, bint is_sum=False):
         self.function = function
@@ -35,46 +35,50 @@ cdef class BinaryFolder(Folder):
         self.first = Scratch()
 
     cdef int put_states(self, Groups groups, Scratch out) except -1:
+        """Folds the current group, and appends the encoded result. A single value is copied without decoding."""
         cdef int64_t total = 0
         cdef const uint8_t *end = NULL
         if self.is_sum and groups.add_ints(&total):
             return put_int_value(out, total)
-        cdef const uint8_t *at = groups.next_value(&end)
-        if at == NULL:
+        cdef const uint8_t *cursor = groups.next_value(&end)
+        if cursor == NULL:
             return 0
         self.first.used = 0
-        append(self.first, at, end - at)
+        append(self.first, cursor, end - cursor)
         cdef const uint8_t *first = self.first.bytes
-        at = groups.next_value(&end)
-        if at == NULL:  # most words of a text occur once
+        cursor = groups.next_value(&end)
+        if cursor == NULL:  # most words of a text occur once
             return append(out, first, self.first.used)
-        state = self.function(self.codec.decode(&first, first + self.first.used), self.codec.decode(&at, end))
-        state = self.with_rest(state, groups)
+        state = self.function(self.codec.decode(&first, first + self.first.used), self.codec.decode(&cursor, end))
+        state = self.fold_remaining(state, groups)
         return encode_state(self.codec, <PyObject *>state, out, False)
 
     cdef object result(self, Groups groups):
+        """Folds the current group, and returns the result, or None if it has no values."""
         cdef int64_t total = 0
         cdef const uint8_t *end = NULL
         if self.is_sum and groups.add_ints(&total):
             return total
-        cdef const uint8_t *at = groups.next_value(&end)
-        return None if at == NULL else self.with_rest(self.codec.decode(&at, end), groups)
+        cdef const uint8_t *cursor = groups.next_value(&end)
+        return None if cursor == NULL else self.fold_remaining(self.codec.decode(&cursor, end), groups)
 
-    cdef object with_rest(self, object state, Groups groups):
+    cdef object fold_remaining(self, object state, Groups groups):
+        """Folds the group's remaining values into ``state``, and returns the result."""
         cdef const uint8_t *end = NULL
-        cdef const uint8_t *at = groups.next_value(&end)
-        while at != NULL:
-            state = self.function(state, self.codec.decode(&at, end))
-            at = groups.next_value(&end)
+        cdef const uint8_t *cursor = groups.next_value(&end)
+        while cursor != NULL:
+            state = self.function(state, self.codec.decode(&cursor, end))
+            cursor = groups.next_value(&end)
         return state
 
 
 cdef class StatesFolder(Folder):
-    """Stores the states that ``function(values)`` returns, for a map task.
+    """Replaces each group's values in a map task with the partial states that ``function(values)`` returns.
 
     Args:
-        keys, prefix: if a codec is given, the call is ``function(key, values)``. So many bytes precede an encoded key.
-        on_second_loop: called when a loop of the function over a group continues an earlier one.
+        keys: a key codec. If given, the call is ``function(key, values)``.
+        prefix: the size of the partition prefix before each encoded key.
+        on_second_loop: called when the function's loop over a group continues where an earlier loop stopped.
     """
 
     cdef object function, on_second_loop
@@ -92,6 +96,7 @@ cdef class StatesFolder(Folder):
         self.on_second_loop = on_second_loop
 
     cdef int put_states(self, Groups groups, Scratch out) except -1:
+        """Appends the current group's next states, up to the size of one record. Sets ``has_more`` if unfinished."""
         cdef int64_t total = 0
         cdef Values values
         if self.states is None:
@@ -116,15 +121,17 @@ cdef class StatesFolder(Folder):
         return self.function(values) if self.keys is None else self.function(self.key, values)
 
     cdef object state_of(self, object element):
+        """Returns the state to store for an element of the function's result; by default the element itself."""
         return element
 
 
 @cython.final
 cdef class CombineFolder(StatesFolder):
-    """Stores the values of the pairs that ``combine(key, values, ctx)`` yields.
+    """Replaces each group's values with the values of the pairs that ``combine(key, values, ctx)`` yields.
 
     Args:
-        value_of: ``value_of(pair, key)`` checks a pair that does not have the very key object that ``combine`` got.
+        value_of: ``value_of(pair, key)`` validates a pair and returns its value. It is skipped if the pair has the same
+            key object that ``combine`` received.
         is_sum: ``combine`` yields the key with the sum of its values, so it need not be called for ints.
     """
 
@@ -142,6 +149,7 @@ cdef class CombineFolder(StatesFolder):
         return elements_of_group(pairs, self.key, "combine", self.ctx) if isinstance(pairs, tuple) else pairs
 
     cdef object state_of(self, object element):
+        """Returns the value of a pair that ``combine`` yielded, after checking that the key is unchanged."""
         if type(element) is tuple and len(<tuple>element) == 2 and (<tuple>element)[0] is self.key:
             return (<tuple>element)[1]
         return self.value_of(element, self.key)

@@ -1,4 +1,4 @@
-# What the kernels use of csrc/shuffle/. Those of this folder cimport it as `_c`.
+# Cython declarations for csrc/shuffle/. The kernels in this package cimport this file as `_c`.
 from mrcore.kernels.base._c cimport *
 from mrcore.kernels.aggregates._c cimport mr_state_folder
 
