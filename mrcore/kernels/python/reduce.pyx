@@ -22,9 +22,9 @@ from mrcore.kernels.python.chain import elements_of_group
 from mrcore.kernels.python.groups import ValuesReadError
 
 cdef enum:
-    KEY_MAX = 4096     # most bytes of a key in the name of its group
-    TAG_BYTES = 3           # bytes of "key" before them
-    LENGTH_BYTES = 4           # bytes of the name's length, before both
+    KEY_MAX = 4096  # the maximum number of key bytes in a group's name
+    TAG_BYTES = 3  # the size of the prefix "key"
+    LENGTH_BYTES = 4  # the size of the length that precedes the name in the shared page
 
 NAME_BYTES_MAX = TAG_BYTES + KEY_MAX
 cdef object NO_KEY = object()
@@ -109,7 +109,9 @@ cdef class Reducer:
         self.skip = skip
         self.page = bytearray(LENGTH_BYTES + NAME_BYTES_MAX) if page is None else page
         if self.page.shape[0] < LENGTH_BYTES + NAME_BYTES_MAX:
-            raise IndexError(f"a page of {self.page.shape[0]} bytes")
+            raise IndexError(
+                f"a page of {self.page.shape[0]} bytes is too small: it must hold 4 + {NAME_BYTES_MAX} bytes"
+            )
 
     @property
     def key(self):

@@ -45,7 +45,7 @@ cdef class RowSink(Sink):
         self.convert = convert
         self.flush = flush
         if len(self.names) != len(self.columns.types):
-            raise ValueError(f"{len(self.names)} names of {self.columns.count} columns")
+            raise ValueError(f"expected {self.columns.count} names, one per column, got {len(self.names)}")
 
     cdef int take(self, object element) except -1:
         cdef uint32_t index
