@@ -1,15 +1,15 @@
 #include "shuffle/mr_buckets.h"
 
 #define OVERSAMPLING 4
-#define AHEAD 40    /* records ahead that are prefetched */
-#define HEAD_MAX 32 /* bytes of a chunk besides its bound and its records */
-#define COPY 64     /* bytes of a record that are copied at once, if it is no longer */
+#define AHEAD 40    /* prefetch distance, in records */
+#define HEAD_MAX 32 /* maximum bytes in a chunk header, excluding its bound */
+#define COPY 64     /* padding for fixed-size copies of short records */
 
 typedef mr_bucket_entry entry;
 
 /* ---- chunks ---------------------------------------------------------------------------- */
 
-/* Returns the size of a record from its key on. */
+/* Returns the size of a record, excluding the length prefix of its key. */
 static inline size_t size_from_key(const uint8_t *data, entry record)
 {
     size_t size;
@@ -17,13 +17,15 @@ static inline size_t size_from_key(const uint8_t *data, entry record)
     return (size_t)(value + size - key);
 }
 
-static uint8_t *put_head(uint8_t *out, const uint8_t *bound, size_t len, size_t count, size_t bytes)
+/* Writes the header of a chunk with `count` records of `bytes` bytes in total. Returns the end of the header. */
+static uint8_t *put_chunk_header(uint8_t *out, const uint8_t *bound, size_t len, size_t count, size_t bytes)
 {
     out = mr_varint_put(out, len);
     mr_bytes_copy(out, bound, len);
     return mr_varint_put(mr_varint_put(out + len, mr_varint_size(count) + bytes), count);
 }
 
+/* Writes a record's key length, then its `size` bytes of key and value. Returns the end of the output. */
 static inline uint8_t *put_record(uint8_t *out, const uint8_t *data, entry record, size_t size)
 {
     out = mr_varint_put(out, record.len);
@@ -31,13 +33,14 @@ static inline uint8_t *put_record(uint8_t *out, const uint8_t *data, entry recor
     return out + size;
 }
 
-size_t mr_buckets_put_chunks(mr_bucket_sorter *sorter, uint8_t *out, size_t room, size_t *want)
+size_t mr_buckets_put_chunks(mr_bucket_sorter *sorter, uint8_t *out, size_t capacity, size_t *bytes_needed)
 {
     const uint8_t *data = sorter->data;
-    uint8_t *at = out;
-    for (*want = 0; sorter->next < sorter->count;) {
+    uint8_t *cursor = out;
+    for (*bytes_needed = 0; sorter->next < sorter->count;) {
         const entry *first = sorter->entries + sorter->next;
         size_t count = 0, bytes = 0;
+        /* Take records up to the target weight of a chunk, but at least one. */
         for (; sorter->next + count < sorter->count; count++) {
             size_t size = mr_varint_size(first[count].len) + size_from_key(data, first[count]);
             if (count && bytes + size + (count + 1) * MR_BUCKETS_ENTRY > MR_BUCKETS_WEIGHT)
@@ -45,49 +48,50 @@ size_t mr_buckets_put_chunks(mr_bucket_sorter *sorter, uint8_t *out, size_t room
             bytes += size;
         }
         const size_t needed = HEAD_MAX + bytes + (count > 1 ? first->len : 0);
-        if (needed > room - (size_t)(at - out)) {
-            *want = needed;
+        if (needed > capacity - (size_t)(cursor - out)) {
+            *bytes_needed = needed;
             break;
         }
         sorter->next += count;
+        /* A single record is written with count 0, and its key is stored only as the bound. */
         if (count == 1) {
             bytes = size_from_key(data, *first) - first->len;
-            at = put_head(at, data + first->at, first->len, 0, bytes);
-            at = (uint8_t *)memcpy(at, data + first->at + first->len, bytes) + bytes;
+            cursor = put_chunk_header(cursor, data + first->at, first->len, 0, bytes);
+            cursor = (uint8_t *)memcpy(cursor, data + first->at + first->len, bytes) + bytes;
             continue;
         }
-        at = put_head(at, data + first->at, first->len, count, bytes);
+        cursor = put_chunk_header(cursor, data + first->at, first->len, count, bytes);
         for (size_t i = 0; i < count; i++)
-            at = put_record(at, data, first[i], size_from_key(data, first[i]));
+            cursor = put_record(cursor, data, first[i], size_from_key(data, first[i]));
     }
-    return (size_t)(at - out);
+    return (size_t)(cursor - out);
 }
 
-size_t mr_buckets_put_records(mr_bucket_sorter *sorter, uint8_t *out, size_t room, size_t *want)
+size_t mr_buckets_put_records(mr_bucket_sorter *sorter, uint8_t *out, size_t capacity, size_t *bytes_needed)
 {
-    const mr_bucket_sorter held = *sorter; /* a copy, which the bytes that are written cannot alias */
-    size_t next = held.next, needed = 0;
-    uint8_t *at = out;
-    for (; next < held.count; next++) {
-        size_t size = size_from_key(held.data, held.entries[next]);
-        if (size + MR_RECORD_OVERHEAD > room - (size_t)(at - out)) {
+    const mr_bucket_sorter local = *sorter; /* a local copy, which byte stores cannot alias */
+    size_t next = local.next, needed = 0;
+    uint8_t *cursor = out;
+    for (; next < local.count; next++) {
+        size_t size = size_from_key(local.data, local.entries[next]);
+        if (size + MR_RECORD_OVERHEAD > capacity - (size_t)(cursor - out)) {
             needed = size + MR_RECORD_OVERHEAD;
             break;
         }
-        at = put_record(at, held.data, held.entries[next], size);
+        cursor = put_record(cursor, local.data, local.entries[next], size);
     }
     sorter->next = next;
-    *want = needed;
-    return (size_t)(at - out);
+    *bytes_needed = needed;
+    return (size_t)(cursor - out);
 }
 
 /* ---- writing --------------------------------------------------------------------------- */
 
-/* Returns the entry of the record at an offset of a buffer. */
-static inline entry entry_at(const uint8_t *data, uint32_t at)
+/* Returns a sort entry for the record at `offset`. */
+static inline entry entry_at(const uint8_t *data, uint32_t offset)
 {
     size_t len;
-    const uint8_t *key = mr_buckets_value(data + at, &len);
+    const uint8_t *key = mr_buckets_value(data + offset, &len);
     return (entry){mr_word_padded(key, len), (uint32_t)(key - data), (uint32_t)len};
 }
 
@@ -97,6 +101,7 @@ mr_buckets_bound mr_buckets_keep_first(mr_buckets_buffer *buffer, size_t count)
     mr_buckets_start *starts = (mr_buckets_start *)(void *)(data + buffer->room) - 1;
     const size_t n = buffer->count;
     entry *entries = (void *)(data + (buffer->used + COPY) / 8 * 8);
+    /* Sort entries in the free part of the buffer, to find the last record to keep. */
     for (size_t i = 0; i < n; i++)
         entries[i] = entry_at(data, (starts - i)->at);
     mr_bucket_sort(&(mr_bucket_sorter){.data = data, .entries = entries, .scratch = entries + n, .count = n});
@@ -104,6 +109,7 @@ mr_buckets_bound mr_buckets_keep_first(mr_buckets_buffer *buffer, size_t count)
     mr_buckets_bound bound = {data + last.at, last.len};
     (starts - n)->at = (uint32_t)buffer->used;
     buffer->used = buffer->count = 0;
+    /* Compact the records that do not sort after it. `bound` follows that record when it moves. */
     for (size_t i = 0; i < n; i++) {
         const mr_buckets_start start = *(starts - i);
         const entry record = entry_at(data, start.at);
@@ -120,31 +126,32 @@ mr_buckets_bound mr_buckets_keep_first(mr_buckets_buffer *buffer, size_t count)
     return bound;
 }
 
-/* Takes splitters from a sample with a record at a random place in each stretch of equal weight. The position of a
- * splitter is the offset of its key, so a frequent key is spread over several ranges. */
+/* Chooses splitters from a stratified sample: one random record from each interval of equal weight. Ties are broken by
+ * the key's offset, so a frequent key is spread over several ranges. */
 static void choose_splitters(mr_buckets_buffer *buffer, const mr_buckets_start *starts, entry *sample)
 {
     const size_t weight = buffer->used + buffer->count * MR_BUCKETS_ENTRY;
-    size_t ranges = mr_buckets_ranges(weight, buffer->partitions), taken = 0;
-    const size_t stretch = weight / (ranges * OVERSAMPLING) + 1;
+    size_t ranges = mr_buckets_ranges(weight, buffer->partitions), sample_size = 0;
+    const size_t interval = weight / (ranges * OVERSAMPLING) + 1;
     uint64_t random = weight;
-    for (size_t from = 0, record = 0; ranges > 1 && from < weight && record < buffer->count; from += stretch) {
+    for (size_t from = 0, record = 0; ranges > 1 && from < weight && record < buffer->count; from += interval) {
         random = random * 6364136223846793005u + 1442695040888963407u;
-        const size_t place = from + (size_t)((random >> 32) * stretch >> 32);
-        while (record + 1 < buffer->count && (starts - record - 1)->at + (record + 1) * MR_BUCKETS_ENTRY <= place)
+        const size_t target = from + (size_t)((random >> 32) * interval >> 32);
+        while (record + 1 < buffer->count && (starts - record - 1)->at + (record + 1) * MR_BUCKETS_ENTRY <= target)
             record++;
-        if (!taken || sample[taken - 1].at != (starts - record)->at)
-            sample[taken++].at = (starts - record)->at;
+        if (!sample_size || sample[sample_size - 1].at != (starts - record)->at)
+            sample[sample_size++].at = (starts - record)->at;
     }
-    for (size_t i = 0; i < taken; i++)
+    for (size_t i = 0; i < sample_size; i++)
         sample[i] = entry_at(buffer->data, sample[i].at);
-    mr_bucket_sorter sorter = {.data = buffer->data, .entries = sample, .scratch = sample + taken, .count = taken};
+    mr_bucket_sorter sorter = {
+        .data = buffer->data, .entries = sample, .scratch = sample + sample_size, .count = sample_size};
     mr_bucket_sort(&sorter);
-    if (ranges > taken)
-        ranges = taken ? taken : 1;
+    if (ranges > sample_size)
+        ranges = sample_size ? sample_size : 1;
     for (size_t i = 1; i < ranges; i++) {
-        const entry chosen = sample[i * taken / ranges];
-        buffer->keys[i - 1] = (mr_splitter){buffer->data + chosen.at, chosen.len, 0, chosen.at};
+        const entry splitter = sample[i * sample_size / ranges];
+        buffer->keys[i - 1] = (mr_splitter){buffer->data + splitter.at, splitter.len, 0, splitter.at};
     }
     buffer->splitters.keys = buffer->keys;
     buffer->splitters.count = (uint32_t)ranges - 1;
@@ -173,11 +180,16 @@ static void find_buckets(const mr_buckets_buffer *buffer, mr_buckets_start *star
     }
 }
 
-/* Behind the records are their places, and then two entries for each: for the sample, and later for a large bucket. */
+/* Chooses splitters, then orders the records' locations by bucket with a counting sort.
+ *
+ * The free space after the records holds `places`, then two sort entries per record. Those are used first for the
+ * sample, and later for sorting oversized buckets.
+ */
 void mr_buckets_distribute(mr_buckets_buffer *buffer)
 {
     const size_t count = buffer->count;
-    mr_buckets_start *starts = (mr_buckets_start *)(void *)(buffer->data + buffer->room) - 1; /* they descend */
+    /* This array grows downwards. */
+    mr_buckets_start *starts = (mr_buckets_start *)(void *)(buffer->data + buffer->room) - 1;
     mr_buckets_place *places = buffer->places = (void *)(buffer->data + (buffer->used + COPY) / 8 * 8);
     mr_buckets_total *totals = buffer->totals;
     (starts - count)->at = (uint32_t)buffer->used;
@@ -186,22 +198,23 @@ void mr_buckets_distribute(mr_buckets_buffer *buffer)
     const size_t buckets = (size_t)buffer->partitions * (buffer->splitters.count + 1);
     memset(totals, 0, buckets * sizeof *totals);
     find_buckets(buffer, starts);
-    for (uint32_t bucket = 0, before = 0; bucket < buckets; bucket++) {
+    for (uint32_t bucket = 0, start = 0; bucket < buckets; bucket++) {
         uint32_t records = totals[bucket].end;
-        totals[bucket].end = before;
-        before += records;
+        totals[bucket].end = start;
+        start += records;
     }
     for (size_t i = 0; i < count; i++) {
-        const uint32_t at = (starts - i)->at, size = (starts - i - 1)->at - at;
+        const uint32_t offset = (starts - i)->at, size = (starts - i - 1)->at - offset;
         mr_buckets_total *total = &totals[(starts - i)->bucket];
         mr_bytes_prefetch(places + totals[(starts - (i + AHEAD < count ? i + AHEAD : i))->bucket].end);
-        places[total->end++] = (mr_buckets_place){at, size};
+        places[total->end++] = (mr_buckets_place){offset, size};
         total->bytes += size;
     }
     buffer->large = (mr_bucket_sorter){.data = buffer->data, .entries = (entry *)(void *)(places + count)};
     buffer->bucket = 0;
 }
 
+/* Sorts a bucket that is too large for one chunk, so that it can be split into several. */
 static void sort_large(mr_bucket_sorter *large, const mr_buckets_place *places, size_t count)
 {
     for (size_t i = 0; i < count; i++)
@@ -211,7 +224,7 @@ static void sort_large(mr_bucket_sorter *large, const mr_buckets_place *places, 
     mr_bucket_sort(large);
 }
 
-/* Copies the records of places[from, to), and up to COPY bytes more. */
+/* Copies the records of places[from, to) to `out`, and returns their end. May write up to COPY extra bytes. */
 static uint8_t *gather(uint8_t *out, const mr_buckets_buffer *buffer, size_t from, size_t to)
 {
     const uint8_t *data = buffer->data;
@@ -230,13 +243,15 @@ static uint8_t *gather(uint8_t *out, const mr_buckets_buffer *buffer, size_t fro
     return out;
 }
 
-size_t mr_buckets_block(mr_buckets_buffer *buffer, uint32_t partition, uint8_t *out, size_t room, size_t *want)
+size_t mr_buckets_block(mr_buckets_buffer *buffer, uint32_t partition, uint8_t *out, size_t capacity,
+                        size_t *bytes_needed)
 {
     const uint32_t ranges = buffer->splitters.count + 1;
     size_t filled = 0;
     for (;; buffer->bucket++) {
-        filled += mr_buckets_put_chunks(&buffer->large, out + filled, room - filled, want);
-        if (*want || buffer->bucket >= (partition + 1) * ranges)
+        /* First write any remaining records of an oversized bucket. */
+        filled += mr_buckets_put_chunks(&buffer->large, out + filled, capacity - filled, bytes_needed);
+        if (*bytes_needed || buffer->bucket >= (partition + 1) * ranges)
             return filled;
         const mr_buckets_total total = buffer->totals[buffer->bucket];
         const uint32_t range = buffer->bucket % ranges;
@@ -249,29 +264,30 @@ size_t mr_buckets_block(mr_buckets_buffer *buffer, uint32_t partition, uint8_t *
             sort_large(&buffer->large, buffer->places + from, count);
             continue;
         }
-        if (size + HEAD_MAX + COPY > room - filled) {
-            *want = size + HEAD_MAX + COPY;
+        if (size + HEAD_MAX + COPY > capacity - filled) {
+            *bytes_needed = size + HEAD_MAX + COPY;
             return filled;
         }
-        uint8_t *records = put_head(out + filled, bound.key, bound.len, count, total.bytes);
+        uint8_t *records = put_chunk_header(out + filled, bound.key, bound.len, count, total.bytes);
         filled = (size_t)(gather(records, buffer, from, total.end) - out);
     }
 }
 
 /* ---- reading --------------------------------------------------------------------------- */
 
-/* Stands before the records of a loaded chunk. */
+/* The header before the records of a loaded chunk. */
 typedef struct {
-    uint32_t next; /* the records of the run's next chunk; 0: there is none */
+    uint32_t next; /* offset of the records of the run's next loaded chunk, or 0 */
     uint32_t size;
-    uint32_t is_early; /* its bound is before the start */
-} link;
+    uint32_t is_early; /* the chunk may contain keys before reader->start */
+} chunk_link;
 
 static inline int compare(const uint8_t *key, size_t len, mr_buckets_bound bound)
 {
     return mr_bytes_compare(key, len, bound.key, bound.len);
 }
 
+/* Returns whether run `a` precedes run `b` in the heap: by the bound of the next chunk, then by run number. */
 static inline int is_before(const mr_buckets_run *runs, uint32_t a, uint32_t b)
 {
     if (runs[a].word != runs[b].word)
@@ -280,53 +296,56 @@ static inline int is_before(const mr_buckets_run *runs, uint32_t a, uint32_t b)
     return order ? order < 0 : a < b;
 }
 
-/* Puts a run into the heap, at a vacant place or above it. */
-static void sift_up(mr_buckets_reader *reader, uint32_t place, uint32_t run)
+/* Inserts a run into the heap, sifting up from the vacant index `hole`. */
+static void sift_up(mr_buckets_reader *reader, uint32_t hole, uint32_t run)
 {
-    for (; place && is_before(reader->runs, run, reader->heap[(place - 1) / 2]); place = (place - 1) / 2)
-        reader->heap[place] = reader->heap[(place - 1) / 2];
-    reader->heap[place] = run;
+    for (; hole && is_before(reader->runs, run, reader->heap[(hole - 1) / 2]); hole = (hole - 1) / 2)
+        reader->heap[hole] = reader->heap[(hole - 1) / 2];
+    reader->heap[hole] = run;
 }
 
-static uint32_t pop(mr_buckets_reader *reader)
+/* Removes and returns the run whose next chunk has the smallest bound. */
+static uint32_t pop_min_run(mr_buckets_reader *reader)
 {
-    uint32_t *heap = reader->heap, least = heap[0], count = --reader->heap_count, place = 0;
-    for (uint32_t child; (child = 2 * place + 1) < count; place = child) {
+    uint32_t *heap = reader->heap, min_run = heap[0], count = --reader->heap_count, hole = 0;
+    for (uint32_t child; (child = 2 * hole + 1) < count; hole = child) {
         child += child + 1 < count && is_before(reader->runs, heap[child + 1], heap[child]);
-        heap[place] = heap[child];
+        heap[hole] = heap[child];
     }
     if (count)
-        sift_up(reader, place, heap[count]);
-    return least;
+        sift_up(reader, hole, heap[count]);
+    return min_run;
 }
 
 mr_status mr_buckets_feed(mr_buckets_reader *reader, uint32_t run, const uint8_t *block, size_t size)
 {
-    mr_buckets_run *from = &reader->runs[run];
+    mr_buckets_run *source = &reader->runs[run];
     uint64_t count;
     reader->run = run;
-    from->end = block + size;
-    from->at = mr_record_decode_bytes(block, from->end, &from->bound.key, &from->bound.len, &from->records, &size);
-    if (!from->at || !(from->records = mr_varint_get(from->records, from->at, &count)) || count > size)
+    source->end = block + size;
+    source->at =
+        mr_record_decode_bytes(block, source->end, &source->bound.key, &source->bound.len, &source->records, &size);
+    if (!source->at || !(source->records = mr_varint_get(source->records, source->at, &count)) || count > size)
         return MR_CORRUPT;
-    from->count = (size_t)count;
-    for (size_t at = 0; at < size && at < MR_BUCKETS_WEIGHT; at += 64) /* other chunks are loaded before this one */
-        __builtin_prefetch(from->records + at, 0, 2);
-    from->word = mr_word_at(from->bound.key, from->bound.len, 0);
-    if (!reader->stop.key || compare(from->bound.key, from->bound.len, reader->stop) < 0)
+    source->count = (size_t)count;
+    /* Prefetch while other chunks are loaded. */
+    for (size_t offset = 0; offset < size && offset < MR_BUCKETS_WEIGHT; offset += 64)
+        __builtin_prefetch(source->records + offset, 0, 2);
+    source->word = mr_word_at(source->bound.key, source->bound.len, 0);
+    if (!reader->stop.key || compare(source->bound.key, source->bound.len, reader->stop) < 0)
         sift_up(reader, reader->heap_count++, run);
     return MR_OK;
 }
 
-/* Appends a chunk to those of a run. Returns the place for its records, or NULL if there is no room. */
+/* Allocates a chunk and links it to the run's list. Returns the address for its records, or NULL if it does not fit. */
 static uint8_t *open_chunk(mr_bucket_sorter *sorter, mr_buckets_run *run, size_t size, int is_early)
 {
-    if (size + sizeof(link) > sorter->room - sorter->used)
+    if (size + sizeof(chunk_link) > sorter->room - sorter->used)
         return 0;
-    const uint32_t records = (uint32_t)(sorter->used + sizeof(link));
-    memcpy(sorter->data + sorter->used, &(link){0, (uint32_t)size, (uint32_t)is_early}, sizeof(link));
+    const uint32_t records = (uint32_t)(sorter->used + sizeof(chunk_link));
+    memcpy(sorter->data + sorter->used, &(chunk_link){0, (uint32_t)size, (uint32_t)is_early}, sizeof(chunk_link));
     if (run->first)
-        memcpy(sorter->data + run->last - sizeof(link), &records, sizeof records);
+        memcpy(sorter->data + run->last - sizeof(chunk_link), &records, sizeof records);
     else
         run->first = records;
     run->last = records;
@@ -352,6 +371,7 @@ mr_status mr_buckets_begin(mr_buckets_reader *reader)
     return MR_OK;
 }
 
+/* Copies a run's next chunk into the sorter. For a single-record chunk, restores the key from the bound. */
 static mr_status load_chunk(mr_buckets_reader *reader, mr_buckets_run *run)
 {
     const mr_buckets_bound bound = run->bound;
@@ -368,46 +388,51 @@ static mr_status load_chunk(mr_buckets_reader *reader, mr_buckets_run *run)
     return MR_OK;
 }
 
-/* Reads a LEB128 number, which is mostly one byte. The byte at `end` must be readable. */
-static inline const uint8_t *number(const uint8_t *at, const uint8_t *end, uint64_t *value)
+/* Reads a LEB128 number, with a fast path for one byte. Returns its end, or NULL if it is invalid. The byte at `end`
+ * must be readable. */
+static inline const uint8_t *read_varint(const uint8_t *cursor, const uint8_t *end, uint64_t *value)
 {
-    *value = *at;
-    return __builtin_expect(*value < 0x80 && at < end, 1) ? at + 1 : mr_varint_get(at, end, value);
+    *value = *cursor;
+    return __builtin_expect(*value < 0x80 && cursor < end, 1) ? cursor + 1 : mr_varint_get(cursor, end, value);
 }
 
-/* Adds the entries of a chunk's records. With `start`, earlier keys are dropped. With `cut`, keys are carried over
- * whose comparison with it is at least `least`. */
-static inline __attribute__((always_inline)) mr_status add_entries(mr_buckets_reader *reader, const uint8_t *at,
+/* Validates a chunk's records, and adds a sort entry for each.
+ *
+ * Keys before `start` are dropped. Keys after `cut` are copied to reader->carry instead, as are keys equal to it unless
+ * `includes_cut` is 1. Either bound may be NULL.
+ */
+static inline __attribute__((always_inline)) mr_status add_entries(mr_buckets_reader *reader, const uint8_t *cursor,
                                                                    size_t size, const mr_buckets_bound *start,
-                                                                   const mr_buckets_bound *cut, int least)
+                                                                   const mr_buckets_bound *cut, int includes_cut)
 {
     mr_bucket_sorter *sorter = &reader->sorter;
-    const uint8_t *data = sorter->data, *end = at + size;
+    const uint8_t *data = sorter->data, *end = cursor + size;
     const uint64_t cut_word = cut ? mr_word_at(cut->key, cut->len, 0) : 0;
     entry *next = sorter->entries + sorter->count, *stop = sorter->entries + sorter->capacity;
-    while (at < end) {
+    while (cursor < end) {
         uint64_t len, value_size;
-        const uint8_t *record = at, *key = number(at, end, &len);
-        if (next == stop || !key || len >= (uint64_t)(end - key) || !(at = number(key + len, end, &value_size)) ||
-            value_size > (uint64_t)(end - at))
+        const uint8_t *record = cursor, *key = read_varint(cursor, end, &len);
+        if (next == stop || !key || len >= (uint64_t)(end - key) ||
+            !(cursor = read_varint(key + len, end, &value_size)) || value_size > (uint64_t)(end - cursor))
             return MR_CORRUPT;
-        at += value_size;
+        cursor += value_size;
         const uint64_t word = mr_word_padded(key, len);
         if (start && compare(key, len, *start) < 0)
             continue;
-        if (!cut || word < cut_word || (word == cut_word && compare(key, len, *cut) < least)) {
+        if (!cut || word < cut_word || (word == cut_word && compare(key, len, *cut) < includes_cut)) {
             *next++ = (entry){word, (uint32_t)(key - data), (uint32_t)len};
             continue;
         }
-        if ((size_t)(at - record) > reader->carry_room - reader->carried)
+        if ((size_t)(cursor - record) > reader->carry_room - reader->carried)
             return MR_CORRUPT;
-        mr_bytes_copy(reader->carry + reader->carried, record, (size_t)(at - record));
-        reader->carried += (size_t)(at - record);
+        mr_bytes_copy(reader->carry + reader->carried, record, (size_t)(cursor - record));
+        reader->carried += (size_t)(cursor - record);
     }
     sorter->count = (size_t)(next - sorter->entries);
     return MR_OK;
 }
 
+/* Sorts the loaded records that precede every unloaded chunk, and carries the others over to the next load. */
 static mr_status sort_load(mr_buckets_reader *reader)
 {
     mr_bucket_sorter *sorter = &reader->sorter;
@@ -415,18 +440,19 @@ static mr_status sort_load(mr_buckets_reader *reader)
                                   : reader->stop.key ? &reader->stop
                                                      : 0;
     for (uint32_t run = 0; run < reader->run_count; run++) {
-        const size_t carried = reader->carried;
-        link chunk;
-        for (uint32_t at = reader->runs[run].first; at; at = chunk.next) {
-            memcpy(&chunk, sorter->data + at - sizeof chunk, sizeof chunk);
+        const size_t carried_before = reader->carried;
+        chunk_link chunk;
+        for (uint32_t offset = reader->runs[run].first; offset; offset = chunk.next) {
+            memcpy(&chunk, sorter->data + offset - sizeof chunk, sizeof chunk);
             const mr_buckets_bound *start = chunk.is_early ? &reader->start : 0, *end = chunk.next ? 0 : cut;
-            const int least = reader->heap_count && run <= reader->heap[0];
+            /* For stability, keys equal to the cut must wait if an earlier run may have more of them. */
+            const int includes_cut = reader->heap_count && run <= reader->heap[0];
             reader->run = run;
-            if (start || end ? add_entries(reader, sorter->data + at, chunk.size, start, end, least)
-                             : add_entries(reader, sorter->data + at, chunk.size, 0, 0, 0))
+            if (start || end ? add_entries(reader, sorter->data + offset, chunk.size, start, end, includes_cut)
+                             : add_entries(reader, sorter->data + offset, chunk.size, 0, 0, 0))
                 return MR_CORRUPT;
         }
-        reader->runs[run].carried = reader->heap_count ? (uint32_t)(reader->carried - carried) : 0;
+        reader->runs[run].carried = reader->heap_count ? (uint32_t)(reader->carried - carried_before) : 0;
     }
     sorter->scratch = sorter->entries + sorter->count;
     mr_bucket_sort(sorter);
@@ -436,7 +462,7 @@ static mr_status sort_load(mr_buckets_reader *reader)
 mr_status mr_buckets_load(mr_buckets_reader *reader)
 {
     while (reader->heap_count && reader->weight < reader->load_weight) {
-        mr_buckets_run *run = &reader->runs[reader->run = pop(reader)];
+        mr_buckets_run *run = &reader->runs[reader->run = pop_min_run(reader)];
         if (load_chunk(reader, run))
             return MR_CORRUPT;
         if (run->at == run->end)
