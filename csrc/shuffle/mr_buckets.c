@@ -1,9 +1,9 @@
 #include "shuffle/mr_buckets.h"
 
-#define OVERSAMPLING 4
-#define AHEAD 40    /* prefetch distance, in records */
-#define HEAD_MAX 32 /* maximum bytes in a chunk header, excluding its bound */
-#define COPY 64     /* padding for fixed-size copies of short records */
+#define OVERSAMPLING 4 /* sampled records per key range */
+#define AHEAD 40       /* prefetch distance, in records */
+#define HEAD_MAX 32    /* maximum bytes in a chunk header, excluding its bound */
+#define COPY 64        /* padding for fixed-size copies of short records */
 
 typedef mr_bucket_entry entry;
 
@@ -436,9 +436,11 @@ static inline __attribute__((always_inline)) mr_status add_entries(mr_buckets_re
 static mr_status sort_load(mr_buckets_reader *reader)
 {
     mr_bucket_sorter *sorter = &reader->sorter;
-    const mr_buckets_bound *cut = reader->heap_count ? &reader->runs[reader->heap[0]].bound
-                                  : reader->stop.key ? &reader->stop
-                                                     : 0;
+    const mr_buckets_bound *cut = 0;
+    if (reader->heap_count)
+        cut = &reader->runs[reader->heap[0]].bound;
+    else if (reader->stop.key)
+        cut = &reader->stop;
     for (uint32_t run = 0; run < reader->run_count; run++) {
         const size_t carried_before = reader->carried;
         chunk_link chunk;

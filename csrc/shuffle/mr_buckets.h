@@ -24,7 +24,7 @@
 #include "shuffle/mr_bucket_sort.h"
 #include "base/mr_bytes.h"
 
-#define MR_BUCKETS_ENTRY 32
+#define MR_BUCKETS_ENTRY 32    /* bytes per record for a sort entry and its scratch entry */
 #define MR_BUCKETS_WEIGHT 6144 /* target weight of a bucket */
 #define MR_BUCKETS_WEIGHT_MAX (4 * MR_BUCKETS_WEIGHT)
 #define MR_BUCKETS_RECORD_ROOM 48 /* buffer bytes reserved per record: its start, its location and two sort entries */
@@ -122,8 +122,8 @@ typedef struct {
 typedef struct {
     mr_bucket_sorter sorter; /* must be large enough for `load_weight`, the carry and one more chunk */
     size_t load_weight;      /* a load ends once its new chunks reach this weight */
-    uint8_t *carry;
-    size_t carry_room; /* capacity of `carry`: MR_BUCKETS_WEIGHT_MAX per run */
+    uint8_t *carry;          /* records carried over to the next load */
+    size_t carry_room;       /* capacity of `carry`: MR_BUCKETS_WEIGHT_MAX per run */
     mr_buckets_run *runs;
     uint32_t *heap; /* min-heap of the runs that have a next chunk, by its bound */
     uint32_t run_count, heap_count;

@@ -299,7 +299,9 @@ static size_t next_line(const mr_line_order *order, const uint8_t *text, size_t 
         return len < order->record_size ? 0 : (*line_len = order->record_size);
     const uint8_t *end = memchr(text, order->terminator, len);
     *line_len = end ? (size_t)(end - text) : len;
-    return end ? *line_len + 1 : final ? len : 0;
+    if (end)
+        return *line_len + 1;
+    return final ? len : 0;
 }
 
 mr_status mr_distribute_lines(mr_distributor *distributor, const mr_line_feed *feed, const uint8_t *text, size_t len,

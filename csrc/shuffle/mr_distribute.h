@@ -24,8 +24,8 @@
 
 /* The write position in a bucket's newest chunk, which is the only state that an append touches. */
 typedef struct {
-    uint32_t at;
-    uint16_t room, records;
+    uint32_t at;            /* offset in the pool */
+    uint16_t room, records; /* free bytes and record count of the chunk */
 } mr_chain_tail;
 
 typedef struct {

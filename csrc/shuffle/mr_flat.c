@@ -130,7 +130,9 @@ size_t mr_flat_put_keys(const mr_flat_layout *layout, const mr_column *columns, 
 /* Maps a number to an unsigned word with the same sort order. Null maps to 0, like the smallest int. */
 static inline uint64_t rank_of(mr_type type, uint64_t value, int null)
 {
-    return null ? 0 : type == MR_TYPE_FLOAT ? mr_ordered_of_float(value) : value ^ MR_ORDERED_SIGN;
+    if (null)
+        return 0;
+    return type == MR_TYPE_FLOAT ? mr_ordered_of_float(value) : value ^ MR_ORDERED_SIGN;
 }
 
 size_t mr_flat_skip(const mr_flat_layout *layout, const mr_column *columns, size_t first, size_t stop,
