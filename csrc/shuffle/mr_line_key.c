@@ -1,6 +1,5 @@
-/* A key is the encodings of its fields, one after the other. Each encoding is prefix-free, so inverting its bytes
- * reverses its order. The function that writes an encoding describes it.
- */
+/* A key is the concatenation of its encoded fields. Each encoding is prefix-free, so inverting its bytes reverses its
+ * order. Each encoding is described at the function that writes it. */
 #include "shuffle/mr_line_key.h"
 
 #include <fenv.h>
@@ -22,10 +21,11 @@ static inline int is_letter(uint8_t c)
 {
     return (uint8_t)((c | 0x20) - 'a') < 26;
 }
+/* Returns whether `c` separates fields by default. A line can contain LF only with -z. */
 static inline int is_blank(uint8_t c)
 {
     return c == ' ' || c == '\t' || c == '\n';
-} /* LF occurs only with -z */
+}
 static inline uint8_t upper(uint8_t c)
 {
     return (uint8_t)(c - 'a') < 26 ? c - 32 : c;
@@ -35,10 +35,10 @@ static inline size_t size_of(span text)
     return (size_t)(text.end - text.at);
 }
 
-static inline void invert(uint8_t *at, const uint8_t *end)
+static inline void invert(uint8_t *cursor, const uint8_t *end)
 {
-    for (; at < end; at++)
-        *at = ~*at;
+    for (; cursor < end; cursor++)
+        *cursor = ~*cursor;
 }
 
 static inline uint8_t *put_big_endian(uint8_t *out, uint64_t number, int size)
@@ -50,60 +50,62 @@ static inline uint8_t *put_big_endian(uint8_t *out, uint64_t number, int size)
 
 /* Fields */
 
-static inline const uint8_t *skip_blanks(const uint8_t *at, const uint8_t *end)
+static inline const uint8_t *skip_blanks(const uint8_t *cursor, const uint8_t *end)
 {
-    while (at < end && is_blank(*at))
-        at++;
-    return at;
+    while (cursor < end && is_blank(*cursor))
+        cursor++;
+    return cursor;
 }
 
 #define ONES 0x0101010101010101ull
 
 /* Returns the first byte that is below `limit` after an XOR with `mask`, or `end`. The limit is at most 128. */
-static inline const uint8_t *find_below(const uint8_t *at, const uint8_t *end, uint8_t mask, uint8_t limit)
+static inline const uint8_t *find_below(const uint8_t *cursor, const uint8_t *end, uint8_t mask, uint8_t limit)
 {
-    for (; end - at >= 8; at += 8) {
+    for (; end - cursor >= 8; cursor += 8) {
         uint64_t word;
-        memcpy(&word, at, 8);
+        memcpy(&word, cursor, 8);
         word ^= mask * ONES;
-        uint64_t found = (word - limit * ONES) & ~word & ONES << 7; /* a borrow marks only bytes after a true match */
-        if (found)
-            return at + __builtin_ctzll(found) / 8;
+        uint64_t matches = (word - limit * ONES) & ~word & ONES << 7; /* false matches occur only after a true match */
+        if (matches)
+            return cursor + __builtin_ctzll(matches) / 8;
     }
-    while (at < end && (*at ^ mask) >= limit)
-        at++;
-    return at;
+    while (cursor < end && (*cursor ^ mask) >= limit)
+        cursor++;
+    return cursor;
 }
 
-static inline const uint8_t *field_end(int separator, const uint8_t *at, const uint8_t *end)
+/* Returns the end of the field at `cursor`. If `separator` is -1, a field is any blanks followed by non-blanks. */
+static inline const uint8_t *field_end(int separator, const uint8_t *cursor, const uint8_t *end)
 {
     if (separator >= 0)
-        return find_below(at, end, (uint8_t)separator, 1);
-    at = skip_blanks(at, end);
-    while ((at = find_below(at, end, 0, ' ' + 1)) < end && !is_blank(*at))
-        at++;
-    return at;
+        return find_below(cursor, end, (uint8_t)separator, 1);
+    cursor = skip_blanks(cursor, end);
+    while ((cursor = find_below(cursor, end, 0, ' ' + 1)) < end && !is_blank(*cursor))
+        cursor++;
+    return cursor;
 }
 
-static inline const uint8_t *skip_fields(int separator, const uint8_t *at, const uint8_t *end, size_t count)
+static inline const uint8_t *skip_fields(int separator, const uint8_t *cursor, const uint8_t *end, size_t count)
 {
-    for (; count && at < end; count--) {
-        at = field_end(separator, at, end);
-        at += separator >= 0 && at < end;
+    for (; count && cursor < end; count--) {
+        cursor = field_end(separator, cursor, end);
+        cursor += separator >= 0 && cursor < end;
     }
-    return at;
+    return cursor;
 }
 
-/* A character position may lie beyond its field, but not beyond the line. */
-static inline const uint8_t *skip_chars(const uint8_t *at, const uint8_t *end, int after_blanks, size_t count)
+/* Skips `count` bytes, optionally after leading blanks. The result may lie past the field, but not past the line. */
+static inline const uint8_t *skip_chars(const uint8_t *cursor, const uint8_t *end, int after_blanks, size_t count)
 {
     if (after_blanks)
-        at = skip_blanks(at, end);
-    return count < (size_t)(end - at) ? at + count : end;
+        cursor = skip_blanks(cursor, end);
+    return count < (size_t)(end - cursor) ? cursor + count : end;
 }
 
-static inline span locate(const mr_key_field *field, int separator, const uint8_t *line, const uint8_t *end,
-                          int needs_end)
+/* Returns the part of a line that a key field selects. Without `needs_end`, it extends to the end of the line. */
+static inline span locate_field(const mr_key_field *field, int separator, const uint8_t *line, const uint8_t *end,
+                                int needs_end)
 {
     const uint8_t *first = skip_fields(separator, line, end, field->start_field - 1);
     span text = {skip_chars(first, end, field->skip_start_blanks, field->start_char - 1), end};
@@ -121,12 +123,14 @@ static inline span locate(const mr_key_field *field, int separator, const uint8_
 
 /* Text */
 
-/* Copies the bytes that -d and -i keep, in upper case with -f. None of them is NUL if either of the two is set. */
+/* Copies the bytes that -d or -i keeps, uppercased with -f, and returns their end. With -d or -i, the output contains
+ * no NUL. */
 static uint8_t *put_filtered(const mr_key_field *field, span text, uint8_t *out)
 {
     for (; text.at < text.end; text.at++) {
         uint8_t c = *text.at;
         *out = field->ignore_case ? upper(c) : c;
+        /* Always write the byte, but advance only if it is kept. */
         out += field->ignore == MR_IGNORE_NONDICTIONARY ? is_letter(c) | is_digit(c) | is_blank(c)
                : field->ignore == MR_IGNORE_NONPRINTING ? c >= ' ' && c <= '~'
                                                         : 1;
@@ -134,8 +138,11 @@ static uint8_t *put_filtered(const mr_key_field *field, span text, uint8_t *out)
     return out;
 }
 
-/* The bytes, then 00. A line never contains its terminator, so the bytes below that move up by one to make 00 free, and
- * nothing needs an escape. A range of a record has a fixed size, and needs no 00. */
+/* Encodes a text field as its bytes followed by 00, and returns the end of the output.
+ *
+ * A line never contains its terminator, so bytes below the terminator are incremented, which frees 00 without escaping.
+ * A field of a fixed-size record needs no 00.
+ */
 static inline uint8_t *put_text(const mr_line_order *order, const mr_key_field *field, span text, uint8_t *restrict out)
 {
     if (field->ignore) {
@@ -143,47 +150,48 @@ static inline uint8_t *put_text(const mr_line_order *order, const mr_key_field *
         *out = 0;
         return out + 1;
     }
-    const uint8_t unused = order->record_size ? 0 : order->terminator;
+    const uint8_t absent_byte = order->record_size ? 0 : order->terminator;
     const size_t size = size_of(text);
     if (field->ignore_case)
         for (size_t i = 0; i < size; i++)
-            out[i] = upper(text.at[i]) + (upper(text.at[i]) < unused);
+            out[i] = upper(text.at[i]) + (upper(text.at[i]) < absent_byte);
     else
         for (size_t i = 0; i < size; i++)
-            out[i] = text.at[i] + (text.at[i] < unused);
+            out[i] = text.at[i] + (text.at[i] < absent_byte);
     out[size] = 0;
     return out + size + !order->record_size;
 }
 
 /* -n and -h */
 
-/* The C locale has no thousands separator, but GNU sort 9.1 on x86-64 takes this byte for one. */
+/* The C locale has no thousands separator, but GNU sort 9.1 on x86-64 treats this byte as one. */
 #define THOUSANDS 0x80
 
 typedef struct {
-    span whole, fraction; /* without leading zeros, and without trailing zeros */
-    size_t digits;        /* of `whole`, which may contain separators */
+    span whole, fraction; /* integer part without leading zeros; fraction without trailing zeros */
+    size_t digits;        /* number of digits in `whole`, which may also contain separators */
     const uint8_t *after;
     int is_negative;
 } decimal;
 
+/* Parses the number at the start of `text` as sort -n does. Text that is not a number parses as zero. */
 static inline decimal read_decimal(span text)
 {
     decimal number = {0};
-    const uint8_t *at = skip_blanks(text.at, text.end), *end = text.end;
-    number.is_negative = at < end && *at == '-';
-    at += number.is_negative;
-    while (at < end && (*at == '0' || *at == THOUSANDS))
-        at++;
-    number.whole.at = at;
-    for (; at < end && (is_digit(*at) || *at == THOUSANDS); at++)
-        number.digits += *at != THOUSANDS;
-    number.whole.end = number.fraction.at = number.fraction.end = at;
-    if (at < end && *at == '.')
-        for (number.fraction.at = number.fraction.end = ++at; at < end && is_digit(*at); at++)
-            if (*at != '0')
-                number.fraction.end = at + 1;
-    number.after = at;
+    const uint8_t *cursor = skip_blanks(text.at, text.end), *end = text.end;
+    number.is_negative = cursor < end && *cursor == '-';
+    cursor += number.is_negative;
+    while (cursor < end && (*cursor == '0' || *cursor == THOUSANDS))
+        cursor++;
+    number.whole.at = cursor;
+    for (; cursor < end && (is_digit(*cursor) || *cursor == THOUSANDS); cursor++)
+        number.digits += *cursor != THOUSANDS;
+    number.whole.end = number.fraction.at = number.fraction.end = cursor;
+    if (cursor < end && *cursor == '.')
+        for (number.fraction.at = number.fraction.end = ++cursor; cursor < end && is_digit(*cursor); cursor++)
+            if (*cursor != '0')
+                number.fraction.end = cursor + 1;
+    number.after = cursor;
     return number;
 }
 
@@ -192,8 +200,12 @@ static inline int is_zero(const decimal *number)
     return !number->digits && !size_of(number->fraction);
 }
 
-/* Zero is 80. A positive number is 81 plus the count of its whole digits (FF and 8 bytes for 126 or more), then all its
- * digits in pairs: twice the pair's value, plus one if another pair follows. A negative number is the inverse. */
+/* Encodes a number for sort -n, and returns the end of the output.
+ *
+ * Zero is 80. A positive number starts with 81 plus its count of integer digits (for 126 or more, FF and an 8-byte
+ * count). Each pair of digits then takes one byte: twice its value, plus one if another pair follows. A negative number
+ * has all bytes inverted.
+ */
 static inline uint8_t *put_decimal(const decimal *number, uint8_t *out)
 {
     uint8_t *start = out;
@@ -222,8 +234,11 @@ static inline uint8_t *put_decimal(const decimal *number, uint8_t *out)
     return out;
 }
 
-/* 80 plus the rank of the unit, or minus it for a negative number, then the number. Neither zero nor a number with a
- * separator has a unit. */
+/* Encodes a size such as 2K for sort -h, and returns the end of the output.
+ *
+ * The first byte is 80 plus the rank of the unit (minus it, for a negative number), and the number follows. The unit is
+ * ignored for zero and for numbers with a thousands separator.
+ */
 static uint8_t *put_human(const mr_key_field *field, span text, uint8_t *out)
 {
     static const uint8_t RANKS[256] = {['k'] = 1, ['K'] = 1, ['M'] = 2, ['G'] = 3, ['T'] = 4,
@@ -241,8 +256,10 @@ static uint8_t *put_human(const mr_key_field *field, span text, uint8_t *out)
 /* -g */
 
 #define GENERAL_BYTES_MAX 11
-#define DIGITS_MAX 11600 /* more than any value halfway between two long doubles has, also at 113 bits */
+#define DIGITS_MAX 11600 /* more digits than any midpoint between two long doubles has, even with a 113-bit mantissa \
+                          */
 
+/* Returns whether `text` starts with the lower-case letters `lower`, ignoring case. */
 static inline int starts_with(span text, const char *lower)
 {
     for (; *lower; lower++)
@@ -256,7 +273,8 @@ static inline int is_digit_of(uint8_t c, int is_hex)
     return is_digit(c) || (is_hex && (uint8_t)((c | 0x20) - 'a') < 6);
 }
 
-/* Reads the optional exponent after a mantissa, and saturates far outside the range of any line's digits. */
+/* Returns the exponent that `letter` introduces, or 0 if there is none. It saturates at a value far larger than any
+ * line's digit count. */
 static int64_t read_exponent(span text, uint8_t letter)
 {
     int64_t exponent = 0;
@@ -269,25 +287,26 @@ static int64_t read_exponent(span text, uint8_t letter)
     return is_negative ? -exponent : exponent;
 }
 
+/* Calls strtold() with the given rounding mode. */
 static long double strtold_towards(const char *text, int direction)
 {
-    int before = fegetround();
+    int saved_mode = fegetround();
     fesetround(direction);
     long double number = strtold(text, NULL);
-    fesetround(before);
+    fesetround(saved_mode);
     return number;
 }
 
-/* Returns what strtold() returns on x86-64, with 64 bits of mantissa, where a long double has more, as on Arm. */
+/* Emulates strtold() of x86-64, which rounds to a 64-bit mantissa, where long double is wider, as on Arm. */
 static long double strtold_narrowed(const char *text)
 {
-    const int subnormal_exponent = -16445; /* of the least positive long double of x86-64 */
+    const int subnormal_exponent = -16445; /* exponent of the smallest positive long double on x86-64 */
     int exponent = 0;
     long double number = strtold(text, NULL);
     frexpl(number, &exponent);
     int last_bit = exponent - 64 > subnormal_exponent ? exponent - 64 : subnormal_exponent;
     long double mantissa = ldexpl(number, -last_bit);
-    if (mantissa - floorl(mantissa) == 0.5L) { /* a tie, unless the first rounding has made it one */
+    if (mantissa - floorl(mantissa) == 0.5L) { /* a tie, unless the first rounding caused it */
         if (strtold_towards(text, FE_UPWARD) > number)
             mantissa += 0.5L;
         else if (strtold_towards(text, FE_DOWNWARD) < number)
@@ -296,8 +315,11 @@ static long double strtold_narrowed(const char *text)
     return ldexpl(rintl(mantissa), last_bit);
 }
 
-/* Reads an unsigned number as strtold() does in the C locale. Returns -1 if there is none. strtold() gets a copy, which
- * ends in NUL, has a bounded size, and has no decimal point, so that the locale of the process does not matter. */
+/* Parses an unsigned number as strtold() does in the C locale. Returns -1 if there is none.
+ *
+ * strtold() receives a NUL-terminated copy of bounded size without a decimal point, so the locale of the process has no
+ * effect.
+ */
 static long double read_magnitude(span text, int is_hex)
 {
     static const long double POWERS[] = {1e0L,  1e1L,  1e2L,  1e3L,  1e4L,  1e5L,  1e6L,  1e7L,  1e8L,  1e9L,
@@ -308,6 +330,7 @@ static long double read_magnitude(span text, int is_hex)
     uint64_t value = 0;
     int64_t scale = 0;
     int has_digit = 0, has_point = 0, has_more = 0;
+    /* Collect the significant digits as an integer, and track the position of the point in `scale`. */
     for (; text.at < text.end; text.at++) {
         uint8_t c = *text.at;
         if (c == '.' && !has_point) {
@@ -328,7 +351,8 @@ static long double read_magnitude(span text, int is_hex)
     }
     if (!count)
         return has_digit || is_hex ? 0 : -1; /* "0x" alone is the number 0 */
-    if (has_more) {                          /* one digit stands for the rest, which only breaks a tie in rounding */
+    /* One digit replaces the dropped digits, which can only break a rounding tie. */
+    if (has_more) {
         digits[count++] = '1';
         scale--;
     }
@@ -340,7 +364,8 @@ static long double read_magnitude(span text, int is_hex)
     return LDBL_MANT_DIG > 64 ? strtold_narrowed(copy) : strtold(copy, NULL);
 }
 
-/* GNU sort orders NaNs by their bytes in memory: the payload of "nan(123)", lowest byte first, then the sign. */
+/* Encodes a NaN from the text after "nan", and returns the end of the output. GNU sort orders NaNs by their bytes in
+ * memory: the payload of "nan(123)", lowest byte first, then the sign. */
 static uint8_t *put_nan(span after, int is_negative, uint8_t *out)
 {
     uint64_t payload = 0;
@@ -362,9 +387,18 @@ static uint8_t *put_nan(span after, int is_negative, uint8_t *out)
     return out + 1;
 }
 
-/* 00 is text that is no number, 01 starts a NaN, and 80 is zero. A positive number starts with its binary exponent: 81
- * and 2 bytes below -128, 82 and 1 byte up to 127, or 83 and 2 bytes. 64 bits of mantissa follow. 84 is infinity. A
- * negative number is the inverse. */
+/* Encodes a floating-point number for sort -g, and returns the end of the output.
+ *
+ *   00                          not numeric
+ *   01 payload sign             NaN
+ *   80                          zero
+ *   81 exponent:2 mantissa:8    positive, with a binary exponent below -128
+ *   82 exponent:1 mantissa:8    positive, with an exponent from -128 to 127
+ *   83 exponent:2 mantissa:8    positive, with a larger exponent
+ *   84                          infinity
+ *
+ * A negative number has all bytes inverted.
+ */
 static uint8_t *put_general(span text, uint8_t *out)
 {
     uint8_t *start = out;
@@ -397,8 +431,9 @@ static uint8_t *put_general(span text, uint8_t *out)
     return out;
 }
 
-/* -M: one byte, which is 0 for an unknown name. */
+/* -M */
 
+/* Returns the month (1 to 12) whose abbreviation starts the text, or 0. This byte is the whole key for sort -M. */
 static uint8_t month_of(span text)
 {
     static const char NAMES[12][4] = {"jan", "feb", "mar", "apr", "may", "jun",
@@ -412,9 +447,10 @@ static uint8_t month_of(span text)
 
 /* -V, by "Version sort ordering" in the manual of GNU Coreutils */
 
-#define VERSION_EXTRA 16 /* bytes beyond 3 for every 2 of the text */
+#define VERSION_EXTRA 16 /* an encoded version takes at most 1.5 times its length plus this many bytes */
 
-/* The tilde is 0, letters follow from 11, and then all other bytes. The ten digits leave 1 to 10 free for numbers. */
+/* Returns the sort rank of a non-digit in a version: 0 for the tilde, then letters from 11, then all other bytes. Ranks
+ * 1 to 10 are reserved for numbers. */
 static inline uint8_t version_rank(uint8_t c)
 {
     if (is_letter(c))
@@ -426,29 +462,33 @@ static inline uint8_t version_rank(uint8_t c)
     return 63 + c - skipped;
 }
 
-/* 1 plus the count of digits without leading zeros (10 and the count for 9 or more), then the digits in pairs. */
+/* Consumes and encodes a run of digits in a version, and returns the end of the output.
+ *
+ * The first byte is 1 plus the digit count without leading zeros (for 9 or more, 10 followed by the count). The digits
+ * follow, two per byte.
+ */
 static inline uint8_t *put_version_number(span *text, uint8_t *out)
 {
     while (text->at < text->end && *text->at == '0')
         text->at++;
-    const uint8_t *at = text->at;
+    const uint8_t *digit = text->at;
     while (text->at < text->end && is_digit(*text->at))
         text->at++;
-    size_t count = (size_t)(text->at - at);
+    size_t count = (size_t)(text->at - digit);
     *out++ = count < 9 ? 1 + count : 10;
     if (count >= 9)
         *out++ = count < 255 ? count : 255;
     if (count >= 255)
         out = put_big_endian(out, count, 8);
     if (count % 2)
-        *out++ = *at++ - '0';
-    for (; at < text->at; at += 2)
-        *out++ = 10 * (at[0] - '0') + (at[1] - '0');
+        *out++ = *digit++ - '0';
+    for (; digit < text->at; digit += 2)
+        *out++ = 10 * (digit[0] - '0') + (digit[1] - '0');
     return out;
 }
 
-/* Pairs of non-digits and a number, which is 0 if it is missing. The final 1 sorts after the tilde and before the other
- * bytes with which a further pair can start. */
+/* Encodes a version as pairs of a non-digit run and a number (0 if missing), and returns the end of the output. The
+ * terminating 1 sorts after the tilde and before any other byte that can start another pair. */
 static uint8_t *put_version_parts(span text, uint8_t *out)
 {
     do {
@@ -464,22 +504,27 @@ static uint8_t *put_version_parts(span text, uint8_t *out)
 static const uint8_t *version_suffix(span text)
 {
     const uint8_t *suffix = text.end;
-    for (const uint8_t *at = text.end; at > text.at;) {
-        uint8_t c = *--at;
-        if (c == '.' && at + 1 < suffix && !is_digit(at[1]))
-            suffix = at;
+    for (const uint8_t *cursor = text.end; cursor > text.at;) {
+        uint8_t c = *--cursor;
+        if (c == '.' && cursor + 1 < suffix && !is_digit(cursor[1]))
+            suffix = cursor;
         else if (!is_letter(c) && !is_digit(c) && c != '~')
             break;
     }
     return suffix;
 }
 
-/* 0, 1 and 2 are "", "." and "..". Other text is 3 if it starts with a dot and else 4, then its parts without the
- * suffix. A tie is decided by the whole text, where only this can still differ: 0 for no suffix, 1 for one after a
- * digit, or 2 for one that continues non-digits; then the parts of the suffix. */
+/* Encodes a version or file name for sort -V, and returns the end of the output.
+ *
+ * "", "." and ".." are 0, 1 and 2. Other text is 3 if it starts with a dot and 4 otherwise, followed by its parts
+ * without the suffix (such as .tar.gz). Ties are broken by the whole text, of which only the suffix can still differ.
+ * So the next byte is 0 for no suffix, 1 for a suffix after a digit, or 2 for a suffix that continues a non-digit run,
+ * and the parts of the suffix follow.
+ */
 static uint8_t *put_version(const mr_key_field *field, span text, uint8_t *out)
 {
-    if (field->ignore || field->ignore_case) { /* a copy at the end of the room, which the output never overtakes */
+    /* Filter into the end of the buffer; the output never overtakes this copy. */
+    if (field->ignore || field->ignore_case) {
         uint8_t *copy = out + size_of(text) / 2 + VERSION_EXTRA;
         text = (span){copy, put_filtered(field, text, copy)};
     }
@@ -489,15 +534,16 @@ static uint8_t *put_version(const mr_key_field *field, span text, uint8_t *out)
         return out + 1;
     }
     const uint8_t *suffix = version_suffix(text);
-    uint8_t tie = suffix == text.end ? 0 : suffix > text.at && is_digit(suffix[-1]) ? 1 : 2;
+    uint8_t suffix_kind = suffix == text.end ? 0 : suffix > text.at && is_digit(suffix[-1]) ? 1 : 2;
     *out = *text.at == '.' ? 3 : 4;
     out = put_version_parts((span){text.at, suffix}, out + 1);
-    *out++ = tie;
-    return tie ? put_version_parts((span){suffix, text.end}, out) : out;
+    *out++ = suffix_kind;
+    return suffix_kind ? put_version_parts((span){suffix, text.end}, out) : out;
 }
 
 /* Keys */
 
+/* Returns the maximum encoded size of a key field of `size` bytes. */
 static inline size_t field_bound(const mr_key_field *field, size_t size)
 {
     switch (field->ordering) {
@@ -528,45 +574,45 @@ size_t mr_line_key_bound(const mr_line_order *order, size_t len)
 
 size_t mr_line_key_room(const mr_line_order *order, const uint8_t *line, size_t len)
 {
-    size_t room = 0;
+    size_t bound = 0;
     for (const mr_key_field *field = order->fields; field < order->fields + order->field_count; field++)
-        room += field_bound(field, size_of(locate(field, order->separator, line, line + len, 1)));
-    return room;
+        bound += field_bound(field, size_of(locate_field(field, order->separator, line, line + len, 1)));
+    return bound;
 }
 
 size_t mr_line_key(const mr_line_order *order, const uint8_t *line, size_t len, uint8_t *out)
 {
-    uint8_t *at = out;
+    uint8_t *cursor = out;
     for (const mr_key_field *field = order->fields; field < order->fields + order->field_count; field++) {
-        /* A number that starts with a field ends at the next blank at the latest, so it needs no search for that. */
-        int ends_itself = field->ordering == MR_ORDERING_NUMERIC && order->separator < 0 && field->start_char == 1 &&
-                          !field->end_char && field->end_field >= field->start_field;
-        span text = locate(field, order->separator, line, line + len, !ends_itself);
-        uint8_t *start = at;
+        /* Parsing a number at the start of a field stops at the next blank anyway, so the field's end is not needed. */
+        int is_self_delimiting = field->ordering == MR_ORDERING_NUMERIC && order->separator < 0 &&
+                                 field->start_char == 1 && !field->end_char && field->end_field >= field->start_field;
+        span text = locate_field(field, order->separator, line, line + len, !is_self_delimiting);
+        uint8_t *start = cursor;
         switch (field->ordering) {
         case MR_ORDERING_TEXT:
-            at = put_text(order, field, text, at);
+            cursor = put_text(order, field, text, cursor);
             break;
         case MR_ORDERING_NUMERIC: {
             decimal number = read_decimal(text);
-            at = put_decimal(&number, at);
+            cursor = put_decimal(&number, cursor);
             break;
         }
         case MR_ORDERING_GENERAL:
-            at = put_general(text, at);
+            cursor = put_general(text, cursor);
             break;
         case MR_ORDERING_HUMAN:
-            at = put_human(field, text, at);
+            cursor = put_human(field, text, cursor);
             break;
         case MR_ORDERING_MONTH:
-            *at++ = month_of(text);
+            *cursor++ = month_of(text);
             break;
         case MR_ORDERING_VERSION:
-            at = put_version(field, text, at);
+            cursor = put_version(field, text, cursor);
             break;
         }
         if (field->reverse)
-            invert(start, at);
+            invert(start, cursor);
     }
-    return (size_t)(at - out);
+    return (size_t)(cursor - out);
 }

@@ -1,7 +1,7 @@
 /* Normalized sort keys of lines: bytes that memcmp orders as GNU sort 9.1 orders the lines with LC_ALL=C.
  *
- * Two keys are equal exactly if GNU's comparison of all key fields is a tie. No key is a proper prefix of another, so
- * the caller can append the line for the last-resort comparison. mr_line_key.c describes the encodings.
+ * Two keys are equal if and only if GNU sort considers all their key fields equal. No key is a proper prefix of
+ * another, so the caller can append the line for the last-resort comparison. mr_line_key.c describes the encodings.
  */
 #ifndef MR_LINE_KEY_H
 #define MR_LINE_KEY_H
@@ -20,16 +20,16 @@ typedef enum {
 
 typedef enum { MR_IGNORE_NOTHING, MR_IGNORE_NONDICTIONARY, MR_IGNORE_NONPRINTING } mr_ignore;
 
-/* As SortKey in mrcore/formats/text/line_order.py. Only text and versions may ignore bytes. */
+/* One -k option; mirrors SortKey in mrcore/formats/text/line_order.py. Only text and versions may ignore bytes. */
 typedef struct {
-    size_t start_field, start_char; /* from 1 */
-    size_t end_field, end_char;     /* from 1; 0 is the end of the line, or of the field */
+    size_t start_field, start_char; /* 1-based */
+    size_t end_field, end_char;     /* 1-based; 0 means the end of the line or of the field */
     mr_ordering ordering;
     mr_ignore ignore;
     uint8_t skip_start_blanks, skip_end_blanks, ignore_case, reverse;
 } mr_key_field;
 
-/* As LineOrder. */
+/* The key fields and line format of a sort; mirrors LineOrder in mrcore/formats/text/line_order.py. */
 typedef struct {
     const mr_key_field *fields;
     size_t field_count;
@@ -38,16 +38,16 @@ typedef struct {
     size_t record_size; /* if not 0, every line has this size, and each field is a fixed range of it */
 } mr_line_order;
 
-/* Returns the room that mr_line_key() needs for any line of up to `len` bytes. For each field, that is len + 1 for
+/* Returns the buffer size that mr_line_key() needs for any line of up to `len` bytes. Per field, that is len + 1 for
  * text, about len / 2 for -n and -h, about 1.5 * len for -V, and a constant for -g and -M. */
 size_t mr_line_key_bound(const mr_line_order *order, size_t len);
 
-/* Returns the room that mr_line_key() needs for this line. It locates the fields, so it is slower than
+/* Returns the buffer size that mr_line_key() needs for this line. It locates the fields, so it is slower than
  * mr_line_key_bound(), but much tighter for a long line with short fields. */
 size_t mr_line_key_room(const mr_line_order *order, const uint8_t *line, size_t len);
 
-/* Writes the key of a line, given without its terminator, and returns its size: 0 if the order has no fields. It reads
- * only line[0, len), and may use all of the room at `out`. */
+/* Writes the key of a line, passed without its terminator. Returns the key's size, which is 0 if the order has no
+ * fields. Reads only line[0, len), but may overwrite the whole buffer at `out`. */
 size_t mr_line_key(const mr_line_order *order, const uint8_t *line, size_t len, uint8_t *out);
 
 #endif

@@ -2,14 +2,14 @@
 
 #include "base/mr_bytes.h"
 
-#define ENDED (~(uint64_t)0) /* above every word, so that a run at its end loses to all others */
+#define ENDED (~(uint64_t)0) /* greater than every prefix word, so that an ended run loses every match */
 #define LINE_OVERHEAD 24     /* TAB, 19 digits and a sign, LF */
-#define SLACK 16             /* bytes that are copied at once, whatever the length of the key */
-#define GROUP_LENGTH 10      /* room for the length of combined postings */
-#define FOLD_BYTES 2048      /* combined states of fewer bytes are folded only when all are there */
+#define SLACK 16             /* keys up to this size are copied with one fixed-size move */
+#define GROUP_LENGTH 10      /* bytes reserved for the length prefix of a concatenated value */
+#define FOLD_BYTES 2048      /* shorter concatenated states are folded only when the key is complete */
 #define LIKELY(condition) __builtin_expect(!!(condition), 1)
 
-/* Whether run a comes before run b, when both have the same word. */
+/* Returns whether run `a` wins against run `b` when their prefix words are equal: by full key, then by run number. */
 static int tie_before(const mr_merge *merge, uint32_t a, uint32_t b)
 {
     const mr_run *left = &merge->runs[a], *right = &merge->runs[b];
@@ -22,6 +22,7 @@ static int tie_before(const mr_merge *merge, uint32_t a, uint32_t b)
     return a < b;
 }
 
+/* Returns whether the current record of run `a` sorts before that of run `b`. */
 static int run_before(const mr_merge *merge, uint32_t a, uint32_t b)
 {
     uint64_t left = merge->runs[a].word, right = merge->runs[b].word;
@@ -30,8 +31,8 @@ static int run_before(const mr_merge *merge, uint32_t a, uint32_t b)
     return mr_word_is_whole(left) ? a < b : tie_before(merge, a, b);
 }
 
-/* Moves a run on to its next record. MR_NEED_INPUT: its block is used up. */
-static mr_status run_step(mr_run *run, mr_value_kind kind)
+/* Decodes a run's next record. Returns MR_NEED_INPUT if its block is exhausted. */
+static mr_status advance_run(mr_run *run, mr_value_kind kind)
 {
     if (run->next == run->end) {
         if (!run->finished)
@@ -39,27 +40,27 @@ static mr_status run_step(mr_run *run, mr_value_kind kind)
         run->word = ENDED;
         return MR_OK;
     }
-    const uint8_t *after =
+    const uint8_t *record_end =
         kind == MR_VALUE_SUM
             ? mr_record_decode(run->next, run->end, &run->key, &run->len, &run->value)
             : mr_record_decode_bytes(run->next, run->end, &run->key, &run->len, &run->group, &run->group_len);
-    if (!after)
+    if (!record_end)
         return MR_CORRUPT;
-    /* For most keys, eight bytes can be loaded even past the key, because the block goes on. */
+    /* Except near the end of the block, eight bytes can be loaded even for a shorter key. */
     uint64_t word;
     if (LIKELY(run->end - run->key >= 8)) {
-        uint64_t loaded = mr_load64_be(run->key);
-        size_t kept = run->len < MR_WORD_BYTES ? run->len : MR_WORD_BYTES;
-        word = mr_word_short(loaded, kept) + (run->len > MR_WORD_BYTES);
+        uint64_t bytes = mr_load64_be(run->key);
+        size_t prefix_len = run->len < MR_WORD_BYTES ? run->len : MR_WORD_BYTES;
+        word = mr_word_short(bytes, prefix_len) + (run->len > MR_WORD_BYTES);
     } else {
         word = mr_word_at(run->key, run->len, 0);
     }
-    run->next = after;
+    run->next = record_end;
     run->word = word;
     return MR_OK;
 }
 
-/* Replays the matches of the winner's run, which has a new record, up to the root. */
+/* Updates the loser tree after the winning run has advanced, by replaying its matches from leaf to root. */
 static inline void replay(mr_merge *merge)
 {
     uint32_t run = merge->loser[0].run;
@@ -71,26 +72,27 @@ static inline void replay(mr_merge *merge)
         int wins = (other_word < word) | ((other_word == word) & (other_run < run));
         if (__builtin_expect(other_word == word && !mr_word_is_whole(word), 0))
             wins = tie_before(merge, other_run, run);
-        /* The two are exchanged with masks, because the compiler turns a conditional expression into a branch. */
-        uint64_t words = (word ^ other_word) & (0 - (uint64_t)wins);
-        uint32_t runs = (run ^ other_run) & (0 - (uint32_t)wins);
-        other->word = other_word ^ words;
-        other->run = other_run ^ runs;
-        word ^= words;
-        run ^= runs;
+        /* Swap with masks, because the compiler turns a conditional expression into a branch. */
+        uint64_t word_swap = (word ^ other_word) & (0 - (uint64_t)wins);
+        uint32_t run_swap = (run ^ other_run) & (0 - (uint32_t)wins);
+        other->word = other_word ^ word_swap;
+        other->run = other_run ^ run_swap;
+        word ^= word_swap;
+        run ^= run_swap;
     }
     merge->loser[0] = (mr_loser){word, run};
 }
 
-static uint32_t build(mr_merge *merge, uint32_t node)
+/* Builds the loser tree under `node`, and returns the winning run. Nodes k to 2k - 1 are the runs themselves. */
+static uint32_t build_tree(mr_merge *merge, uint32_t node)
 {
     if (node >= merge->k)
         return node - merge->k;
-    uint32_t left = build(merge, 2 * node), right = build(merge, 2 * node + 1);
-    int first = run_before(merge, left, right);
-    uint32_t loses = first ? right : left;
-    merge->loser[node] = (mr_loser){merge->runs[loses].word, loses};
-    return first ? left : right;
+    uint32_t left = build_tree(merge, 2 * node), right = build_tree(merge, 2 * node + 1);
+    int left_wins = run_before(merge, left, right);
+    uint32_t losing_run = left_wins ? right : left;
+    merge->loser[node] = (mr_loser){merge->runs[losing_run].word, losing_run};
+    return left_wins ? left : right;
 }
 
 void mr_merge_start(mr_merge *merge)
@@ -112,60 +114,61 @@ void mr_merge_refill(mr_merge *merge, uint32_t run, const uint8_t *block, size_t
 static uint8_t *put_decimal(uint8_t *out, int64_t value)
 {
     uint8_t digits[20];
-    int at = 20;
+    int start = 20;
     uint64_t rest = value < 0 ? 0 - (uint64_t)value : (uint64_t)value;
     do
-        digits[--at] = (uint8_t)('0' + rest % 10);
+        digits[--start] = (uint8_t)('0' + rest % 10);
     while (rest /= 10);
     if (value < 0)
         *out++ = '-';
-    memcpy(out, digits + at, (size_t)(20 - at));
-    return out + (20 - at);
+    memcpy(out, digits + start, (size_t)(20 - start));
+    return out + (20 - start);
 }
 
-/* Whether the values of a key are combined by writing them one after the other. */
-static int is_joined(const mr_merge *merge)
+/* Returns whether the values of a key are combined by concatenation. */
+static int concatenates_values(const mr_merge *merge)
 {
     return merge->kind == MR_VALUE_POSTING || merge->kind == MR_VALUE_STATES;
 }
 
-/* Returns the room that combined values of so many bytes need behind them. */
-static size_t room_behind(const mr_merge *merge, size_t len)
+/* Returns the scratch bytes needed after `len` bytes of concatenated aggregate states to fold them; 0 for other values.
+ */
+static size_t fold_scratch_size(const mr_merge *merge, size_t len)
 {
     return merge->kind == MR_VALUE_STATES ? len + 2 * merge->folder->states->count * MR_STATE_FOLD_SLACK : 0;
 }
 
-/* Folds combined states into those of one group. */
+/* Merges the concatenated aggregate states of the pending key into one set of states, in place. */
 static mr_status fold_states(mr_merge *merge)
 {
     size_t len = merge->group_end - merge->group_at, slack = merge->folder->states->count * MR_STATE_FOLD_SLACK;
-    uint8_t *value = merge->out + merge->group_at, *spare = merge->out + merge->group_end + slack;
-    size_t folded = mr_states_fold(merge->folder, value, len, spare);
-    merge->folded = folded;
-    merge->group_end = merge->group_at + folded;
-    return folded ? MR_OK : MR_CORRUPT;
+    uint8_t *value = merge->out + merge->group_at, *scratch = merge->out + merge->group_end + slack;
+    size_t folded_size = mr_states_fold(merge->folder, value, len, scratch);
+    merge->folded = folded_size;
+    merge->group_end = merge->group_at + folded_size;
+    return folded_size ? MR_OK : MR_CORRUPT;
 }
 
-/* Writes the length of the combined values, and moves them up to it. */
+/* Writes the length prefix of the pending value, and moves the value next to it. Returns the end of the record. */
 static uint8_t *finish_group(mr_merge *merge)
 {
     size_t len = merge->group_end - merge->group_at;
-    uint8_t *at = mr_varint_put(merge->out + merge->key_at + merge->key_len, len);
-    memmove(at, merge->out + merge->group_at, len);
-    return at + len;
+    uint8_t *value = mr_varint_put(merge->out + merge->key_at + merge->key_len, len);
+    memmove(value, merge->out + merge->group_at, len);
+    return value + len;
 }
 
-/* Whether nobody wants the pending record, because its group has not changed. */
+/* Returns whether to drop the pending record because its group occurs only in runs before `changed_from`. */
 static int is_unchanged(mr_merge *merge)
 {
-    /* else it is a value of a series, behind its group (mr_series.h) */
+    /* A value that starts with 0 belongs to a series of the preceding group (mr_series.h). */
     int is_group = merge->out[merge->group_at] != 0;
     merge->is_group_changed = is_group ? merge->is_changed : merge->is_group_changed;
     return !merge->is_group_changed;
 }
 
-/* Finishes the pending record, or drops it if its value is below value_min. */
-static inline mr_status finish(mr_merge *merge)
+/* Completes the pending record in the output, or drops it if its group is unchanged or its sum is below value_min. */
+static inline mr_status finish_record(mr_merge *merge)
 {
     merge->pending = 0;
     if (merge->changed_from && is_unchanged(merge))
@@ -173,57 +176,58 @@ static inline mr_status finish(mr_merge *merge)
     if (merge->kind == MR_VALUE_SUM && merge->value < merge->value_min)
         return MR_OK;
     merge->records_out++;
-    uint8_t *at = merge->out + merge->key_at + merge->key_len;
+    uint8_t *cursor = merge->out + merge->key_at + merge->key_len;
     if (merge->emit == MR_EMIT_LINES) {
-        *at++ = '\t';
+        *cursor++ = '\t';
         if (LIKELY((uint64_t)merge->value < 10))
-            *at++ = (uint8_t)('0' + merge->value);
+            *cursor++ = (uint8_t)('0' + merge->value);
         else
-            at = put_decimal(at, merge->value);
-        *at++ = '\n';
+            cursor = put_decimal(cursor, merge->value);
+        *cursor++ = '\n';
     } else if (merge->emit == MR_EMIT_NOTHING) {
         return MR_OK;
     } else if (merge->kind == MR_VALUE_SUM) {
-        at = mr_varint_put(at, mr_zigzag(merge->value));
+        cursor = mr_varint_put(cursor, mr_zigzag(merge->value));
     } else if (merge->kind == MR_VALUE_BYTES) {
-        at = merge->out + merge->group_end; /* begin() wrote the whole record */
+        cursor = merge->out + merge->group_end; /* begin_record() wrote the whole record */
     } else {
         if (merge->kind == MR_VALUE_STATES && fold_states(merge))
             return MR_CORRUPT;
-        at = finish_group(merge);
+        cursor = finish_group(merge);
     }
-    merge->done = (size_t)(at - merge->out);
+    merge->done = (size_t)(cursor - merge->out);
     return MR_OK;
 }
 
-/* Starts combining the winner's key: writes it after the finished output. */
-static inline mr_status begin(mr_merge *merge, const mr_run *run)
+/* Starts a new pending record from a run's current record, after the finished output. Returns MR_NEED_FLUSH if it does
+ * not fit. */
+static inline mr_status begin_record(mr_merge *merge, const mr_run *run)
 {
-    size_t need = run->len + LINE_OVERHEAD + SLACK;
+    size_t bytes_needed = run->len + LINE_OVERHEAD + SLACK;
     if (merge->kind != MR_VALUE_SUM)
-        need += GROUP_LENGTH + run->group_len + room_behind(merge, run->group_len);
-    if (merge->room - merge->done < need) {
-        merge->want = need;
+        bytes_needed += GROUP_LENGTH + run->group_len + fold_scratch_size(merge, run->group_len);
+    if (merge->room - merge->done < bytes_needed) {
+        merge->want = bytes_needed;
         return MR_NEED_FLUSH;
     }
-    uint8_t *at = merge->out + merge->done;
+    uint8_t *cursor = merge->out + merge->done;
     if (merge->emit == MR_EMIT_RECORDS)
-        at = mr_varint_put(at, run->len);
-    merge->key_at = (size_t)(at - merge->out);
+        cursor = mr_varint_put(cursor, run->len);
+    merge->key_at = (size_t)(cursor - merge->out);
     merge->key_len = run->len;
     merge->key_word = run->word;
     merge->value = run->value;
     merge->is_changed = (size_t)(run - merge->runs) >= merge->changed_from;
     merge->pending = 1;
     if (LIKELY(run->len <= SLACK && run->end - run->key >= SLACK))
-        memcpy(at, run->key, SLACK);
+        memcpy(cursor, run->key, SLACK);
     else
-        memcpy(at, run->key, run->len);
+        memcpy(cursor, run->key, run->len);
     if (merge->kind == MR_VALUE_BYTES) {
-        uint8_t *group = mr_varint_put(at + run->len, run->group_len);
+        uint8_t *group = mr_varint_put(cursor + run->len, run->group_len);
         mr_bytes_copy(group, run->group, run->group_len);
         merge->group_end = (size_t)(group - merge->out) + run->group_len;
-    } else if (is_joined(merge)) {
+    } else if (concatenates_values(merge)) {
         merge->group_at = merge->key_at + run->len + GROUP_LENGTH;
         mr_bytes_copy(merge->out + merge->group_at, run->group, run->group_len);
         merge->group_end = merge->group_at + run->group_len;
@@ -232,7 +236,7 @@ static inline mr_status begin(mr_merge *merge, const mr_run *run)
     return MR_OK;
 }
 
-/* Adds the winner's value to that of the pending key. */
+/* Combines a run's current value with the pending value of the same key. */
 static mr_status combine(mr_merge *merge, const mr_run *run)
 {
     merge->is_changed |= (size_t)(run - merge->runs) >= merge->changed_from;
@@ -247,12 +251,13 @@ static mr_status combine(mr_merge *merge, const mr_run *run)
     }
     if (merge->emit == MR_EMIT_NOTHING)
         return MR_OK;
-    size_t held = merge->group_end - merge->group_at;
-    if (merge->kind == MR_VALUE_STATES && held > FOLD_BYTES && held > 2 * merge->folded && fold_states(merge))
+    size_t value_size = merge->group_end - merge->group_at;
+    if (merge->kind == MR_VALUE_STATES && value_size > FOLD_BYTES && value_size > 2 * merge->folded &&
+        fold_states(merge))
         return MR_CORRUPT;
-    size_t more = run->group_len + room_behind(merge, merge->group_end - merge->group_at + run->group_len);
-    if (merge->room - merge->group_end < more) {
-        merge->want = merge->group_end - merge->done + more;
+    size_t extra_bytes = run->group_len + fold_scratch_size(merge, merge->group_end - merge->group_at + run->group_len);
+    if (merge->room - merge->group_end < extra_bytes) {
+        merge->want = merge->group_end - merge->done + extra_bytes;
         return MR_NEED_FLUSH;
     }
     mr_bytes_copy(merge->out + merge->group_end, run->group, run->group_len);
@@ -260,8 +265,8 @@ static mr_status combine(mr_merge *merge, const mr_run *run)
     return MR_OK;
 }
 
-/* Compares the run's key with the pending key: -1, 0 or 1. In a sound run it is never -1. */
-static inline int against_pending(const mr_merge *merge, const mr_run *run)
+/* Compares the run's key with the pending key, like memcmp. A negative result means that the run is not sorted. */
+static inline int compare_with_pending(const mr_merge *merge, const mr_run *run)
 {
     if (run->word != merge->key_word)
         return run->word < merge->key_word ? -1 : 1;
@@ -277,29 +282,30 @@ size_t mr_merge_pending(const mr_merge *merge)
     return (merge->kind != MR_VALUE_SUM ? merge->group_end : merge->key_at + merge->key_len) - merge->done;
 }
 
-void mr_merge_flushed(mr_merge *merge, uint8_t *out, size_t room)
+void mr_merge_flushed(mr_merge *merge, uint8_t *out, size_t capacity)
 {
     memmove(out, merge->out + merge->done, mr_merge_pending(merge));
     merge->key_at -= merge->done;
     merge->group_at -= merge->done;
     merge->group_end -= merge->done;
     merge->out = out;
-    merge->room = room;
+    merge->room = capacity;
     merge->done = 0;
 }
 
-static inline mr_status take(mr_merge *merge, const mr_run *run)
+/* Combines a run's current record with the pending record if their keys match, and otherwise starts a new record. */
+static inline mr_status consume_record(mr_merge *merge, const mr_run *run)
 {
     if (merge->pending) {
-        int order = against_pending(merge, run);
+        int order = compare_with_pending(merge, run);
         if (order < 0)
             return MR_CORRUPT;
         if (!order && (merge->kind != MR_VALUE_BYTES || merge->keeps_first))
             return combine(merge, run);
-        if (finish(merge))
+        if (finish_record(merge))
             return MR_CORRUPT;
     }
-    return begin(merge, run);
+    return begin_record(merge, run);
 }
 
 mr_status mr_merge_run(mr_merge *merge, uint64_t records)
@@ -307,13 +313,13 @@ mr_status mr_merge_run(mr_merge *merge, uint64_t records)
     /* The tree can be built only when every run has a current record. */
     for (; !merge->playing; merge->primed++) {
         if (merge->primed == merge->k) {
-            uint32_t winner = build(merge, 1);
+            uint32_t winner = build_tree(merge, 1);
             merge->loser[0] = (mr_loser){merge->runs[winner].word, winner};
             merge->playing = 1;
             break;
         }
         merge->dry = merge->primed;
-        mr_status status = run_step(&merge->runs[merge->primed], merge->kind);
+        mr_status status = advance_run(&merge->runs[merge->primed], merge->kind);
         if (status)
             return status;
     }
@@ -321,8 +327,8 @@ mr_status mr_merge_run(mr_merge *merge, uint64_t records)
         uint32_t winner = merge->loser[0].run;
         mr_run *run = &merge->runs[winner];
         merge->dry = winner;
-        if (merge->replay) { /* the record was taken: move the run on, then find the next winner */
-            mr_status status = run_step(run, merge->kind);
+        if (merge->replay) { /* the record was consumed: advance its run, then find the next winner */
+            mr_status status = advance_run(run, merge->kind);
             if (status)
                 return status;
             merge->replay = 0;
@@ -330,11 +336,11 @@ mr_status mr_merge_run(mr_merge *merge, uint64_t records)
             continue;
         }
         if (run->word == ENDED) {
-            return merge->pending ? finish(merge) : MR_OK;
+            return merge->pending ? finish_record(merge) : MR_OK;
         }
         if (merge->records_in == limit)
             return MR_NEED_ROOM;
-        mr_status status = take(merge, run);
+        mr_status status = consume_record(merge, run);
         if (status)
             return status;
         merge->records_in++;

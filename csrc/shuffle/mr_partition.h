@@ -1,8 +1,8 @@
 /* Decides which partition a key belongs to.
  *
- * By hash, a key belongs to partition xxh3_64(key) % count; part files are divided this way. By range, there are
- * count - 1 ascending splitters, and partition p holds the keys k with splitter[p - 1] <= k < splitter[p]. Then the
- * partitions, one after the other, are the whole result in order.
+ * With hash partitioning, a key belongs to partition xxh3_64(key) % count; part files are divided this way. With range
+ * partitioning, there are count - 1 ascending splitters, and partition p holds the keys k with splitter[p - 1] <= k <
+ * splitter[p]. The concatenated partitions are then globally sorted.
  */
 #ifndef MR_PARTITION_H
 #define MR_PARTITION_H
@@ -12,9 +12,10 @@
 
 typedef struct {
     uint32_t count;            /* number of partitions, at least 1 */
-    const mr_entry *splitters; /* count - 1 splitters, ascending; NULL: by hash */
+    const mr_entry *splitters; /* count - 1 ascending splitters, or NULL for hash partitioning */
 } mr_partitioner;
 
+/* Returns whether the key of `a` sorts before that of `b`. Reads the keys only if both cached prefix words tie. */
 static inline int mr_entry_before(const mr_entry *a, const mr_entry *b)
 {
     if (a->word != b->word)

@@ -2,15 +2,15 @@
 #include "base/mr_bytes.h"
 #define ALWAYS_INLINE static inline __attribute__((always_inline))
 #define HEADER sizeof(chunk_header)
-#define KEY_COPY 16 /* bytes that are copied at once */
+#define KEY_COPY 16 /* key bytes copied at a time */
 #define COUNT_ONE 2 /* the zigzag form of 1 */
-#define BATCH 64    /* keys that are taken from a table together */
-#define OVERHEAD 40 /* most bytes of a record besides its key: two lengths, value */
+#define BATCH 64    /* keys read from a table at a time */
+#define OVERHEAD 40 /* maximum bytes in a record in addition to its key: two lengths and the value */
 
 typedef struct {
     uint32_t next; /* next chunk of the same bucket, or MR_RADIX_NONE */
-    uint32_t span; /* number of adjacent chunks that this one stands for */
-    uint64_t size; /* bytes of records; set when the next chunk is begun */
+    uint32_t span; /* number of adjacent chunks that this header covers */
+    uint64_t size; /* bytes of records; set when the next chunk is opened */
 } chunk_header;
 
 static chunk_header *header_of(const mr_radix *radix, uint32_t chunk)
@@ -35,7 +35,7 @@ void mr_radix_index(mr_radix *radix)
     }
 }
 
-/* Returns how many splitters are not above the word. So the bucket depends on the key alone. */
+/* Returns a prefix word's range: the number of splitters that are at most `word`. It depends only on the key. */
 ALWAYS_INLINE uint32_t range_of(const mr_radix *radix, uint64_t word)
 {
     uint32_t top = (uint32_t)(word >> 48), range = radix->first_range[top];
@@ -75,7 +75,7 @@ static uint32_t chunks_for(size_t size)
     return (uint32_t)((size + HEADER + MR_RADIX_CHUNK - 1) / MR_RADIX_CHUNK);
 }
 
-/* Gives the bucket a new chunk with room for `size` bytes. Returns 0 if no chunk is left. */
+/* Appends a chunk with at least `size` free bytes to a bucket. Returns 0 if the pool is full. */
 static int open_chunk(mr_radix *radix, mr_bucket *bucket, size_t size)
 {
     uint32_t span = chunks_for(size), chunk;
@@ -110,22 +110,23 @@ uint64_t mr_radix_size(const mr_radix *radix, uint32_t bucket)
     return b->first == MR_RADIX_NONE ? 0 : b->bytes + (uint64_t)header_of(radix, b->last)->span * MR_RADIX_CHUNK;
 }
 
-/* Writes a key in the form that mr_ref needs, as mr_key_copy() does. Returns the byte after it. */
-static uint8_t *put_key(uint8_t *at, const uint8_t *key, size_t len)
+/* Writes a length-prefixed key in the layout that mr_ref needs, using mr_key_copy(). Returns the end of the key. */
+static uint8_t *put_key(uint8_t *out, const uint8_t *key, size_t len)
 {
     uint64_t size = len;
-    at = mr_varint_put(at, len);
+    out = mr_varint_put(out, len);
     if (len >= MR_REF_LONG) {
-        memcpy(at, &size, 8);
-        at += 8;
+        memcpy(out, &size, 8);
+        out += 8;
     }
-    mr_key_copy(at, key, len);
-    return at + len;
+    mr_key_copy(out, key, len);
+    return out + len;
 }
 
 /* ---- tokens ------------------------------------------------------------------------- */
 
-/* Adds one token of at most MR_RADIX_KEY_MAX bytes. KEY_COPY bytes must be readable at `key`. */
+/* Adds a token of at most MR_RADIX_KEY_MAX bytes with a count of 1. KEY_COPY bytes must be readable at `key`. Returns 0
+ * if the pool is full. */
 ALWAYS_INLINE int add_token(mr_radix *radix, const uint8_t *key, size_t len)
 {
     uint32_t index = range_of(radix, mr_word_padded(key, len));
@@ -134,39 +135,41 @@ ALWAYS_INLINE int add_token(mr_radix *radix, const uint8_t *key, size_t len)
     mr_bucket *bucket = &radix->buckets[index];
     if ((size_t)(bucket->end - bucket->at) < len + KEY_COPY + 3 && !open_chunk(radix, bucket, len + KEY_COPY + 3))
         return 0;
-    uint8_t *at = bucket->at;
+    uint8_t *out = bucket->at;
     if (len <= KEY_COPY) {
-        *at++ = (uint8_t)len;
-        memcpy(at, key, KEY_COPY);
-        at += len;
+        *out++ = (uint8_t)len;
+        memcpy(out, key, KEY_COPY);
+        out += len;
     } else {
-        at = put_key(at, key, len);
+        out = put_key(out, key, len);
     }
-    *at++ = COUNT_ONE;
-    bucket->at = at;
-    __builtin_prefetch(at + 64, 0, 2); /* for the next record of the bucket */
+    *out++ = COUNT_ONE;
+    bucket->at = out;
+    __builtin_prefetch(out + 64, 0, 2); /* for the next record of the bucket */
     return 1;
 }
 
-static void fold(uint8_t *out, const uint8_t *text, size_t len)
+static void copy_lowercase(uint8_t *out, const uint8_t *text, size_t len)
 {
     for (size_t i = 0; i < len; i++)
         out[i] = text[i] | ((uint8_t)(text[i] - 'A') < 26 ? 0x20 : 0);
 }
 
-/* Adds a copy of a token: of one that is folded, crosses blocks, or is near the end of the text. */
-static int add_apart(mr_radix *radix, const uint8_t *key, size_t len, int lower)
+/* Adds a token through a padded copy, for tokens that must be lowercased, span blocks, or lie near the end of the text.
+ * Returns 0 if the pool is full. */
+static int add_token_copy(mr_radix *radix, const uint8_t *key, size_t len, int lower)
 {
     uint8_t copy[MR_RADIX_KEY_MAX + KEY_COPY];
     if (lower)
-        fold(copy, key, len);
+        copy_lowercase(copy, key, len);
     else
         memcpy(copy, key, len);
     memset(copy + len, 0, KEY_COPY);
     return add_token(radix, copy, len);
 }
 
-/* Adds the tokens of one block, of which `readable` bytes can be read. Returns how many it added. */
+/* Adds the complete tokens of one block, ignoring the first `skip` token ends. `readable` bytes can be read at `base`.
+ * Returns the number of tokens added. */
 static size_t add_block(mr_radix *radix, const mr_token_block *block, size_t skip, const uint8_t *base, size_t readable,
                         int lower)
 {
@@ -179,22 +182,22 @@ static size_t add_block(mr_radix *radix, const mr_token_block *block, size_t ski
             radix->long_size = len;
             break;
         }
-        int apart = lower || start[i] + (size_t)KEY_COPY > readable;
-        if (!(apart ? add_apart(radix, key, len, lower) : add_token(radix, key, len)))
+        int needs_copy = lower || start[i] + (size_t)KEY_COPY > readable;
+        if (!(needs_copy ? add_token_copy(radix, key, len, lower) : add_token(radix, key, len)))
             break;
     }
     radix->tokens += i;
     return i;
 }
 
-/* Adds a token that crosses blocks. */
-static int add_open(mr_radix *radix, const uint8_t *token, size_t len, int lower)
+/* Adds a token that spans blocks. Returns 0 if it is too long or the pool is full. */
+static int add_spanning_token(mr_radix *radix, const uint8_t *token, size_t len, int lower)
 {
     if (len > MR_RADIX_KEY_MAX) {
         radix->long_size = len;
         return 0;
     }
-    if (!add_apart(radix, token, len, lower))
+    if (!add_token_copy(radix, token, len, lower))
         return 0;
     radix->tokens++;
     return 1;
@@ -204,33 +207,33 @@ mr_status mr_radix_feed(mr_radix *radix, mr_tokenize_fn tokenize, const uint8_t 
                         size_t *consumed)
 {
     mr_token_block block;
-    const uint8_t *open = 0; /* first byte of the token that the last block left open */
+    const uint8_t *open_token = 0; /* start of a token that continues from an earlier block */
     block.inside = 0;
     radix->long_size = 0;
-    for (size_t at = 0; at < len;) {
-        size_t size = len - at < MR_TOKEN_BLOCK ? len - at : MR_TOKEN_BLOCK, skip = 0;
-        const uint8_t *base = text + at;
+    for (size_t offset = 0; offset < len;) {
+        size_t size = len - offset < MR_TOKEN_BLOCK ? len - offset : MR_TOKEN_BLOCK, skip = 0;
+        const uint8_t *base = text + offset;
         tokenize(base, size, &block);
-        if (open && block.ends) {
-            if (!add_open(radix, open, (size_t)(base + block.end[0] - open), lower)) {
-                *consumed = (size_t)(open - text);
+        if (open_token && block.ends) {
+            if (!add_spanning_token(radix, open_token, (size_t)(base + block.end[0] - open_token), lower)) {
+                *consumed = (size_t)(open_token - text);
                 return MR_NEED_ROOM;
             }
-            open = 0;
+            open_token = 0;
             skip = 1;
         }
-        size_t added = add_block(radix, &block, skip, base, len - at, lower);
+        size_t added = add_block(radix, &block, skip, base, len - offset, lower);
         if (added < block.ends - skip) {
-            *consumed = at + block.start[added];
+            *consumed = offset + block.start[added];
             return MR_NEED_ROOM;
         }
-        if (block.starts > block.ends - skip && !open)
-            open = base + block.start[block.ends - skip];
-        at += size;
+        if (block.starts > block.ends - skip && !open_token)
+            open_token = base + block.start[block.ends - skip];
+        offset += size;
     }
-    *consumed = open ? (size_t)(open - text) : len;
-    if (open && final) {
-        if (!add_open(radix, open, (size_t)(text + len - open), lower))
+    *consumed = open_token ? (size_t)(open_token - text) : len;
+    if (open_token && final) {
+        if (!add_spanning_token(radix, open_token, (size_t)(text + len - open_token), lower))
             return MR_NEED_ROOM;
         *consumed = len;
     }
@@ -239,60 +242,61 @@ mr_status mr_radix_feed(mr_radix *radix, mr_tokenize_fn tokenize, const uint8_t 
 
 /* ---- a table's keys ----------------------------------------------------------------- */
 
-/* Returns the bucket of a key, opened for `size` bytes; or NULL, with *want set. `hash` may be NULL. */
+/* Returns the bucket of a key, after ensuring that it has `size` free bytes. If the pool is full, returns NULL and sets
+ * *chunks_needed. `hash` may be NULL. */
 ALWAYS_INLINE mr_bucket *bucket_for(mr_radix *radix, const uint8_t *key, size_t len, const uint64_t *hash, size_t size,
-                                    uint32_t *want)
+                                    uint32_t *chunks_needed)
 {
     uint32_t index = range_of(radix, mr_word_padded(key, len));
     if (radix->hashed > 1)
         index += (uint32_t)((hash ? *hash : mr_hash_xxh3(key, len, 0)) % radix->hashed) * radix->ranges;
     mr_bucket *bucket = &radix->buckets[index];
     if ((size_t)(bucket->end - bucket->at) < size && !open_chunk(radix, bucket, size)) {
-        *want = chunks_for(size);
+        *chunks_needed = chunks_for(size);
         return 0;
     }
     return bucket;
 }
 
-/* Adds a key and its count. If no chunk is left, returns 0 and sets *want. */
+/* Adds a key and its count. If the pool is full, returns 0 and sets *chunks_needed. */
 static int add_count(mr_radix *radix, const uint8_t *key, size_t len, const uint64_t *hash, int64_t count,
-                     uint32_t document, uint32_t *want)
+                     uint32_t document, uint32_t *chunks_needed)
 {
-    mr_bucket *bucket = bucket_for(radix, key, len, hash, len + OVERHEAD, want);
+    mr_bucket *bucket = bucket_for(radix, key, len, hash, len + OVERHEAD, chunks_needed);
     if (!bucket)
         return 0;
-    uint8_t *at = put_key(bucket->at, key, len), coded[10];
+    uint8_t *out = put_key(bucket->at, key, len), varint[10];
     if (radix->kind == MR_VALUE_POSTING) {
-        at = mr_varint_put(at, document);
-        at = mr_varint_put(at, (uint64_t)count);
+        out = mr_varint_put(out, document);
+        out = mr_varint_put(out, (uint64_t)count);
     } else if (radix->kind == MR_VALUE_BYTES) {
-        size_t size = (size_t)(mr_varint_put(coded, mr_zigzag(count)) - coded);
-        *at++ = (uint8_t)(1 + size);
-        *at++ = radix->tag;
-        memcpy(at, coded, size);
-        at += size;
+        size_t size = (size_t)(mr_varint_put(varint, mr_zigzag(count)) - varint);
+        *out++ = (uint8_t)(1 + size);
+        *out++ = radix->tag;
+        memcpy(out, varint, size);
+        out += size;
     } else {
-        at = mr_varint_put(at, mr_zigzag(count));
+        out = mr_varint_put(out, mr_zigzag(count));
     }
-    bucket->at = at;
-    __builtin_prefetch(at + 64, 0, 2); /* for the next record of the bucket */
+    bucket->at = out;
+    __builtin_prefetch(out + 64, 0, 2); /* for the next record of the bucket */
     return 1;
 }
 
 mr_status mr_radix_add(mr_radix *radix, const uint8_t *key, size_t len, const uint64_t *hash, const uint8_t *value,
-                       size_t value_len, uint32_t *want)
+                       size_t value_len, uint32_t *chunks_needed)
 {
-    mr_bucket *bucket = bucket_for(radix, key, len, hash, len + value_len + OVERHEAD, want);
+    mr_bucket *bucket = bucket_for(radix, key, len, hash, len + value_len + OVERHEAD, chunks_needed);
     if (!bucket)
         return MR_NEED_ROOM;
-    uint8_t *at = mr_varint_put(put_key(bucket->at, key, len), value_len);
-    mr_bytes_copy(at, value, value_len);
-    bucket->at = at + value_len;
+    uint8_t *out = mr_varint_put(put_key(bucket->at, key, len), value_len);
+    mr_bytes_copy(out, value, value_len);
+    bucket->at = out + value_len;
     return MR_OK;
 }
 
 mr_status mr_radix_take(mr_radix *radix, const mr_table *table, uint32_t document, mr_table_cursor *cursor,
-                        uint32_t *want)
+                        uint32_t *chunks_needed)
 {
     uint8_t scratch[MR_TABLE_SCRATCH] = {0};
     uint64_t slots[BATCH];
@@ -309,7 +313,7 @@ mr_status mr_radix_take(mr_radix *radix, const mr_table *table, uint32_t documen
             int64_t count;
             mr_table_cursor slot = {part, slots[i], 0};
             const uint8_t *key = mr_table_next(table, &slot, scratch, &len, &count);
-            if (!add_count(radix, key, len, part == MR_PART_LONG ? &slot.hash : 0, count, document, want)) {
+            if (!add_count(radix, key, len, part == MR_PART_LONG ? &slot.hash : 0, count, document, chunks_needed)) {
                 *cursor = (mr_table_cursor){part, slots[i], 0};
                 return MR_NEED_ROOM;
             }
@@ -318,36 +322,37 @@ mr_status mr_radix_take(mr_radix *radix, const mr_table *table, uint32_t documen
     return MR_OK;
 }
 
-/* ---- back from a bucket ------------------------------------------------------------- */
+/* ---- reading a bucket --------------------------------------------------------------- */
 
 /* Returns the entry of a key in the pool. At least MR_RADIX_SLACK bytes must be readable after the key. */
 ALWAYS_INLINE mr_entry entry_at(const uint8_t *key, size_t len)
 {
     mr_entry entry = {mr_word_padded(key, len), 0, 0, 0};
     if (len > MR_WORD_BYTES) {
-        size_t left = len - MR_WORD_BYTES;
+        size_t tail_len = len - MR_WORD_BYTES;
         uint64_t bytes = mr_load64_be(key + MR_WORD_BYTES);
-        entry.next = left < 8 ? mr_word_short(bytes, left) : (bytes & ~(uint64_t)0xFF) | MR_WORD_MORE;
+        entry.next = tail_len < 8 ? mr_word_short(bytes, tail_len) : (bytes & ~(uint64_t)0xFF) | MR_WORD_MORE;
         entry.ref = (uint64_t)(len < MR_REF_LONG ? len : MR_REF_LONG) << 48 | (uint64_t)(uintptr_t)key;
     }
     return entry;
 }
 
-/* Reads one number of a record. It needs no checks, because this file wrote the record. */
-ALWAYS_INLINE uint64_t get(const uint8_t **at)
+/* Reads a LEB128 number and advances *cursor. It needs no checks, because this file wrote the record. */
+ALWAYS_INLINE uint64_t read_varint(const uint8_t **cursor)
 {
-    uint64_t value = *(*at)++;
+    uint64_t value = *(*cursor)++;
     if (value < 0x80)
         return value;
     value &= 0x7F;
     for (int shift = 7;; shift += 7) {
-        uint64_t byte = *(*at)++;
+        uint64_t byte = *(*cursor)++;
         value |= (byte & 0x7F) << shift;
         if (byte < 0x80)
             return value;
     }
 }
 
+/* Moves the cursor to the bucket's next chunk. Returns 0 at the end of the bucket. */
 static int next_chunk(const mr_radix *radix, const mr_bucket *bucket, mr_radix_cursor *cursor)
 {
     if (!cursor->begun) {
@@ -360,33 +365,34 @@ static int next_chunk(const mr_radix *radix, const mr_bucket *bucket, mr_radix_c
     cursor->at = payload_of(radix, cursor->chunk);
     cursor->end = cursor->chunk == bucket->last ? bucket->at : cursor->at + header->size;
     cursor->chunk = header->next;
-    /* Chunks lie anywhere in the pool. The processor's own prefetching takes over after some cache lines. */
+    /* Chunks are scattered over the pool, so prefetch the start of the next. The hardware prefetcher does the rest. */
     for (size_t offset = 0; header->next != MR_RADIX_NONE && offset < 512; offset += 64)
         __builtin_prefetch((const uint8_t *)header_of(radix, header->next) + offset);
     return 1;
 }
 
-size_t mr_radix_load(const mr_radix *radix, uint32_t bucket, mr_radix_cursor *cursor, mr_entry *entries, size_t room)
+size_t mr_radix_load(const mr_radix *radix, uint32_t bucket, mr_radix_cursor *cursor, mr_entry *entries,
+                     size_t capacity)
 {
     const mr_bucket *from = &radix->buckets[bucket];
     size_t n = 0;
-    while (n < room) {
+    while (n < capacity) {
         if (cursor->at == cursor->end) {
             if (!next_chunk(radix, from, cursor))
                 break;
             continue;
         }
-        size_t len = (size_t)get(&cursor->at);
+        size_t len = (size_t)read_varint(&cursor->at);
         if (len >= MR_REF_LONG)
             cursor->at += 8;
         mr_entry entry = entry_at(cursor->at, len);
         cursor->at += len;
         const uint8_t *value = cursor->at;
-        uint64_t first = get(&cursor->at);
+        uint64_t first = read_varint(&cursor->at);
         if (radix->kind == MR_VALUE_SUM) {
             entry.value = mr_unzigzag(first);
         } else if (radix->kind == MR_VALUE_POSTING) {
-            entry.value = (int64_t)(first << 32 | get(&cursor->at));
+            entry.value = (int64_t)(first << 32 | read_varint(&cursor->at));
         } else {
             entry.value = (int64_t)(uintptr_t)value;
             cursor->at += first;

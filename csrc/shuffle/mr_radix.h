@@ -1,16 +1,15 @@
 /* The sort buffer: scatters records by partition and key range, so that each bucket can be sorted in the cache.
  *
- * A record goes to one of many buckets. The bucket is chosen by the partition (mr_partition.h) and, inside that, by a
- * range of prefix words (mr_key.h) between two splitters, which are quantiles of a sample. The ranges ascend, so
- * sorting the buckets one after the other sorts the whole. A bucket of about ten thousand records is sorted inside
- * the L2 cache. A table with as many distinct keys as the text has tokens would miss the cache with every token (the
- * partitioning of a radix join: Boncz, Manegold and Kersten, "Database architecture optimized for the new
- * bottleneck", VLDB 1999; of aggregation: Mueller et al., SIGMOD 2015).
+ * A record's bucket is determined by its partition (mr_partition.h) and, within that, by the range of its prefix word
+ * (mr_key.h) between two splitters, which are quantiles of a sample. The ranges ascend, so sorting each bucket sorts
+ * the whole partition. A bucket of about ten thousand records is sorted within the L2 cache, whereas a hash table of
+ * mostly distinct keys would miss the cache on every token. (This is the partitioning of a radix join: Boncz, Manegold
+ * and Kersten, "Database architecture optimized for the new bottleneck", VLDB 1999; for aggregation: Mueller et al.,
+ * SIGMOD 2015.)
  *
- * A bucket is a chain of chunks of one pool, so the size of a bucket need not be known in advance. If one bucket is
- * written alone, its chunks are used again. A range is found through a table that is indexed by the first
- * two bytes of the word, and a short linear search from there. If many ranges begin with the same two bytes, the
- * search is binary.
+ * A bucket is a linked list of chunks from one pool, so its size need not be known in advance. If a single bucket is
+ * spilled, its chunks are reused. To find a range, a table indexed by the first two bytes of the word narrows down the
+ * splitters, and a binary search chooses among those that remain.
  *
  *   record := length:LEB128 [length:u64 when >= MR_REF_LONG] key value
  *   value  := LEB128 of the zigzag count                      (MR_VALUE_SUM)
@@ -30,13 +29,13 @@
 #include "shuffle/mr_table.h"
 #include "text/mr_tokenize.h"
 
-#define MR_RADIX_CHUNK 4096   /* bytes of a chunk, with its header */
+#define MR_RADIX_CHUNK 4096   /* bytes per chunk, including its header */
 #define MR_RADIX_SLACK 64     /* bytes after the pool that may be read and written */
-#define MR_RADIX_KEY_MAX 2048 /* longer tokens are left to the table, which takes any length */
+#define MR_RADIX_KEY_MAX 2048 /* longer tokens must go through the combiner table, which accepts any length */
 #define MR_RADIX_NONE 0xFFFFFFFFu
 
 typedef struct {
-    uint8_t *at, *end;    /* room in the newest chunk */
+    uint8_t *at, *end;    /* free space in the newest chunk */
     uint32_t first, last; /* first and last chunk; MR_RADIX_NONE: the bucket is empty */
     uint64_t bytes;       /* size of the chunks before the newest */
 } mr_bucket;
@@ -44,21 +43,21 @@ typedef struct {
 typedef struct {
     uint8_t *pool;             /* chunks of MR_RADIX_CHUNK bytes, and MR_RADIX_SLACK bytes more */
     uint32_t chunks;           /* number of chunks that may be used now; the pool may hold more */
-    uint32_t used;             /* chunks that were taken from the front of the pool */
-    uint32_t spare;            /* first of the chunks that were given back, as a chain */
-    uint32_t spares;           /* number of chunks in that chain */
+    uint32_t used;             /* number of chunks allocated from the front of the pool */
+    uint32_t spare;            /* head of the list of freed chunks */
+    uint32_t spares;           /* length of that list */
     mr_bucket *buckets;        /* hashed * ranges buckets */
-    uint32_t hashed;           /* number of partitions by hash; 1: not by hash */
+    uint32_t hashed;           /* number of hash partitions; 1 without hash partitioning */
     uint32_t ranges;           /* number of key ranges in each partition */
     const uint64_t *splitters; /* ranges - 1 words, ascending */
-    uint16_t *first_range;     /* for each two bytes, the first range of words that begin with them */
+    uint16_t *first_range;     /* for each 2-byte prefix, the first range that can contain it */
     mr_value_kind kind;
-    uint8_t tag;      /* MR_VALUE_BYTES: the byte before a table's count */
+    uint8_t tag;      /* for MR_VALUE_BYTES: the type tag written before a count from a table */
     uint64_t tokens;  /* tokens fed since mr_radix_clear() */
-    size_t long_size; /* after MR_NEED_ROOM of a feed: length of the token for the table, or 0 */
+    size_t long_size; /* on MR_NEED_ROOM from mr_radix_feed(): length of an oversized token, or 0 */
 } mr_radix;
 
-/* The position of a walk through a bucket. Zeroed, it is the beginning. */
+/* A read position in a bucket. Zero it to start at the beginning. */
 typedef struct {
     const uint8_t *at, *end;
     uint32_t chunk; /* the next chunk */
@@ -70,36 +69,45 @@ typedef struct {
 /* Fills first_range from splitters. All buckets must be empty. */
 void mr_radix_index(mr_radix *radix);
 
-/* Empties all buckets and gives every chunk back. */
+/* Empties all buckets and frees every chunk. */
 void mr_radix_clear(mr_radix *radix);
 
-/* Empties one bucket and gives its chunks back. */
+/* Empties one bucket and adds its chunks to the free list. */
 void mr_radix_clear_bucket(mr_radix *radix, uint32_t bucket);
 
-/* Adds each token of text[0, len) with the value 1, as mr_table_feed() does. MR_NEED_ROOM: *consumed is at the next
- * token, and either no chunk is left, or the token has long_size bytes and has to go to the table. */
+/* Adds each token of text[0, len) with a count of 1, as mr_table_feed() does.
+ *
+ * On MR_NEED_ROOM, *consumed is the offset of the next token. Either the pool is full, or the token has `long_size`
+ * bytes and must go through the combiner table.
+ */
 mr_status mr_radix_feed(mr_radix *radix, mr_tokenize_fn tokenize, const uint8_t *text, size_t len, int final, int lower,
                         size_t *consumed);
 
-/* Adds the keys of a table from *cursor on, with their counts. For postings it also adds `document`; for bytes, a
- * value is `tag` and the LEB128 of the zigzag count. MR_NEED_ROOM: no chunk is left. Then the cursor is at the next
- * key, and *want is the number of chunks that this key needs. Returns MR_OK at the end of the table. */
+/* Adds the keys and counts of a combiner table, starting at *cursor. Returns MR_OK at the end of the table.
+ *
+ * A posting also stores `document`. A bytes value is `tag`, then the zigzag count in LEB128. On MR_NEED_ROOM, the pool
+ * is full, and the cursor is at the next key, which needs *chunks_needed chunks.
+ */
 mr_status mr_radix_take(mr_radix *radix, const mr_table *table, uint32_t document, mr_table_cursor *cursor,
-                        uint32_t *want);
+                        uint32_t *chunks_needed);
 
 #define MR_RADIX_ADD_SLACK 16 /* bytes that must be readable from the start of a key, however short it is */
 
-/* Adds a record of bytes. If `hash` is not NULL, it decides the partition, and not the hash of the key. MR_NEED_ROOM:
- * no chunk is left, and *want is the number of chunks that it needs. */
+/* Adds a bytes record. If `hash` is not NULL, it selects the partition instead of the key's hash. Returns MR_NEED_ROOM
+ * and sets *chunks_needed if the pool is full. */
 mr_status mr_radix_add(mr_radix *radix, const uint8_t *key, size_t len, const uint64_t *hash, const uint8_t *value,
-                       size_t value_len, uint32_t *want);
+                       size_t value_len, uint32_t *chunks_needed);
 
-/* Writes up to `room` next records of a bucket as entries that point into the pool, in the order in which they were
- * added. Returns how many. The value of a posting's entry is document << 32 | count, and that of a record of bytes is
- * the address of its length. */
-size_t mr_radix_load(const mr_radix *radix, uint32_t bucket, mr_radix_cursor *cursor, mr_entry *entries, size_t room);
+/* Reads up to `capacity` further records of a bucket, in insertion order, as entries that point into the pool. Returns
+ * their count.
+ *
+ * An entry's value is the count for a sum, document << 32 | count for a posting, and the address of the length prefix
+ * for a bytes record.
+ */
+size_t mr_radix_load(const mr_radix *radix, uint32_t bucket, mr_radix_cursor *cursor, mr_entry *entries,
+                     size_t capacity);
 
-/* Whether the walk has reached the end of the bucket. */
+/* Returns whether the cursor has reached the end of the bucket. */
 int mr_radix_at_end(const mr_radix *radix, uint32_t bucket, const mr_radix_cursor *cursor);
 
 /* Returns how many bytes of the pool a bucket takes. */
