@@ -422,8 +422,13 @@ static uint8_t *put_general(span text, uint8_t *out)
     } else {
         int exponent;
         number = frexpl(number, &exponent) * 0x1p64L;
-        *out = exponent < -128 ? 0x81 : exponent < 128 ? 0x82 : 0x83;
-        out = *out == 0x82 ? put_big_endian(out + 1, exponent + 128, 1) : put_big_endian(out + 1, exponent + 0x8000, 2);
+        if (exponent >= -128 && exponent < 128) {
+            *out = 0x82;
+            out = put_big_endian(out + 1, exponent + 128, 1);
+        } else {
+            *out = exponent < 0 ? 0x81 : 0x83;
+            out = put_big_endian(out + 1, exponent + 0x8000, 2);
+        }
         out = put_big_endian(out, (uint64_t)number, 8);
     }
     if (is_negative)
@@ -534,7 +539,9 @@ static uint8_t *put_version(const mr_key_field *field, span text, uint8_t *out)
         return out + 1;
     }
     const uint8_t *suffix = version_suffix(text);
-    uint8_t suffix_kind = suffix == text.end ? 0 : suffix > text.at && is_digit(suffix[-1]) ? 1 : 2;
+    uint8_t suffix_kind = 0;
+    if (suffix != text.end)
+        suffix_kind = suffix > text.at && is_digit(suffix[-1]) ? 1 : 2;
     *out = *text.at == '.' ? 3 : 4;
     out = put_version_parts((span){text.at, suffix}, out + 1);
     *out++ = suffix_kind;
