@@ -58,8 +58,7 @@ cdef _c.mr_status run_feed(void *context) noexcept nogil:
 
 
 cdef _c.mr_status find_line_end(void *context) noexcept nogil:
-    """Sets ``consumed`` of a ``feed_call`` to the offset after the first line terminator, or else to the text's size.
-    """
+    """Sets ``consumed`` of a ``feed_call`` to the offset after the first line terminator, or to the text's size."""
     cdef feed_call *call = <feed_call *>context
     cdef const uint8_t *end = <const uint8_t *>memchr(call.text, call.lines.format.order.terminator, call.size)
     call.consumed = call.size if end == NULL else end + 1 - call.text

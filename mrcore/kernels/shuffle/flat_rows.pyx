@@ -515,8 +515,7 @@ cdef class ShuffledRows:
         return size + right.key_size + value_size
 
     cdef void set_null(self, size_t row, uint32_t start, uint32_t stop, const uint8_t *is_chosen) noexcept:
-        """Sets a row to null in the columns ``[start, stop)``, restricted to the mask ``is_chosen`` unless it is NULL.
-        """
+        """Sets a row to null in the columns ``[start, stop)``, filtered by the optional mask ``is_chosen``."""
         cdef mr_column *column
         cdef uint32_t index
         for index in range(start, stop):

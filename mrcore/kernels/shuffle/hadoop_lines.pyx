@@ -490,8 +490,7 @@ cdef class LineJoiner:
         return line
 
     cdef const uint8_t *put_values(self, Text key, const uint8_t *value, const uint8_t *stop) except NULL:
-        """Appends a line for each value until the buffer is full, and returns a pointer to the first unwritten value.
-        """
+        """Appends a line per value until the buffer is full, and returns a pointer to the first unwritten value."""
         cdef const uint8_t *end
         if self.has_sort_keys:
             return self.put_lines(value, stop, True)

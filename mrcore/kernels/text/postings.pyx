@@ -26,10 +26,10 @@ cdef tuple FAULTS = (  # in the order of the C enumeration
     "nothing is wrong",
     "a record extends past the end of its block",
     "a number is cut off or too large",
-    "a value has no group, or a group has no postings",
-    "document ids do not ascend",
-    "a document id belongs to no file",
-    "a count is 0 or exceeds int64",
+    "a value without a group, or a group without postings",
+    "document ids that do not ascend",
+    "a document id that no file has",
+    "a count that is 0 or exceeds int64",
 )
 
 
