@@ -7,14 +7,14 @@
  *           | LEB128 of the values' size in bytes, values                      (MR_VALUE_BYTES)
  *           | LEB128 of the states' size in bytes, states of aggregates        (MR_VALUE_STATES)
  *
- * The posting groups are those of mr_postings.h, and the states those of mr_state.h. Values are byte strings that
- * contain their own length. A record holds one or more values of its key, and a key may have several records; the order
- * of the records is the order of the values. All records of a file are of one kind.
+ * mr_postings.h defines posting groups, and mr_state.h defines aggregate states. MR_VALUE_BYTES values are
+ * self-delimiting byte strings. A record holds one or more values of its key, and a key may have several records, which
+ * keep its values in order. All records of a file are of the same kind.
  *
  * LEB128 is the unsigned form of DWARF 5 (section 7.6): seven bits per byte, the lowest first, with the top bit set
  * in all bytes but the last. A number has at most ten bytes and at most 64 bits.
  *
- * A record whose value is a length and bytes, which is the form of all kinds but the first, is called a bytes record:
+ * Every kind except MR_VALUE_SUM has a length-prefixed value. Such a record is called a bytes record:
  *
  *   bytes record := length key length value
  */
@@ -26,7 +26,7 @@
 
 typedef enum { MR_VALUE_SUM = 0, MR_VALUE_POSTING = 1, MR_VALUE_BYTES = 2, MR_VALUE_STATES = 3 } mr_value_kind;
 
-#define MR_RECORD_OVERHEAD 20 /* most bytes of a record besides its key */
+#define MR_RECORD_OVERHEAD 20 /* maximum bytes in the two LEB128 numbers of a record */
 
 /* Returns how many bytes mr_varint_put() writes. */
 static inline size_t mr_varint_size(uint64_t value)
@@ -37,6 +37,7 @@ static inline size_t mr_varint_size(uint64_t value)
     return size;
 }
 
+/* Writes a LEB128 number and returns its end. */
 static inline uint8_t *mr_varint_put(uint8_t *out, uint64_t value)
 {
     while (value >= 0x80) {
@@ -47,7 +48,7 @@ static inline uint8_t *mr_varint_put(uint8_t *out, uint64_t value)
     return out;
 }
 
-/* Returns the byte after the number, or NULL if the number is cut off by `end` or too large. */
+/* Reads a LEB128 number. Returns its end, or NULL if it is truncated by `end` or exceeds 64 bits. */
 static inline const uint8_t *mr_varint_get(const uint8_t *in, const uint8_t *end, uint64_t *value)
 {
     uint64_t result = 0;
@@ -74,7 +75,7 @@ static inline int64_t mr_unzigzag(uint64_t coded)
     return (int64_t)(coded >> 1) ^ -(int64_t)(coded & 1);
 }
 
-/* The bits of a double, lowest byte first. */
+/* Writes 64 bits, such as those of a double, little-endian. Returns out + 8. */
 static inline uint8_t *mr_double_put(uint8_t *out, uint64_t bits)
 {
     for (unsigned i = 0; i < 8; i++)
@@ -82,46 +83,52 @@ static inline uint8_t *mr_double_put(uint8_t *out, uint64_t bits)
     return out + 8;
 }
 
-static inline uint64_t mr_double_get(const uint8_t *at)
+/* Reads 64 little-endian bits, such as those of a double. */
+static inline uint64_t mr_double_get(const uint8_t *bytes)
 {
     uint64_t bits = 0;
     for (unsigned i = 0; i < 8; i++)
-        bits |= (uint64_t)at[i] << 8 * i;
+        bits |= (uint64_t)bytes[i] << 8 * i;
     return bits;
 }
 
-/* Sets *sum to a + b and returns 1. If the sum would leave int64, returns 0 and leaves *sum as it was. */
+/* Sets *sum to a + b and returns 1. On overflow, returns 0 and leaves *sum unchanged. */
 static inline int mr_int64_add(int64_t a, int64_t b, int64_t *sum)
 {
-    int64_t added;
-    if (__builtin_add_overflow(a, b, &added))
+    int64_t result;
+    if (__builtin_add_overflow(a, b, &result))
         return 0;
-    *sum = added;
+    *sum = result;
     return 1;
 }
 
-/* Encodes entries[*next, n) until `out` is full. MR_NEED_FLUSH: take out[0, *written) away and call again. If
- * *written is 0, the next record alone needs *want bytes. */
-mr_status mr_record_encode(const mr_entry *entries, size_t n, size_t *next, uint8_t *out, size_t room, size_t *written,
-                           size_t *want);
+/* Encodes entries[*next, n) as sum records until `out` is full, and advances *next.
+ *
+ * On MR_NEED_FLUSH, consume out[0, *written) and call again. If *written is 0, the next record alone needs
+ * *bytes_needed bytes.
+ */
+mr_status mr_record_encode(const mr_entry *entries, size_t n, size_t *next, uint8_t *out, size_t capacity,
+                           size_t *written, size_t *bytes_needed);
 
-/* The same for postings, where the value of an entry is document << 32 | count. The entries of one key become one
- * record with one group, and the counts of the same document are added. The entries of a key must be ascending by
- * document. *records is the number of records written. */
-mr_status mr_record_encode_postings(const mr_entry *entries, size_t n, size_t *next, uint8_t *out, size_t room,
-                                    size_t *written, size_t *want, size_t *records);
+/* Like mr_record_encode(), for postings: each entry's value is document << 32 | count.
+ *
+ * The entries of a key, which must ascend by document, become one record with one posting group. Counts of the same
+ * document are summed. Sets *records to the number of records written.
+ */
+mr_status mr_record_encode_postings(const mr_entry *entries, size_t n, size_t *next, uint8_t *out, size_t capacity,
+                                    size_t *written, size_t *bytes_needed, size_t *records);
 
-#define MR_RECORD_VALUES 16384 /* values of one key share a record up to so many bytes */
+#define MR_RECORD_VALUES 16384 /* values of one key share a record up to this many bytes */
 
-/* The same for bytes, where the value of an entry is the address of a LEB128 length, which the value follows. The
- * entries of one key share a record as long as its values take at most MR_RECORD_VALUES bytes. */
-mr_status mr_record_encode_values(const mr_entry *entries, size_t n, size_t *next, uint8_t *out, size_t room,
-                                  size_t *written, size_t *want, size_t *records);
+/* Like mr_record_encode(), for byte strings: each entry's value is the address of a LEB128 length and the bytes. Values
+ * of the same key share a record, up to MR_RECORD_VALUES bytes. */
+mr_status mr_record_encode_values(const mr_entry *entries, size_t n, size_t *next, uint8_t *out, size_t capacity,
+                                  size_t *written, size_t *bytes_needed, size_t *records);
 
-/* Adds up the values of neighbouring entries with the same key. MR_OVERFLOW: a sum left int64. */
+/* Sums adjacent entries with equal keys in place, and updates *n. Returns MR_OVERFLOW if a sum overflows int64. */
 mr_status mr_record_combine(mr_entry *entries, size_t *n);
 
-/* Decodes the record at `in`; *key points into the input. Returns the byte after the record, or NULL. */
+/* Decodes the sum record at `in`; *key points into the input. Returns the record's end, or NULL if it is malformed. */
 static inline const uint8_t *mr_record_decode(const uint8_t *in, const uint8_t *end, const uint8_t **key, size_t *len,
                                               int64_t *value)
 {
@@ -137,7 +144,8 @@ static inline const uint8_t *mr_record_decode(const uint8_t *in, const uint8_t *
     return in;
 }
 
-/* The same for a record whose value is bytes; *value points into the input, too. */
+/* Decodes the bytes record at `in`; *key and *value point into the input. Returns the record's end, or NULL if it is
+ * malformed. */
 static inline const uint8_t *mr_record_decode_bytes(const uint8_t *in, const uint8_t *end, const uint8_t **key,
                                                     size_t *len, const uint8_t **value, size_t *value_len)
 {

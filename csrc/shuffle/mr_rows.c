@@ -5,16 +5,17 @@
 #include "values/mr_ordered.h"
 #include "shuffle/mr_record.h"
 
-enum { NONE = 0, FALSE = 1, TRUE = 2, INT = 3, FLOAT = 4, STRING = 5, BYTES = 6, TUPLE = 7, COUNTED = 6 }; /* tags */
+/* tags. */
+enum { NONE = 0, FALSE = 1, TRUE = 2, INT = 3, FLOAT = 4, STRING = 5, BYTES = 6, TUPLE = 7, TYPE_TAG_BASE = 6 };
 
-#define VALUE_MAX 11 /* bytes of a number, or before a string */
-#define HEAD_MAX 16  /* bytes of a side and the head of a tuple, or of a key's */
+#define VALUE_MAX 11 /* maximum bytes of a tagged number, or of a string's tag and size */
+#define HEAD_MAX 16  /* maximum header bytes of a row (its side and tuple header) or of a key */
 
-/* Returns the tag of the values of a type, of truth values that of true. */
+/* Returns the codec tag for values of a type; TRUE for booleans. */
 static uint8_t tag_of(mr_type type)
 {
     static const uint8_t tags[] = {INT, FLOAT, STRING, TRUE, STRING};
-    return type < MR_TYPE_DATE ? tags[type] : type == MR_TYPE_BINARY ? BYTES : (uint8_t)(COUNTED + type);
+    return type < MR_TYPE_DATE ? tags[type] : type == MR_TYPE_BINARY ? BYTES : (uint8_t)(TYPE_TAG_BASE + type);
 }
 
 static size_t text_size(const mr_column *column, size_t row)
@@ -24,22 +25,23 @@ static size_t text_size(const mr_column *column, size_t row)
 
 size_t mr_rows_room(const mr_column *columns, uint32_t count, size_t row)
 {
-    size_t room = HEAD_MAX;
+    size_t size = HEAD_MAX;
     for (uint32_t c = 0; c < count; c++)
-        room += VALUE_MAX + text_size(&columns[c], row);
-    return room;
+        size += VALUE_MAX + text_size(&columns[c], row);
+    return size;
 }
 
 size_t mr_rows_key_room(const mr_rows_key *keys, uint32_t count, const mr_column *columns, size_t row)
 {
-    size_t room = HEAD_MAX + MR_RADIX_ADD_SLACK;
-    for (uint32_t k = 0; k < count; k++) /* a 00 in a text takes two bytes */
-        room += VALUE_MAX + 2 * text_size(&columns[keys[k].column], row);
-    return room;
+    size_t size = HEAD_MAX + MR_RADIX_ADD_SLACK;
+    for (uint32_t k = 0; k < count; k++) /* each 00 byte is escaped as two bytes */
+        size += VALUE_MAX + 2 * text_size(&columns[keys[k].column], row);
+    return size;
 }
 
 /* ---- writing --------------------------------------------------------------------------- */
 
+/* Writes one value with its type tag, and returns the end of the output. */
 static uint8_t *put_value(const mr_column *column, size_t row, uint8_t *out)
 {
     if (column->nulls && column->null[row]) {
@@ -88,15 +90,15 @@ uint8_t *mr_rows_put_key(const mr_rows_key *keys, uint32_t count, const mr_colum
 
 /* ---- reading --------------------------------------------------------------------------- */
 
-const uint8_t *mr_rows_order(const uint8_t *at, const uint8_t *end, const uint8_t **key, size_t *size)
+const uint8_t *mr_rows_order(const uint8_t *cursor, const uint8_t *end, const uint8_t **key, size_t *size)
 {
-    uint64_t found;
-    if (end - at < 4 || at[0] != TUPLE || at[1] != 2 || at[2] != BYTES)
+    uint64_t key_size;
+    if (end - cursor < 4 || cursor[0] != TUPLE || cursor[1] != 2 || cursor[2] != BYTES)
         return 0;
-    at = mr_varint_get(at + 3, end, &found);
-    if (!at || found > (uint64_t)(end - at))
+    cursor = mr_varint_get(cursor + 3, end, &key_size);
+    if (!cursor || key_size > (uint64_t)(end - cursor))
         return 0;
-    *key = at;
-    *size = (size_t)found;
-    return at + found;
+    *key = cursor;
+    *size = (size_t)key_size;
+    return cursor + key_size;
 }

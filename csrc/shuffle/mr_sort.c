@@ -1,9 +1,10 @@
 #include "shuffle/mr_sort.h"
 
 #define SMALL 24      /* up to this size, insertion sort is faster than another counting pass */
-#define AHEAD 8       /* number of entries ahead whose keys are prefetched */
-#define DIGIT_BITS 12 /* most bits of a digit, so that the counters of a pass stay in the L1 cache */
+#define AHEAD 8       /* prefetch distance, in entries */
+#define DIGIT_BITS 12 /* maximum bits per digit, so that the counters of a pass stay in the L1 cache */
 
+/* Compares two keys like memcmp. They must agree before offset `depth`, where their words were loaded. */
 static int entry_compare(const mr_entry *a, const mr_entry *b, size_t depth)
 {
     if (a->word != b->word)
@@ -22,27 +23,28 @@ static int entry_compare(const mr_entry *a, const mr_entry *b, size_t depth)
     return mr_bytes_compare(a_key + depth, a_len - depth, b_key + depth, b_len - depth);
 }
 
-/* Bottom-up merge sort of `from`, in which the result is left. */
-static void sort_merging(mr_entry *from, size_t n, mr_entry *to, size_t depth)
+/* Sorts `from` with a bottom-up merge sort, using `to` as scratch space. */
+static void merge_sort(mr_entry *from, size_t n, mr_entry *to, size_t depth)
 {
-    mr_entry *home = from;
+    mr_entry *result = from;
     for (size_t width = 1; width < n; width *= 2) {
         for (size_t low = 0; low < n; low += 2 * width) {
             size_t middle = low + width < n ? low + width : n, high = low + 2 * width < n ? low + 2 * width : n;
             size_t i = low, j = middle;
             for (size_t k = low; k < high; k++) {
-                int left = i < middle && (j >= high || entry_compare(&from[i], &from[j], depth) <= 0);
-                to[k] = left ? from[i++] : from[j++];
+                int take_left = i < middle && (j >= high || entry_compare(&from[i], &from[j], depth) <= 0);
+                to[k] = take_left ? from[i++] : from[j++];
             }
         }
         mr_entry *swap = from;
         from = to;
         to = swap;
     }
-    if (from != home)
-        memcpy(home, from, n * sizeof *from);
+    if (from != result)
+        memcpy(result, from, n * sizeof *from);
 }
 
+/* Swaps the two cached prefix words of each entry, which are those at depths 0 and 7. */
 static void swap_words(mr_entry *entries, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
@@ -52,7 +54,7 @@ static void swap_words(mr_entry *entries, size_t n)
     }
 }
 
-/* Sets the words of longer keys to those at `depth`. */
+/* Loads each entry's prefix word at offset `depth`. The keys must be longer than seven bytes. */
 static void set_words(mr_entry *entries, size_t n, size_t depth)
 {
     for (size_t i = 0; i < n; i++) {
@@ -64,9 +66,9 @@ static void set_words(mr_entry *entries, size_t n, size_t depth)
     }
 }
 
-static void sort_radix(mr_entry *entries, size_t n, mr_entry *other, size_t depth, int here);
+static void sort_radix(mr_entry *entries, size_t n, mr_entry *other, size_t depth, int in_place);
 
-/* Insertion sort by the words alone. Returns true if some words are equal that do not hold their whole keys. */
+/* Insertion-sorts entries by prefix word. Returns whether any ties remain that later key bytes must resolve. */
 static int sort_words(mr_entry *entries, size_t n)
 {
     int ties = 0;
@@ -81,7 +83,8 @@ static int sort_words(mr_entry *entries, size_t n)
     return ties;
 }
 
-/* The same by both words, when they are those at depths 0 and 7. */
+/* Insertion-sorts entries by both cached prefix words (depths 0 and 7). Returns whether any ties remain that later key
+ * bytes must resolve. */
 static int sort_both_words(mr_entry *entries, size_t n)
 {
     int ties = 0;
@@ -89,8 +92,8 @@ static int sort_both_words(mr_entry *entries, size_t n)
         mr_entry entry = entries[i];
         size_t j = i;
         for (; j; j--) {
-            const mr_entry *before = &entries[j - 1];
-            if (before->word < entry.word || (before->word == entry.word && before->next <= entry.next))
+            const mr_entry *previous = &entries[j - 1];
+            if (previous->word < entry.word || (previous->word == entry.word && previous->next <= entry.next))
                 break;
             entries[j] = entries[j - 1];
         }
@@ -101,7 +104,8 @@ static int sort_both_words(mr_entry *entries, size_t n)
     return ties;
 }
 
-/* Sorts a group of longer keys whose words are equal, by the bytes after the word. */
+/* Sorts entries whose words at `depth` are equal by the rest of their keys, then restores the words. `other` is scratch
+ * space. */
 static void sort_deeper(mr_entry *entries, size_t n, mr_entry *other, size_t depth)
 {
     uint64_t word = entries[0].word;
@@ -115,9 +119,10 @@ static void sort_deeper(mr_entry *entries, size_t n, mr_entry *other, size_t dep
         return;
     }
     if (deeper >= MR_SORT_DEPTH_MAX) {
-        sort_merging(entries, n, other, depth);
+        merge_sort(entries, n, other, depth);
         return;
     }
+    /* The words at depth 7 are cached in `next`, so the keys need not be read. */
     if (deeper == MR_WORD_BYTES) {
         swap_words(entries, n);
         sort_radix(entries, n, other, deeper, 1);
@@ -135,7 +140,7 @@ static void sort_small(mr_entry *entries, size_t n, mr_entry *other, size_t dept
 {
     if (!depth) {
         if (sort_both_words(entries, n))
-            sort_merging(entries, n, other, 0);
+            merge_sort(entries, n, other, 0);
         return;
     }
     if (!sort_words(entries, n))
@@ -148,64 +153,65 @@ static void sort_small(mr_entry *entries, size_t n, mr_entry *other, size_t dept
     }
 }
 
-/* How a pass makes a digit of a word: the distance from `least`, shifted right, so that its few bits spread the
- * words. */
+/* Maps a word to its digit in one radix pass: (word - min) >> shift, which is less than `digits`. */
 typedef struct {
-    uint64_t least;
+    uint64_t min;
     int shift;
     uint32_t digits;
-} spread;
+} digit_map;
 
-/* Returns 0 if all words are equal. */
-static int choose_spread(const mr_entry *entries, size_t n, spread *by)
+/* Chooses a mapping that spreads the range of the words over at most `n` digits. Returns 0 if all words are equal. */
+static int choose_digit_map(const mr_entry *entries, size_t n, digit_map *map)
 {
-    uint64_t least = entries[0].word, most = entries[0].word;
+    uint64_t min = entries[0].word, max = entries[0].word;
     for (size_t i = 1; i < n; i++) {
         uint64_t word = entries[i].word;
-        least = word < least ? word : least;
-        most = word > most ? word : most;
+        min = word < min ? word : min;
+        max = word > max ? word : max;
     }
     int bits = 63 - __builtin_clzll(n);
     if (bits > DIGIT_BITS)
         bits = DIGIT_BITS;
-    int width = least == most ? 0 : 64 - __builtin_clzll(most - least);
-    by->least = least;
-    by->shift = width > bits ? width - bits : 0;
-    by->digits = (uint32_t)((most - least) >> by->shift) + 1;
-    return least != most;
+    int width = min == max ? 0 : 64 - __builtin_clzll(max - min);
+    map->min = min;
+    map->shift = width > bits ? width - bits : 0;
+    map->digits = (uint32_t)((max - min) >> map->shift) + 1;
+    return min != max;
 }
 
-/* Sorts entries[0, n) by their words at `depth` and the bytes after them. The result is in `entries` if `here` is
- * set, else in `other`. */
-static void sort_radix(mr_entry *entries, size_t n, mr_entry *other, size_t depth, int here)
+/* Sorts entries[0, n) by their keys from offset `depth`. The result is in `entries` if `in_place` is set, and in
+ * `other` otherwise. */
+static void sort_radix(mr_entry *entries, size_t n, mr_entry *other, size_t depth, int in_place)
 {
-    spread by;
-    if (n <= SMALL || !choose_spread(entries, n, &by)) {
+    digit_map map;
+    if (n <= SMALL || !choose_digit_map(entries, n, &map)) {
         if (n <= SMALL)
             sort_small(entries, n, other, depth);
         else if (!mr_word_is_whole(entries[0].word))
             sort_deeper(entries, n, other, depth);
-        if (!here)
+        if (!in_place)
             memcpy(other, entries, n * sizeof *entries);
         return;
     }
-    uint32_t end[by.digits]; /* no larger than n needs, because the stack holds one array per level */
-    memset(end, 0, by.digits * sizeof *end);
+    uint32_t end[map.digits]; /* sized to fit, because the stack holds one array per recursion level */
+    memset(end, 0, map.digits * sizeof *end);
+    /* Counting sort by digit into `other`. */
     for (size_t i = 0; i < n; i++)
-        end[(entries[i].word - by.least) >> by.shift]++;
+        end[(entries[i].word - map.min) >> map.shift]++;
     uint32_t next = 0;
-    for (uint32_t digit = 0; digit < by.digits; digit++) {
+    for (uint32_t digit = 0; digit < map.digits; digit++) {
         uint32_t size = end[digit];
         end[digit] = next;
         next += size;
     }
     for (size_t i = 0; i < n; i++)
-        other[end[(entries[i].word - by.least) >> by.shift]++] = entries[i];
-    for (size_t digit = 0, from = 0; digit < by.digits; digit++) {
-        if (end[digit] - from == 1 && here)
+        other[end[(entries[i].word - map.min) >> map.shift]++] = entries[i];
+    /* Sort each digit's group, with the roles of the two arrays swapped. */
+    for (size_t digit = 0, from = 0; digit < map.digits; digit++) {
+        if (end[digit] - from == 1 && in_place)
             entries[from] = other[from];
         else if (end[digit] > from)
-            sort_radix(other + from, end[digit] - from, entries + from, depth, !here);
+            sort_radix(other + from, end[digit] - from, entries + from, depth, !in_place);
         from = end[digit];
     }
 }

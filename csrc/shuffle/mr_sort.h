@@ -1,14 +1,16 @@
 /* Stable sort of entries by the bytes of their keys.
  *
- * This is a most-significant-digit radix sort over the prefix words (mr_key.h). It is out of place and uses insertion
- * sort for small groups. If the words of a group are equal and its keys are longer, the sort continues with the words
- * seven bytes deeper. So it reads keys, and misses the cache, only where prefixes are equal (McIlroy, Bostic and
+ * This is an out-of-place, most-significant-digit radix sort over the prefix words (mr_key.h), with insertion sort for
+ * small groups. If all words of a group are equal and its keys are longer, the sort continues with the words seven
+ * bytes deeper. It therefore reads keys, and misses the cache, only where prefixes are equal (McIlroy, Bostic and
  * McIlroy, "Engineering radix sort", Computing Systems 6(1), 1993; caching the words: Ng and Kakehi, "Cache efficient
- * radix sort for string sorting", IEICE 2007). A digit is not a byte of the word, but the upper log2(n) bits of its
- * distance from the least word of the group. So one pass spreads n words over about n groups, whatever prefix they
- * share (Ross, "The spreadsort high-performance general-case sorting algorithm", PDPTA 2002). Where keys share more
- * than MR_SORT_DEPTH_MAX bytes, a merge sort takes over. This bounds stack and time for any input. Equal keys keep
- * their order.
+ * radix sort for string sorting", IEICE 2007).
+ *
+ * A digit is not a byte of the word, but the top log2(n) bits of its distance from the group's smallest word. One pass
+ * thus spreads n words over about n groups, regardless of their common prefix (Ross, "The spreadsort high-performance
+ * general-case sorting algorithm", PDPTA 2002).
+ *
+ * Keys that share more than MR_SORT_DEPTH_MAX bytes are merge-sorted, which bounds stack and time for any input.
  */
 #ifndef MR_SORT_H
 #define MR_SORT_H
@@ -17,7 +19,8 @@
 
 #define MR_SORT_DEPTH_MAX (16 * MR_WORD_BYTES)
 
-/* Sorts entries[0, n), n < 2^32; scratch has room for n entries, too. The entries must hold their words at depth 0. */
+/* Sorts entries[0, n), with n < 2^32. `scratch` must hold n entries. Each entry must hold its prefix word at depth 0.
+ */
 void mr_sort_entries(mr_entry *entries, size_t n, mr_entry *scratch);
 
 #endif

@@ -1,17 +1,20 @@
 #include "shuffle/mr_splitters.h"
 
-/* Keys may be whole documents, and most groups of the lower levels have a single one. */
+/* Returns the length of the common prefix of two splitters. It skips the scan if they are the same splitter, because
+ * keys may be whole documents and most groups at deeper levels have only one. */
 static uint32_t common_prefix(const mr_splitter *first, const mr_splitter *last)
 {
-    const size_t both = first->len < last->len ? first->len : last->len;
-    size_t depth = first == last ? both : 0;
-    while (both - depth >= 8 && mr_load64(first->key + depth) == mr_load64(last->key + depth))
+    const size_t min_len = first->len < last->len ? first->len : last->len;
+    size_t depth = first == last ? min_len : 0;
+    while (min_len - depth >= 8 && mr_load64(first->key + depth) == mr_load64(last->key + depth))
         depth += 8;
-    while (depth < both && first->key[depth] == last->key[depth])
+    while (depth < min_len && first->key[depth] == last->key[depth])
         depth++;
     return (uint32_t)depth;
 }
 
+/* Stores the words of splitters [low, high) after their common prefix, then indexes each run of equal words at the next
+ * level. */
 static void index_group(mr_splitters *splitters, uint32_t level, uint32_t low, uint32_t high)
 {
     const mr_splitter *keys = splitters->keys, *first = &keys[low], *last = &keys[high - 1];
@@ -37,15 +40,16 @@ void mr_splitters_index(mr_splitters *splitters)
     for (uint32_t i = 0; i < count + MR_SPLITTER_PAD; i++)
         splitters->top[i] = i < count ? splitters->words[i].word : UINT64_MAX;
     splitters->widest = 0;
-    for (uint32_t bytes = 0, below = 0; bytes < MR_SPLITTER_TABLE; bytes++) {
-        for (const uint32_t before = below; below < count && splitters->top[below] >> 48 < bytes;) {
-            if (++below - before > splitters->widest)
-                splitters->widest = below - before;
+    for (uint32_t prefix = 0, below = 0; prefix < MR_SPLITTER_TABLE; prefix++) {
+        for (const uint32_t first = below; below < count && splitters->top[below] >> 48 < prefix;) {
+            if (++below - first > splitters->widest)
+                splitters->widest = below - first;
         }
-        splitters->below[bytes] = (uint16_t)below;
+        splitters->below[prefix] = (uint16_t)below;
     }
 }
 
+/* Returns whether `splitter` sorts after `key`, breaking ties by input position. */
 static int is_after(const mr_splitter *splitter, const mr_splitter *key)
 {
     int order = mr_bytes_compare(splitter->key, splitter->len, key->key, key->len);
@@ -54,7 +58,7 @@ static int is_after(const mr_splitter *splitter, const mr_splitter *key)
     return splitter->document != key->document ? splitter->document > key->document : splitter->offset > key->offset;
 }
 
-/* Returns the range of a key among the splitters [low, high), by whole comparisons. */
+/* Returns the range of a key among splitters [low, high), by binary search on whole keys. */
 static uint32_t find_in(const mr_splitters *splitters, uint32_t low, uint32_t high, const mr_splitter *key)
 {
     while (low < high) {
@@ -72,31 +76,34 @@ uint32_t mr_splitters_find(const mr_splitters *splitters, const mr_splitter *key
     return find_in(splitters, 0, splitters->count, key);
 }
 
-/* Does what mr_word_at() does for a key of a batch, without a branch. */
+/* Returns the prefix word of a key at offset `depth`, like mr_word_at() but branch-free. Eight bytes must be readable
+ * at `key`. */
 static inline uint64_t word_at(const uint8_t *key, size_t len, size_t depth)
 {
-    const size_t last = len > 8 ? len - 8 : 0, at = depth < last ? depth : last,
-                 most = len - depth < 8 ? len - depth : 8;
-    const uint64_t bytes = mr_load64_be(key + at) << 4 * (depth - at) << 4 * (depth - at);
-    return (bytes & ~(UINT64_MAX >> 8 * (most - most / 8))) | (most + 1);
+    const size_t last_offset = len > 8 ? len - 8 : 0, offset = depth < last_offset ? depth : last_offset,
+                 word_len = len - depth < 8 ? len - depth : 8;
+    const uint64_t bytes = mr_load64_be(key + offset) << 4 * (depth - offset) << 4 * (depth - offset);
+    return (bytes & ~(UINT64_MAX >> 8 * (word_len - word_len / 8))) | (word_len + 1);
 }
 
-/* Returns the word of a key behind the common prefix of a group, whose first `known` bytes it is known to have. A key
- * without that prefix gets a word below or above all. */
-static inline uint64_t word_behind(const uint8_t *key, size_t len, const mr_splitter *first, size_t known, size_t depth)
+/* Returns the key's prefix word at `depth`, if the key shares its first `depth` bytes with splitter `first`. Otherwise
+ * returns 0 or UINT64_MAX, to sort before or after all words. The first `matched_len` bytes are known to be equal. */
+static inline uint64_t word_after_prefix(const uint8_t *key, size_t len, const mr_splitter *first, size_t matched_len,
+                                         size_t depth)
 {
     int order;
-    if (depth >= 8 && depth - known <= 8 && len >= depth) {
-        const uint64_t own = mr_load64_be(key + depth - 8), common = mr_load64_be(first->key + depth - 8);
-        order = (own > common) - (own < common);
+    if (depth >= 8 && depth - matched_len <= 8 && len >= depth) {
+        const uint64_t key_bytes = mr_load64_be(key + depth - 8), common = mr_load64_be(first->key + depth - 8);
+        order = (key_bytes > common) - (key_bytes < common);
     } else {
-        order = mr_bytes_compare(key + known, (len < depth ? len : depth) - known, first->key + known, depth - known);
+        order = mr_bytes_compare(key + matched_len, (len < depth ? len : depth) - matched_len, first->key + matched_len,
+                                 depth - matched_len);
     }
     return order ? (order < 0 ? 0 : UINT64_MAX) : word_at(key, len, depth);
 }
 
-/* Returns the number of splitters with a smaller word, if that is from `low` to low + 7. It multiplies by truth
- * values, because a branch in a binary search is mispredicted half of the time. */
+/* Returns the number of words in `top` that are less than `word`, given that it is in [low, low + 7]. It multiplies by
+ * booleans, because a branch in a binary search is mispredicted half of the time. */
 static inline size_t search_eight(const uint64_t *top, size_t low, uint64_t word)
 {
     low += 4 * (size_t)(top[low + 3] < word);
@@ -104,8 +111,9 @@ static inline size_t search_eight(const uint64_t *top, size_t low, uint64_t word
     return low + (top[low] < word);
 }
 
-/* Does what search_top() does, in one pass, if the splitters have no common prefix and the table leaves few of them. */
-static size_t search_spread(const mr_splitters *splitters, mr_key_batch *batch, uint16_t *tied)
+/* Searches the first level in one pass, for splitters with no common prefix and few per 2-byte prefix. Sets each key's
+ * range, lists the keys that tie with a splitter in `tied`, and returns their count. */
+static size_t search_top_fast(const mr_splitters *splitters, mr_key_batch *batch, uint16_t *tied)
 {
     const uint64_t *top = splitters->top;
     const uint16_t *below = splitters->below;
@@ -122,7 +130,8 @@ static size_t search_spread(const mr_splitters *splitters, mr_key_batch *batch, 
     return ties;
 }
 
-/* Searches the first level, and lists the keys that have the word of the splitter at their range. Returns how many. */
+/* Searches the first level, where all splitters share `depth` bytes. Sets each key's range, lists the keys whose word
+ * ties with a splitter in `tied`, and returns their count. */
 static inline __attribute__((always_inline)) size_t search_top(const mr_splitters *splitters, size_t depth,
                                                                mr_key_batch *batch, uint16_t *tied)
 {
@@ -133,31 +142,35 @@ static inline __attribute__((always_inline)) size_t search_top(const mr_splitter
     const uint64_t common = mr_word_at(splitters->keys[0].key, splitters->keys[0].len, 0) & mask;
     uint64_t words[MR_KEY_BATCH];
     uint32_t widths[MR_KEY_BATCH], *range = batch->range;
-    size_t ties = 0, wide = 0;
+    size_t ties = 0, wide_count = 0;
+    /* Load each key's word after the common prefix, and look up its window of candidate splitters. For now, `tied`
+     * lists the keys whose window is too wide for search_eight(). */
     for (size_t i = 0; i < n; i++) {
         const uint8_t *key = batch->key[i];
         const size_t len = batch->len[i];
         const uint64_t word = !depth ? mr_word_padded(key, len)
                               : mask && len >= depth && (mr_load64_be(key) & mask) == common
                                   ? word_at(key, len, depth)
-                                  : word_behind(key, len, splitters->keys, 0, depth);
+                                  : word_after_prefix(key, len, splitters->keys, 0, depth);
         words[i] = word;
         range[i] = below[word >> 48];
         widths[i] = below[(word >> 48) + 1] - range[i];
-        tied[wide] = (uint16_t)i;
-        wide += widths[i] >= MR_SPLITTER_PAD;
+        tied[wide_count] = (uint16_t)i;
+        wide_count += widths[i] >= MR_SPLITTER_PAD;
     }
-    for (size_t listed; (listed = wide);) {
-        /* the table tells few numbers apart; a step for all keys lets them overlap */
-        wide = 0;
-        for (size_t t = 0; t < listed; t++) {
-            const uint32_t i = tied[t], left = widths[i];
-            range[i] += (left - left / 2) & -(uint32_t)(top[range[i] + (left - 1) / 2] < words[i]);
-            widths[i] = left / 2;
-            tied[wide] = (uint16_t)i;
-            wide += left / 2 >= MR_SPLITTER_PAD;
+    for (size_t pending; (pending = wide_count);) {
+        /* Halve the wide windows, which are common for numeric keys. Taking one step for all keys at a time lets their
+         * searches overlap. */
+        wide_count = 0;
+        for (size_t t = 0; t < pending; t++) {
+            const uint32_t i = tied[t], width = widths[i];
+            range[i] += (width - width / 2) & -(uint32_t)(top[range[i] + (width - 1) / 2] < words[i]);
+            widths[i] = width / 2;
+            tied[wide_count] = (uint16_t)i;
+            wide_count += width / 2 >= MR_SPLITTER_PAD;
         }
     }
+    /* Finish each search, and list the ties. */
     for (size_t i = 0; i < n; i++) {
         const uint64_t word = words[i];
         const size_t low = search_eight(top, range[i], word);
@@ -168,8 +181,8 @@ static inline __attribute__((always_inline)) size_t search_top(const mr_splitter
     return ties;
 }
 
-/* Searches a further level for the listed keys, and keeps those that tie again. Behind the last level none does. Taking
- * a level for all keys lets their searches overlap. */
+/* Refines the ranges of the `n` keys in `tied` at the next level. Keeps the keys that tie again in `tied`, and returns
+ * their count, which is 0 after the last level. Searching one level for all keys lets the searches overlap. */
 static size_t search_level(const mr_splitters *splitters, uint32_t level, mr_key_batch *batch, uint16_t *tied, size_t n)
 {
     const mr_splitter_word *above = splitters->words + (size_t)(level - 1) * splitters->count;
@@ -187,10 +200,11 @@ static size_t search_level(const mr_splitters *splitters, uint32_t level, mr_key
             batch->range[i] = find_in(splitters, low, group.end, &key);
             continue;
         }
-        const uint64_t word = word_behind(batch->key[i], batch->len[i], &splitters->keys[low],
-                                          group.depth + MR_WORD_BYTES, words[low].depth);
-        for (uint32_t left = group.end - low, steps = widest; steps; steps /= 2, left -= left / 2)
-            low += left / 2 & -(uint32_t)(words[low + left / 2].word < word);
+        const uint64_t word = word_after_prefix(batch->key[i], batch->len[i], &splitters->keys[low],
+                                                group.depth + MR_WORD_BYTES, words[low].depth);
+        /* Branch-free binary search, with the same number of steps for every key. */
+        for (uint32_t width = group.end - low, steps = widest; steps; steps /= 2, width -= width / 2)
+            low += width / 2 & -(uint32_t)(words[low + width / 2].word < word);
         const uint32_t last = low;
         low += words[last].word < word;
         batch->range[i] = low;
@@ -207,9 +221,9 @@ void mr_splitters_find_all(const mr_splitters *splitters, mr_key_batch *batch)
         memset(batch->range, 0, batch->count * sizeof *batch->range);
         return;
     }
-    const size_t depth = splitters->words[0].depth; /* words have no common prefix, and get a loop of their own */
+    const size_t depth = splitters->words[0].depth;
     size_t ties = depth                                 ? search_top(splitters, depth, batch, tied)
-                  : splitters->widest < MR_SPLITTER_PAD ? search_spread(splitters, batch, tied)
+                  : splitters->widest < MR_SPLITTER_PAD ? search_top_fast(splitters, batch, tied)
                                                         : search_top(splitters, 0, batch, tied);
     for (uint32_t level = 1; ties; level++)
         ties = search_level(splitters, level, batch, tied, ties);

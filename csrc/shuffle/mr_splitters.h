@@ -1,19 +1,19 @@
 /* Finds the range of a key among ascending splitters: the number of splitters that are not greater than the key.
  *
- * Equal keys are ordered by their position in the input. So a frequent key can be spread over several ranges, and the
- * ranges, one after the other, are still a stable sort.
+ * Equal keys are ordered by their position in the input. A frequent key can therefore be spread over several ranges,
+ * and the concatenated ranges still form a stable sort.
  *
- * The search compares prefix words (mr_key.h) and skips the bytes that all remaining splitters share. Splitters with
- * the key's word are searched again at the next level, behind their own common prefix, so long common prefixes cost
- * little. At the first level, a table indexed by the first two bytes of the word leaves few splitters, which are
- * searched without branches.
+ * The search compares prefix words (mr_key.h), skipping the bytes that all remaining splitters share. If the key's word
+ * ties with some splitters, those are searched at the next level, after their own common prefix, so long common
+ * prefixes cost little. At the first level, a table indexed by the first two bytes of the word narrows the search to a
+ * few splitters, which are searched without branches.
  */
 #ifndef MR_SPLITTERS_H
 #define MR_SPLITTERS_H
 
 #include "base/mr_key.h"
 
-#define MR_SPLITTER_LEVELS 4 /* below these, whole keys are compared */
+#define MR_SPLITTER_LEVELS 4 /* levels of prefix words; remaining ties compare whole keys */
 #define MR_SPLITTER_TABLE 65537
 #define MR_SPLITTER_PAD 8
 #define MR_KEY_BATCH 256
@@ -21,23 +21,23 @@
 typedef struct {
     const uint8_t *key;
     size_t len;
-    uint64_t document, offset; /* the position: which input, and the byte in it */
+    uint64_t document, offset; /* tie-breaker: the input's number and the byte offset in it */
 } mr_splitter;
 
-/* A splitter at one level, where it belongs to a group of splitters with the same words at all levels above. */
+/* A splitter's entry at one level. Its group is the splitters whose words equal its own at all earlier levels. */
 typedef struct {
-    uint64_t word;  /* at `depth` */
+    uint64_t word;  /* prefix word at offset `depth` */
     uint32_t depth; /* length of the common prefix of the group */
-    uint32_t end;   /* the next splitter of the group with another word, or the end of the group */
+    uint32_t end;   /* index of the group's next splitter with a different word, or the group's end */
 } mr_splitter_word;
 
 typedef struct {
     const mr_splitter *keys; /* ascending by key and position; each shorter than 4 GiB */
     uint32_t count;          /* less than 65536 */
-    mr_splitter_word *words; /* room for MR_SPLITTER_LEVELS * count */
-    uint64_t *top;           /* the words of the first level, and MR_SPLITTER_PAD more */
-    uint16_t *below;         /* MR_SPLITTER_TABLE: how many of them begin with less */
-    uint32_t widest;         /* most of them that begin with the same two bytes */
+    mr_splitter_word *words; /* capacity MR_SPLITTER_LEVELS * count */
+    uint64_t *top;           /* the first-level words, followed by MR_SPLITTER_PAD sentinels */
+    uint16_t *below;         /* for each 2-byte prefix, the number of words in `top` with a smaller prefix */
+    uint32_t widest;         /* maximum number of words in `top` that share a 2-byte prefix */
 } mr_splitters;
 
 /* Keys of one input. Eight bytes must be readable at the start of each. */
@@ -50,7 +50,7 @@ typedef struct {
     uint32_t range[MR_KEY_BATCH];
 } mr_key_batch;
 
-/* Fills `words`, `top`, `below` and `widest`. */
+/* Builds the search index (`words`, `top`, `below` and `widest`) from the splitters. */
 void mr_splitters_index(mr_splitters *splitters);
 
 /* Returns the range of one key. Reads only key[0, len). */

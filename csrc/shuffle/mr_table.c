@@ -7,7 +7,7 @@
 
 #define CACHE_LINE 64
 #define AHEAD 32       /* tokens between the prefetch of a slot and its probe */
-#define READ_BEYOND 16 /* bytes that are loaded at the start of a token, whatever its length */
+#define READ_BEYOND 16 /* bytes loaded at the start of a token, regardless of its length */
 
 typedef struct {
     uint64_t first, second; /* the bytes of mr_slot_middle.key */
@@ -21,7 +21,7 @@ typedef struct {
 
 /* ---- probing: find the key's slot, or take an empty one ---------------------------- */
 
-/* These two begin at slot i, and return 1 if the key is new. */
+/* Increments the count of a key of up to 7 bytes, probing from slot `i`. Returns 1 if the key is new. */
 ALWAYS_INLINE int count_short(mr_slot_short *slots, uint64_t mask, uint64_t i, uint64_t word)
 {
     for (; __builtin_expect(slots[i].word != word, 0); i = (i + 1) & mask) {
@@ -34,6 +34,7 @@ ALWAYS_INLINE int count_short(mr_slot_short *slots, uint64_t mask, uint64_t i, u
     return 0;
 }
 
+/* Increments the count of a key of 8 to 15 bytes, probing from slot `i`. Returns 1 if the key is new. */
 ALWAYS_INLINE int count_middle(mr_slot_middle *slots, uint64_t mask, uint64_t i, middle_key key)
 {
     for (;; i = (i + 1) & mask) {
@@ -50,6 +51,7 @@ ALWAYS_INLINE int count_middle(mr_slot_middle *slots, uint64_t mask, uint64_t i,
     }
 }
 
+/* Increments the count of a key of 16 bytes or more, copying the key to the arena if it is new. */
 static void count_long(mr_table *table, const long_token *token)
 {
     mr_slots *part = &table->part[MR_PART_LONG];
@@ -76,6 +78,7 @@ static void count_long(mr_table *table, const long_token *token)
 
 /* ---- one block: hash and prefetch, then probe --------------------------------------- */
 
+/* Scratch arrays for the tokens of one block, separated by length. */
 typedef struct {
     uint64_t words[BLOCK_TOKENS_MAX + AHEAD];
     uint16_t longer[BLOCK_LONGER_MAX + MR_TOKEN_WORDS_SLACK];
@@ -86,13 +89,14 @@ typedef struct {
     uint8_t copy[MR_TOKEN_BLOCK + READ_BEYOND];
 } queues;
 
+/* Hashes each long token and prefetches its first slots. */
 static void prefetch_long_slots(const mr_slots *part, long_token *tokens, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
         tokens[i].hash = mr_hash_xxh3(tokens[i].text, tokens[i].len, 0);
         const uint8_t *slot = (const uint8_t *)((const mr_slot_long *)part->slots + home(tokens[i].hash, part->bits));
         PREFETCH(slot);
-        PREFETCH(slot + CACHE_LINE); /* a line holds less than three slots, so many probes reach the next */
+        PREFETCH(slot + CACHE_LINE); /* a cache line holds fewer than three slots, so many probes reach the next */
     }
 }
 
@@ -121,15 +125,18 @@ ALWAYS_INLINE middle_key middle_key_of(const uint8_t *token, size_t len)
     return (middle_key){mr_load64(token), (mr_load64(token + 8) & first_bytes[len % 8]) | (uint64_t)len << 56};
 }
 
-/* Counts n words, behind which there is room for AHEAD more. Each probe comes with the prefetch for a later one. A loop
- * of prefetches alone would wait as soon as the processor tracks all the cache misses that it can. */
+/* Counts `n` short tokens, given as prefix words. `words` needs capacity for AHEAD more.
+ *
+ * Each probe is interleaved with the prefetch for a later token. A separate prefetch loop would stall once the CPU
+ * reaches its limit of outstanding cache misses.
+ */
 static __attribute__((noinline)) void feed_short(mr_slots *part, uint64_t *words, size_t n)
 {
     mr_slot_short *const slots = part->slots;
     const unsigned bits = part->bits;
     const uint64_t mask = ((uint64_t)1 << bits) - 1;
     uint64_t homes[AHEAD];
-    uint64_t added = 0;
+    uint64_t new_keys = 0;
     memset(words + n, 0, AHEAD * sizeof *words);
     for (size_t i = 0; i < AHEAD && i < n; i++) {
         homes[i] = home(hash_short(words[i]), bits);
@@ -137,31 +144,33 @@ static __attribute__((noinline)) void feed_short(mr_slots *part, uint64_t *words
     }
 #pragma GCC unroll 2
     for (size_t i = 0; i < n; i++) {
-        const uint64_t first = homes[i % AHEAD];
-        const uint64_t later = home(hash_short(words[i + AHEAD]), bits);
-        homes[i % AHEAD] = later;
-        PREFETCH(slots + later);
-        added += (uint64_t)count_short(slots, mask, first, words[i]);
+        const uint64_t start_slot = homes[i % AHEAD];
+        const uint64_t prefetch_slot = home(hash_short(words[i + AHEAD]), bits);
+        homes[i % AHEAD] = prefetch_slot;
+        PREFETCH(slots + prefetch_slot);
+        new_keys += (uint64_t)count_short(slots, mask, start_slot, words[i]);
     }
-    part->used += added;
+    part->used += new_keys;
 }
 
+/* Counts `n` tokens of 8 to 15 bytes, prefetching AHEAD tokens in advance. `homes` is scratch space for `n` slot
+ * indices. */
 static __attribute__((noinline)) void feed_middle(mr_slots *part, const middle_key *keys, uint64_t *homes, size_t n)
 {
     mr_slot_middle *const slots = part->slots;
     const unsigned bits = part->bits;
     const uint64_t mask = ((uint64_t)1 << bits) - 1;
-    uint64_t added = 0;
+    uint64_t new_keys = 0;
     for (size_t i = 0; i < n + AHEAD; i++) {
         if (i < n) {
             homes[i] = home(hash_middle(keys[i].first, keys[i].second), bits);
             PREFETCH(slots[homes[i]].key);
-            PREFETCH((const uint8_t *)(slots + homes[i]) + CACHE_LINE); /* as for long tokens */
+            PREFETCH((const uint8_t *)(slots + homes[i]) + CACHE_LINE); /* many probes reach the next cache line */
         }
         if (i >= AHEAD)
-            added += (uint64_t)count_middle(slots, mask, homes[i - AHEAD], keys[i - AHEAD]);
+            new_keys += (uint64_t)count_middle(slots, mask, homes[i - AHEAD], keys[i - AHEAD]);
     }
-    part->used += added;
+    part->used += new_keys;
 }
 
 /* Counts the n tokens text[start[i], end[i]). READ_BEYOND bytes must be readable at the start of each. */
@@ -183,7 +192,7 @@ static void feed_tokens(mr_table *table, queues *q, const uint8_t *text, const u
         const uint16_t token = q->longest[i];
         q->tail[i] = (long_token){text + start[token], (size_t)end[token] - start[token], 0};
     }
-    /* A long token misses the cache twice. The shorter ones are counted meanwhile. */
+    /* A long token misses the cache twice, for its slot and its key. Count the shorter tokens while those load. */
     prefetch_long_slots(&table->part[MR_PART_LONG], q->tail, n_long);
     if (n_short)
         feed_short(&table->part[MR_PART_SHORT], q->words, n_short);
@@ -196,7 +205,8 @@ static void feed_tokens(mr_table *table, queues *q, const uint8_t *text, const u
     table->tokens += n;
 }
 
-/* Counts the n tokens of the block text[0, len). It is copied if it must be folded, or ends too near to `limit`. */
+/* Counts the `n` tokens of the block text[0, len). Copies the block first if it must be lowercased, or if fixed-size
+ * loads would pass `limit`. */
 static void feed_block(mr_table *table, queues *q, const uint8_t *text, const uint8_t *limit, const uint16_t *start,
                        const uint16_t *end, size_t n, size_t len, int lower)
 {
@@ -209,11 +219,11 @@ static void feed_block(mr_table *table, queues *q, const uint8_t *text, const ui
     feed_tokens(table, q, text, start, end, n);
 }
 
-/* Counts one token of any length, which may cross the borders of blocks. */
+/* Counts a single token of any length, which may span blocks. */
 static void feed_one(mr_table *table, queues *q, const uint8_t *token, size_t len, int lower)
 {
     if (len > 15) {
-        if (lower) { /* the folded copy is made where the arena would keep it */
+        if (lower) { /* lowercase it directly at its future address in the arena */
             uint8_t *copy = table->arena + (len >= MR_REF_LONG ? 8 : 0);
             mr_copy_folded(copy, token, len, 1);
             token = copy;
@@ -230,49 +240,49 @@ static void feed_one(mr_table *table, queues *q, const uint8_t *token, size_t le
 mr_status mr_table_feed(mr_table *table, mr_tokenize_fn tokenize, const uint8_t *text, size_t len, int final, int lower,
                         size_t *consumed)
 {
-    /* The scratch takes 70 KiB, more than a small stack has room for. Nothing in it is used by the next call. */
+    /* Thread-local, because 70 KiB is too much for a small stack. No state is kept between calls. */
     static _Thread_local struct scratch {
         mr_token_block block;
         queues q;
     } scratch;
-    /* Hides where the pointer comes from, or else the compiler looks up the thread's storage at every use. */
-    struct scratch *volatile unknown = &scratch;
-    struct scratch *const here = unknown;
-    mr_token_block *const block = &here->block;
-    queues *const q = &here->q;
+    /* Hide the pointer's origin; otherwise the compiler looks up the thread-local address at every use. */
+    struct scratch *volatile opaque = &scratch;
+    struct scratch *const buffers = opaque;
+    mr_token_block *const block = &buffers->block;
+    queues *const q = &buffers->q;
     const uint8_t *limit = text + len;
-    const uint8_t *open = 0; /* first byte of the token that the last block left open */
+    const uint8_t *open_token = 0; /* start of a token that continues from an earlier block */
     block->inside = 0;
 
-    for (size_t at = 0; at < len;) {
-        size_t size = len - at < MR_TOKEN_BLOCK ? len - at : MR_TOKEN_BLOCK;
-        const uint8_t *base = text + at;
+    for (size_t offset = 0; offset < len;) {
+        size_t size = len - offset < MR_TOKEN_BLOCK ? len - offset : MR_TOKEN_BLOCK;
+        const uint8_t *base = text + offset;
         tokenize(base, size, block);
 
-        size_t tail = open ? (size_t)(base - open) : 0; /* bytes of the open token so far */
-        if (!has_room(table, block->ends + 1, tail + size + 16)) {
-            *consumed = open ? (size_t)(open - text) : at;
+        size_t open_size = open_token ? (size_t)(base - open_token) : 0; /* bytes of the open token so far */
+        if (!has_room(table, block->ends + 1, open_size + size + 16)) {
+            *consumed = open_token ? (size_t)(open_token - text) : offset;
             return MR_NEED_ROOM;
         }
         const uint16_t *end = block->end;
         size_t ends = block->ends;
-        if (open && ends) {
-            feed_one(table, q, open, (size_t)(base + *end - open), lower);
-            open = 0;
+        if (open_token && ends) {
+            feed_one(table, q, open_token, (size_t)(base + *end - open_token), lower);
+            open_token = 0;
             end++;
             ends--;
         }
         feed_block(table, q, base, limit, block->start, end, ends, size, lower);
-        if (block->starts > ends && !open)
-            open = base + block->start[ends];
-        at += size;
+        if (block->starts > ends && !open_token)
+            open_token = base + block->start[ends];
+        offset += size;
     }
-    *consumed = open ? (size_t)(open - text) : len;
-    if (open && final) {
-        size_t rest = (size_t)(limit - open);
-        if (!has_room(table, 1, rest + 16))
+    *consumed = open_token ? (size_t)(open_token - text) : len;
+    if (open_token && final) {
+        size_t token_size = (size_t)(limit - open_token);
+        if (!has_room(table, 1, token_size + 16))
             return MR_NEED_ROOM;
-        feed_one(table, q, open, rest, lower);
+        feed_one(table, q, open_token, token_size, lower);
         *consumed = len;
     }
     return MR_OK;

@@ -1,4 +1,4 @@
-/* The combiner table: counts distinct tokens.
+/* The combiner table: counts the occurrences of each distinct token.
  *
  * It consists of three open-addressing tables with linear probing, one for each range of key lengths, because the
  * cheapest comparison depends on the length:
@@ -7,11 +7,12 @@
  *   long   16 and more  24-byte slot: XXH3, reference into the arena, count
  * The length is part of every key, so "a", "a\0" and "a\0\0" are three keys.
  *
- * The slot of a token is prefetched some tokens before it is probed, because a probe that misses the cache takes as
- * long as a dozen tokens.
+ * A token's slot is prefetched several tokens before it is probed, because one cache miss takes as long as processing a
+ * dozen tokens.
  *
- * The caller owns all memory. A feed stops before a block that might not fit, and `want` says which part is too
- * small. The caller then grows that part, or takes the keys from the table and clears it.
+ * The caller owns all memory. mr_table_feed() stops before a block that might not fit, and `want` names the part (a
+ * sub-table or the arena) that is too small. The caller then either grows that part, or reads out the keys and clears
+ * the table.
  */
 #ifndef MR_TABLE_H
 #define MR_TABLE_H
@@ -47,16 +48,16 @@ typedef struct {
 
 typedef struct {
     mr_slots part[3];              /* indexed by mr_table_part */
-    uint8_t *arena;                /* unused rest of the arena's newest chunk */
-    size_t arena_room;             /* its size in bytes */
-    mr_table_part want;            /* with MR_NEED_ROOM: the part that must grow */
-    size_t want_bytes;             /* if that is the arena: most bytes that the next block may need */
+    uint8_t *arena;                /* free space in the arena's newest chunk */
+    size_t arena_room;             /* size of that free space in bytes */
+    mr_table_part want;            /* on MR_NEED_ROOM: the part that must grow */
+    size_t want_bytes;             /* if that part is the arena: the bytes that the next block may need */
     uint64_t tokens;               /* tokens counted since the table was cleared */
-    uint64_t long_tokens;          /* those of 16 bytes or more among them */
-    mr_token_words_fn token_words; /* the variant that a feed uses; NULL: the plain one */
+    uint64_t long_tokens;          /* how many of those tokens have 16 bytes or more */
+    mr_token_words_fn token_words; /* SIMD kernel for mr_table_feed(), or NULL for the scalar kernel */
 } mr_table;
 
-#define MR_TABLE_BITS_MIN 13 /* a part of this size holds at least the tokens of one block under its load limit */
+#define MR_TABLE_BITS_MIN 13 /* 2^13 slots hold all tokens of one block within the load limit */
 
 static inline size_t mr_table_slot_size(mr_table_part part)
 {
@@ -71,25 +72,30 @@ static inline uint64_t mr_table_used(const mr_table *table)
     return table->part[0].used + table->part[1].used + table->part[2].used;
 }
 
-/* Counts the tokens of text[0, len) that end inside it; with `final`, also a token that reaches the end. *consumed
- * becomes the offset of the first byte that the caller must feed again: the end, or the first byte of an unfinished
- * token. `lower` folds A-Z. Reads nothing past len. MR_NEED_ROOM: grow the part named by table->want, then feed from
- * *consumed on. */
+/* Counts the complete tokens in text[0, len), and with `final` also a token that reaches the end.
+ *
+ * Sets *consumed to the offset at which the caller must resume: `len`, or the start of an unfinished token. `lower`
+ * lowercases A-Z. Never reads past `len`. On MR_NEED_ROOM, grow the part named by table->want, then resume at
+ * *consumed.
+ */
 mr_status mr_table_feed(mr_table *table, mr_tokenize_fn tokenize, const uint8_t *text, size_t len, int final, int lower,
                         size_t *consumed);
 
 #define MR_TABLE_ADD_SLACK 16 /* bytes that must be readable after the keys that are added */
-#define MR_TABLE_ADD_MAX 1024 /* most keys per call */
+#define MR_TABLE_ADD_MAX 1024 /* maximum keys per call of mr_table_add() */
 
-/* Adds values[i] to the key text[offset[i], offset[i + 1]) for i in [*next, n), and advances *next. MR_NEED_ROOM: as
- * for mr_table_feed(). MR_OVERFLOW: the sum of the key at *next would leave int64, and the value was not added. */
+/* Adds values[i] to the count of key text[offset[i], offset[i + 1]) for each i in [*next, n), and advances *next.
+ *
+ * On MR_NEED_ROOM, grow the part named by table->want. On MR_OVERFLOW, the value at *next was not added, because its
+ * sum would overflow int64.
+ */
 mr_status mr_table_add(mr_table *table, const uint8_t *text, const uint32_t *offset, const int64_t *values, size_t n,
                        size_t *next);
 
-/* Moves a part into `slots`: 2^bits zeroed slots, more than it has now. The caller frees the old slots. */
+/* Rehashes a sub-table into `slots`, a larger array of 2^bits zeroed slots. The caller frees the old array. */
 void mr_table_rehash(mr_table *table, mr_table_part part, void *slots, unsigned bits);
 
-/* The position of a walk over the keys. Zeroed, it is the beginning. */
+/* An iterator over the keys. Zero it to start at the beginning. */
 typedef struct {
     uint32_t part;
     uint64_t slot;
@@ -103,9 +109,9 @@ typedef struct {
 const uint8_t *mr_table_next(const mr_table *table, mr_table_cursor *cursor, uint8_t scratch[MR_TABLE_SCRATCH],
                              size_t *len, int64_t *count);
 
-/* Writes the numbers of up to `room` next occupied slots of the cursor's part, and returns how many. At the end of the
- * part, the cursor moves to the next one. Unlike mr_table_next(), it has no branch for each slot. */
-size_t mr_table_used_slots(const mr_table *table, mr_table_cursor *cursor, uint64_t *numbers, size_t room);
+/* Writes the indices of up to `capacity` further occupied slots of the cursor's sub-table, and returns their count. At
+ * the end of a sub-table, the cursor moves to the next. Unlike mr_table_next(), it does not branch on each slot. */
+size_t mr_table_used_slots(const mr_table *table, mr_table_cursor *cursor, uint64_t *indices, size_t capacity);
 
 /* Writes up to n prefix words of keys, from all parts in proportion to their sizes. Returns how many it wrote. */
 size_t mr_table_sample(const mr_table *table, uint64_t *words, size_t n);

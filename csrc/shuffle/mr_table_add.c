@@ -1,4 +1,5 @@
-/* Adds values to keys whose borders are known already (mr_table.h): hashes and prefetches all of them, then probes. */
+/* Adds values to already delimited keys in the combiner table (mr_table.h): hashes and prefetches all keys, then
+ * probes. */
 #include "base/mr_hash.h"
 #include "shuffle/mr_table_batch.h"
 #include "shuffle/mr_table_probe.h"
@@ -7,8 +8,8 @@ typedef struct {
     uint64_t first, second, hash; /* for a short key, `first` is its word */
 } probe;
 
-/* Prepares the probe for a key. Reads up to 16 bytes, whatever the length. */
-static probe prepare(const mr_table *table, const uint8_t *key, size_t len)
+/* Hashes a key and prefetches its slot. Reads up to 16 bytes, regardless of the key's length. */
+static probe prepare_probe(const mr_table *table, const uint8_t *key, size_t len)
 {
     probe p = {mr_load64(key), 0, 0};
     if (len <= MR_WORD_BYTES) {
@@ -30,7 +31,7 @@ static probe prepare(const mr_table *table, const uint8_t *key, size_t len)
     return p;
 }
 
-/* Returns 0 and leaves the count as it was if the sum would leave int64. */
+/* Adds `value` to *count. On overflow, returns 0 and leaves *count unchanged. */
 static int add_value(int64_t *count, int64_t value)
 {
     int64_t sum;
@@ -40,6 +41,7 @@ static int add_value(int64_t *count, int64_t value)
     return 1;
 }
 
+/* Adds `value` to a key of up to 7 bytes, inserting the key if it is new. Returns 0 on overflow. */
 ALWAYS_INLINE int add_short(mr_slots *part, const probe *p, int64_t value)
 {
     mr_slot_short *slots = part->slots;
@@ -53,6 +55,7 @@ ALWAYS_INLINE int add_short(mr_slots *part, const probe *p, int64_t value)
     return 1;
 }
 
+/* Adds `value` to a key of 8 to 15 bytes, inserting the key if it is new. Returns 0 on overflow. */
 ALWAYS_INLINE int add_middle(mr_slots *part, const probe *p, int64_t value)
 {
     mr_slot_middle *slots = part->slots;
@@ -67,15 +70,16 @@ ALWAYS_INLINE int add_middle(mr_slots *part, const probe *p, int64_t value)
     return 1;
 }
 
+/* Adds `value` to a key of 16 bytes or more, copying the key to the arena if it is new. Returns 0 on overflow. */
 static int add_long(mr_table *table, const uint8_t *key, size_t len, uint64_t hash, int64_t value)
 {
     mr_slots *part = &table->part[MR_PART_LONG];
     mr_slot_long *slots = part->slots;
     uint64_t mask = ((uint64_t)1 << part->bits) - 1, i = home(hash, part->bits);
     for (; slots[i].ref; i = (i + 1) & mask) {
-        size_t kept;
-        const uint8_t *bytes = mr_ref_key(slots[i].ref, &kept);
-        if (slots[i].hash == hash && kept == len && mr_long_key_same(bytes, key, len))
+        size_t stored_len;
+        const uint8_t *bytes = mr_ref_key(slots[i].ref, &stored_len);
+        if (slots[i].hash == hash && stored_len == len && mr_long_key_same(bytes, key, len))
             return add_value(&slots[i].count, value);
     }
     slots[i].hash = hash;
@@ -90,22 +94,23 @@ mr_status mr_table_add(mr_table *table, const uint8_t *text, const uint32_t *off
 {
     probe probes[MR_TABLE_ADD_MAX];
     size_t first = *next, count = n - first;
-    size_t bytes = 0; /* of long keys, because others need no arena */
+    size_t arena_bytes = 0; /* only long keys are stored in the arena */
     for (size_t i = first; i < n; i++) {
         size_t len = offset[i + 1] - offset[i];
-        bytes += len > 15 ? len + 8 : 0;
+        arena_bytes += len > 15 ? len + 8 : 0;
     }
-    if (!has_room(table, count, bytes))
+    if (!has_room(table, count, arena_bytes))
         return MR_NEED_ROOM;
     for (size_t i = 0; i < count; i++)
-        probes[i] = prepare(table, text + offset[first + i], offset[first + i + 1] - offset[first + i]);
+        probes[i] = prepare_probe(table, text + offset[first + i], offset[first + i + 1] - offset[first + i]);
     for (size_t i = 0; i < count; i++) {
-        size_t at = first + i, len = offset[at + 1] - offset[at];
-        int added = len <= MR_WORD_BYTES ? add_short(&table->part[MR_PART_SHORT], &probes[i], values[at])
-                    : len <= 15          ? add_middle(&table->part[MR_PART_MIDDLE], &probes[i], values[at])
-                                         : add_long(table, text + offset[at], len, probes[i].hash, values[at]);
+        size_t index = first + i, len = offset[index + 1] - offset[index];
+        /* Choose the sub-table by key length. */
+        int added = len <= MR_WORD_BYTES ? add_short(&table->part[MR_PART_SHORT], &probes[i], values[index])
+                    : len <= 15          ? add_middle(&table->part[MR_PART_MIDDLE], &probes[i], values[index])
+                                         : add_long(table, text + offset[index], len, probes[i].hash, values[index]);
         if (!added) {
-            *next = at;
+            *next = index;
             return MR_OVERFLOW;
         }
         table->tokens++;
@@ -114,12 +119,12 @@ mr_status mr_table_add(mr_table *table, const uint8_t *text, const uint32_t *off
     return MR_OK;
 }
 
-/* Adds the pairs of one part from the last one on, until a sum would leave int64. Returns how many are left. */
+/* Adds pairs to one sub-table, from last to first, until a sum would overflow. Returns the number not added. */
 ALWAYS_INLINE size_t add_pairs(mr_table *table, mr_table_part part, const mr_table_pair *pairs, size_t count)
 {
     probe probes[MR_TABLE_BATCH];
-    mr_slots slots = table->part[part]; /* a copy, which the stores to its slots cannot alias */
-    size_t rest = count, slot_size = mr_table_slot_size(part);
+    mr_slots slots = table->part[part]; /* a local copy, which stores to the slots cannot alias */
+    size_t remaining = count, slot_size = mr_table_slot_size(part);
     for (size_t i = count; i--;) {
         probe p = {pairs[i].first, pairs[i].second, 0};
         if (part == MR_PART_SHORT)
@@ -131,15 +136,16 @@ ALWAYS_INLINE size_t add_pairs(mr_table *table, mr_table_part part, const mr_tab
             PREFETCH(slot + slot_size - 1);
         probes[i] = p;
     }
-    while (rest && (part == MR_PART_SHORT ? add_short(&slots, &probes[rest - 1], pairs[rest - 1].value)
-                                          : add_middle(&slots, &probes[rest - 1], pairs[rest - 1].value)))
-        rest--;
+    while (remaining &&
+           (part == MR_PART_SHORT ? add_short(&slots, &probes[remaining - 1], pairs[remaining - 1].value)
+                                  : add_middle(&slots, &probes[remaining - 1], pairs[remaining - 1].value)))
+        remaining--;
     table->part[part].used = slots.used;
-    table->tokens += count - rest;
-    return rest;
+    table->tokens += count - remaining;
+    return remaining;
 }
 
-mr_status mr_table_add_batch(mr_table *table, mr_table_batch *batch, mr_table_pair *left)
+mr_status mr_table_add_batch(mr_table *table, mr_table_batch *batch, mr_table_pair *overflow_pair)
 {
     size_t *count = batch->count;
     if (!has_room(table, count[0] > count[1] ? count[0] : count[1], 0))
@@ -149,6 +155,6 @@ mr_status mr_table_add_batch(mr_table *table, mr_table_batch *batch, mr_table_pa
     if (!count[MR_PART_SHORT] && !count[MR_PART_MIDDLE])
         return MR_OK;
     mr_table_part part = count[MR_PART_SHORT] ? MR_PART_SHORT : MR_PART_MIDDLE;
-    *left = batch->pairs[part][--count[part]];
+    *overflow_pair = batch->pairs[part][--count[part]];
     return MR_OVERFLOW;
 }

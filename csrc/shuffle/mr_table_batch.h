@@ -1,24 +1,24 @@
-/* A batch of keys of up to 15 bytes for the combiner table (mr_table.h), for a caller that gets them one at a time.
+/* Batches keys of up to 15 bytes for the combiner table (mr_table.h), for callers that produce one key at a time.
  *
- * A key is stored as two words, without a call of memcpy and without a branch on its length, which the words of a text
- * would mispredict. Short and middle keys have a list each, so adding them needs no such branch either. Their slots are
- * prefetched together just before that: to prefetch each slot when its key arrives is slower, because the misses of the
- * TLB then do not overlap.
+ * A key is stored as two words, without calling memcpy and without branching on its length, which is unpredictable in
+ * text. Short and middle keys have separate lists, so inserting them needs no such branch either. All slots are
+ * prefetched together just before insertion. Prefetching each slot as its key arrives is slower, because the TLB misses
+ * do not overlap.
  */
 #ifndef MR_TABLE_BATCH_H
 #define MR_TABLE_BATCH_H
 
 #include "shuffle/mr_table.h"
 
-#define MR_TABLE_BATCH 192        /* keys in a list; with their slots they take half of an L1 cache */
-#define MR_TABLE_BATCH_KEY_MAX 15 /* most bytes of a key */
+#define MR_TABLE_BATCH 192        /* keys per list; with their slots, they fill half of an L1 cache */
+#define MR_TABLE_BATCH_KEY_MAX 15 /* maximum key length */
 
 typedef struct {
     uint64_t first, second; /* the key's bytes, zero-padded, and its length as the 16th */
     int64_t value;
 } mr_table_pair;
 
-/* Zeroed, it is empty. */
+/* Pairs waiting to be added to a table. A zeroed batch is empty. */
 typedef struct {
     mr_table_pair pairs[2][MR_TABLE_BATCH]; /* indexed by mr_table_part */
     size_t count[2];
@@ -29,6 +29,7 @@ static inline size_t mr_table_pair_len(const mr_table_pair *pair)
     return (size_t)(pair->second >> 56);
 }
 
+/* Appends a key, given as two zero-padded words, to the list for its length. Returns whether that list is now full. */
 static inline int mr_table_batch_put_words(mr_table_batch *batch, uint64_t first, uint64_t second, size_t len,
                                            int64_t value)
 {
@@ -37,7 +38,7 @@ static inline int mr_table_batch_put_words(mr_table_batch *batch, uint64_t first
     return count + 1 == MR_TABLE_BATCH;
 }
 
-/* Puts a key into a batch that is not full, and returns whether it is full now. Reads key[0, 16). */
+/* Appends a key and value to a batch that is not full, and returns whether it is now full. Reads key[0, 16). */
 static inline int mr_table_batch_put(mr_table_batch *batch, const uint8_t *key, size_t len, int64_t value)
 {
     static const uint64_t ones_then_zeros[4] = {UINT64_MAX, UINT64_MAX};
@@ -46,17 +47,22 @@ static inline int mr_table_batch_put(mr_table_batch *batch, const uint8_t *key, 
     return mr_table_batch_put_words(batch, first, mr_load64(key + 8) & mr_load64(mask + 8), len, value);
 }
 
-/* The same, but reads key[-8, len): for text that is the end of an object with a header. */
+/* Like mr_table_batch_put(), but reads key[-8, len) instead of past the key, for text stored at the end of an object
+ * that has a header. */
 static inline int mr_table_batch_put_last(mr_table_batch *batch, const uint8_t *key, size_t len, int64_t value)
 {
-    uint64_t middle = 0 - (uint64_t)(len > MR_WORD_BYTES);
+    uint64_t middle_mask = 0 - (uint64_t)(len > MR_WORD_BYTES);
     uint64_t partial = mr_load64(key + len - 8) >> 8 >> (56 - 8 * (len & 7)); /* the bytes after a whole word */
-    uint64_t whole = mr_load64(key - (8 & ~middle));
-    return mr_table_batch_put_words(batch, (whole & middle) | (partial & ~middle), partial & middle, len, value);
+    uint64_t whole = mr_load64(key - (8 & ~middle_mask));
+    return mr_table_batch_put_words(batch, (whole & middle_mask) | (partial & ~middle_mask), partial & middle_mask, len,
+                                    value);
 }
 
-/* Moves the pairs of a batch into the table, in any order. MR_NEED_ROOM: as for mr_table_feed(). MR_OVERFLOW: a sum
- * would leave int64, so that pair was moved to *left instead. In both cases, call it again for the rest. */
-mr_status mr_table_add_batch(mr_table *table, mr_table_batch *batch, mr_table_pair *left);
+/* Moves the pairs of a batch into the table, in any order.
+ *
+ * On MR_NEED_ROOM, grow the part named by table->want. On MR_OVERFLOW, a pair whose sum would overflow int64 was moved
+ * to *overflow_pair instead. In both cases, call again for the remaining pairs.
+ */
+mr_status mr_table_add_batch(mr_table *table, mr_table_batch *batch, mr_table_pair *overflow_pair);
 
 #endif

@@ -1,6 +1,5 @@
-/* What feeding and adding share: how the combiner table (mr_table.h) hashes a key, where its probe begins, and where
- * the bytes of long keys go. Only the two C files that do this include it.
- */
+/* Hashing, capacity checks and long-key storage of the combiner table (mr_table.h). Private to mr_table.c and
+ * mr_table_add.c. */
 #ifndef MR_TABLE_PROBE_H
 #define MR_TABLE_PROBE_H
 
@@ -9,12 +8,11 @@
 #define PREFETCH(address) __builtin_prefetch((address), 1)
 #define ALWAYS_INLINE static inline __attribute__((always_inline))
 
-/* Largest percentage of occupied slots. With one half, probes would cost 5 % less, but the table would take twice the
- * memory. */
+/* Maximum load factor. At 50 %, probes would cost 5 % less, but the table would take twice the memory. */
 #define LOAD_PERCENT 66
 
-/* Multiplies and folds (the "mum" of Vladimir Yakovlev's and Wang Yi's hash families). This takes one multiplication,
- * and every input bit reaches the upper half, which indexes the table. */
+/* Returns the XOR of the two halves of the 128-bit product (the "mum" of Vladimir Yakovlev's and Wang Yi's hash
+ * families). With one multiplication, every input bit affects the upper bits, which index the table. */
 ALWAYS_INLINE uint64_t fold(uint64_t a, uint64_t b)
 {
 #ifdef __SIZEOF_INT128__
@@ -51,13 +49,14 @@ static inline uint64_t load_limit(const mr_table *table, mr_table_part part)
     return slots * LOAD_PERCENT / 100;
 }
 
+/* Returns the first slot to probe in a table of 2^bits slots. */
 static inline uint64_t home(uint64_t hash, unsigned bits)
 {
     return hash >> (64 - bits);
 }
 
-/* Whether there is room for `tokens` more keys of every kind and for `bytes` more bytes of long keys. If not, sets
- * `want`. */
+/* Returns whether every sub-table can take `tokens` more keys, and the arena `bytes` more bytes. If not, sets
+ * table->want to the part that must grow. */
 static inline int has_room(mr_table *table, size_t tokens, size_t bytes)
 {
     for (mr_table_part part = MR_PART_SHORT; part <= MR_PART_LONG; part++) {
@@ -74,7 +73,8 @@ static inline int has_room(mr_table *table, size_t tokens, size_t bytes)
     return 1;
 }
 
-/* Copies a key of 16 bytes or more into the arena, which must have room. */
+/* Copies a key of 16 bytes or more into the arena, which must have enough free space. Returns a reference to the copy.
+ */
 static inline mr_ref keep(mr_table *table, const uint8_t *key, size_t len)
 {
     uint64_t size = len;
