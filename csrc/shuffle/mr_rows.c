@@ -15,7 +15,9 @@ enum { NONE = 0, FALSE = 1, TRUE = 2, INT = 3, FLOAT = 4, STRING = 5, BYTES = 6,
 static uint8_t tag_of(mr_type type)
 {
     static const uint8_t tags[] = {INT, FLOAT, STRING, TRUE, STRING};
-    return type < MR_TYPE_DATE ? tags[type] : type == MR_TYPE_BINARY ? BYTES : (uint8_t)(TYPE_TAG_BASE + type);
+    if (type < MR_TYPE_DATE)
+        return tags[type];
+    return type == MR_TYPE_BINARY ? BYTES : (uint8_t)(TYPE_TAG_BASE + type);
 }
 
 static size_t text_size(const mr_column *column, size_t row)

@@ -99,7 +99,9 @@ static inline uint64_t word_after_prefix(const uint8_t *key, size_t len, const m
         order = mr_bytes_compare(key + matched_len, (len < depth ? len : depth) - matched_len, first->key + matched_len,
                                  depth - matched_len);
     }
-    return order ? (order < 0 ? 0 : UINT64_MAX) : word_at(key, len, depth);
+    if (order)
+        return order < 0 ? 0 : UINT64_MAX;
+    return word_at(key, len, depth);
 }
 
 /* Returns the number of words in `top` that are less than `word`, given that it is in [low, low + 7]. It multiplies by
@@ -222,9 +224,13 @@ void mr_splitters_find_all(const mr_splitters *splitters, mr_key_batch *batch)
         return;
     }
     const size_t depth = splitters->words[0].depth;
-    size_t ties = depth                                 ? search_top(splitters, depth, batch, tied)
-                  : splitters->widest < MR_SPLITTER_PAD ? search_top_fast(splitters, batch, tied)
-                                                        : search_top(splitters, 0, batch, tied);
+    size_t ties;
+    if (depth)
+        ties = search_top(splitters, depth, batch, tied);
+    else if (splitters->widest < MR_SPLITTER_PAD)
+        ties = search_top_fast(splitters, batch, tied);
+    else /* words of a text have no common prefix, so depth 0 gets its own inlined loop */
+        ties = search_top(splitters, 0, batch, tied);
     for (uint32_t level = 1; ties; level++)
         ties = search_level(splitters, level, batch, tied, ties);
 }

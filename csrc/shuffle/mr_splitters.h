@@ -13,10 +13,10 @@
 
 #include "base/mr_key.h"
 
-#define MR_SPLITTER_LEVELS 4 /* levels of prefix words; remaining ties compare whole keys */
-#define MR_SPLITTER_TABLE 65537
-#define MR_SPLITTER_PAD 8
-#define MR_KEY_BATCH 256
+#define MR_SPLITTER_LEVELS 4    /* levels of prefix words; remaining ties compare whole keys */
+#define MR_SPLITTER_TABLE 65537 /* one entry per 2-byte prefix, plus an end marker */
+#define MR_SPLITTER_PAD 8       /* width of the unrolled binary search, and so the padding of `top` */
+#define MR_KEY_BATCH 256        /* keys searched at a time */
 
 typedef struct {
     const uint8_t *key;

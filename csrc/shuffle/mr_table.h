@@ -61,9 +61,9 @@ typedef struct {
 
 static inline size_t mr_table_slot_size(mr_table_part part)
 {
-    return part == MR_PART_SHORT    ? sizeof(mr_slot_short)
-           : part == MR_PART_MIDDLE ? sizeof(mr_slot_middle)
-                                    : sizeof(mr_slot_long);
+    if (part == MR_PART_SHORT)
+        return sizeof(mr_slot_short);
+    return part == MR_PART_MIDDLE ? sizeof(mr_slot_middle) : sizeof(mr_slot_long);
 }
 
 /* Returns the number of distinct keys of all lengths. */
