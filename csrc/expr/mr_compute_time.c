@@ -4,7 +4,7 @@
 #include "expr/mr_nulls.h"
 #include "values/mr_value.h"
 
-/* Replaces days by their year, month or day of the month. */
+/* Replaces each day number with its year, month or day of the month. */
 static void date_parts(mr_operation operation, uint64_t *days, size_t rows)
 {
     for (size_t i = 0; i < rows; i++) {
@@ -14,7 +14,7 @@ static void date_parts(mr_operation operation, uint64_t *days, size_t rows)
     }
 }
 
-/* Computes a part of each time, from the year to the second. */
+/* Extracts one field, from the year down to the second, from each date or timestamp. */
 static void time_parts(mr_operation operation, uint64_t *to, const mr_column *a, size_t rows)
 {
     int is_date = a->type == MR_TYPE_DATE;
@@ -30,16 +30,17 @@ static void time_parts(mr_operation operation, uint64_t *to, const mr_column *a,
         date_parts(operation, to, rows);
 }
 
-/* Returns a date or timestamp as the other of the two. */
-static int64_t converted(mr_type to, mr_type from, int64_t value)
+/* Converts between a date and a timestamp. Returns the value unchanged if both types are the same. */
+static int64_t convert_time(mr_type to, mr_type from, int64_t value)
 {
     if (to == from)
         return value;
     return to == MR_TYPE_DATE ? mr_time_day(value) : value * MR_DAY_US;
 }
 
-/* Reads a time, of which a date takes only the day. Returns whether the text is one. */
-static int read_time(mr_type type, mr_string text, const char *format, int64_t *value)
+/* Parses text as a timestamp, or as a date by dropping the time of day. `format` may be NULL. Returns whether it
+ * succeeded. */
+static int parse_time(mr_type type, mr_string text, const char *format, int64_t *value)
 {
     *value = 0;
     mr_time_kind kind = type == MR_TYPE_DATE ? MR_TIME_DAY : MR_TIME_TIMESTAMP;
@@ -47,14 +48,14 @@ static int read_time(mr_type type, mr_string text, const char *format, int64_t *
         return mr_time_parse(text.at, text.size, format, kind, value) == MR_OK;
     if (mr_value_parse(MR_TYPE_TIMESTAMP, text, value) != MR_OK)
         return 0;
-    *value = converted(type, MR_TYPE_TIMESTAMP, *value);
+    *value = convert_time(type, MR_TYPE_TIMESTAMP, *value);
     return 1;
 }
 
 void mr_compute_time(mr_operation operation, mr_column *out, const mr_column *a, const mr_column *b, size_t rows)
 {
     char format[MR_FORMAT_BYTES + 1] = "";
-    int has_format = operation == MR_TO_TIME && b != a && rows; /* which is a constant */
+    int has_format = operation == MR_TO_TIME && b != a && rows; /* b is then a constant format string */
     if (has_format && b->strings[0].size && b->strings[0].size <= MR_FORMAT_BYTES)
         memcpy(format, b->strings[0].at, b->strings[0].size);
     mr_nulls_join(out, a, operation == MR_SECONDS ? b : a, rows);
@@ -68,11 +69,12 @@ void mr_compute_time(mr_operation operation, mr_column *out, const mr_column *a,
         }
     } else if (mr_type_is_text(a->type)) {
         for (size_t i = 0; i < rows; i++)
-            if (!mr_is_null(out, i) && !read_time(out->type, a->strings[i], has_format ? format : 0, (int64_t *)&to[i]))
+            if (!mr_is_null(out, i) &&
+                !parse_time(out->type, a->strings[i], has_format ? format : 0, (int64_t *)&to[i]))
                 mr_nulls_add(out, i, rows);
     } else {
         for (size_t i = 0; i < rows; i++)
-            to[i] = (uint64_t)converted(out->type, a->type, (int64_t)a->numbers[i]);
+            to[i] = (uint64_t)convert_time(out->type, a->type, (int64_t)a->numbers[i]);
     }
     mr_nulls_clear(out, rows);
 }

@@ -13,35 +13,38 @@
 #include "base/mr_utf8.h"
 #include "values/mr_value.h"
 
-#define VALUE_MAX (MR_FLOAT64_CHARS > MR_VALUE_CHARS ? MR_FLOAT64_CHARS : MR_VALUE_CHARS)
+#define FORMATTED_BYTES_MAX (MR_FLOAT64_CHARS > MR_VALUE_CHARS ? MR_FLOAT64_CHARS : MR_VALUE_CHARS)
 
 /* ---- text ------------------------------------------------------------------------------------ */
 
-/* Returns the offset of the next delimiter from `at` on, or the size of the text. */
-static size_t find(mr_string text, size_t at, mr_string delimiter)
+/* Returns the offset of the first delimiter at or after `start`, or text.size if there is none. */
+static size_t find_delimiter(mr_string text, size_t start, mr_string delimiter)
 {
-    const uint8_t *found = 0;
-    if (delimiter.size && at < text.size)
-        found = memmem(text.at + at, text.size - at, delimiter.at, delimiter.size);
-    return found ? (size_t)(found - text.at) : text.size;
+    const uint8_t *match = 0;
+    if (delimiter.size && start < text.size)
+        match = memmem(text.at + start, text.size - start, delimiter.at, delimiter.size);
+    return match ? (size_t)(match - text.at) : text.size;
 }
 
 static int64_t count_parts(mr_string text, mr_string delimiter)
 {
     int64_t parts = 1;
-    for (size_t at = find(text, 0, delimiter); at < text.size; at = find(text, at + delimiter.size, delimiter))
+    for (size_t offset = find_delimiter(text, 0, delimiter); offset < text.size;
+         offset = find_delimiter(text, offset + delimiter.size, delimiter))
         parts++;
     return parts;
 }
 
+/* Returns one part of a delimited text, where 1 is the first and -1 the last. Returns an empty string if there is no
+ * such part. */
 static mr_string split_part(mr_string text, mr_string delimiter, int64_t number)
 {
-    size_t start = 0, end = find(text, 0, delimiter);
-    if (number < 0) /* the first loop cannot know which part is the last but one */
+    size_t start = 0, end = find_delimiter(text, 0, delimiter);
+    if (number < 0) /* counting from the end needs the number of parts */
         number += count_parts(text, delimiter) + 1;
     for (; number > 1 && end < text.size; number--) {
         start = end + delimiter.size;
-        end = find(text, start, delimiter);
+        end = find_delimiter(text, start, delimiter);
     }
     return number == 1 ? (mr_string){text.at + start, end - start} : (mr_string){0, 0};
 }
@@ -56,7 +59,8 @@ static mr_string strip(mr_string text)
     return (mr_string){text.at + start, end - start};
 }
 
-/* Returns the memory behind the used one, or 0 if that has no more than `size` bytes left. */
+/* Returns the start of the arena's free space if more than `size` bytes are free, without consuming them. Otherwise
+ * sets arena->used to the capacity needed, and returns NULL. */
 static uint8_t *reserve(mr_arena *arena, size_t size)
 {
     if (arena->room - arena->used > size)
@@ -75,40 +79,42 @@ static mr_status change_case(mr_string *out, mr_string text, int is_upper, mr_ar
     return MR_OK;
 }
 
+/* Replaces every occurrence of `old` with `new`. If there is none, *out points to the input. */
 static mr_status replace(mr_string *out, mr_string text, mr_string old, mr_string new, mr_arena *arena)
 {
-    size_t at = find(text, 0, old), found = (size_t)count_parts(text, old) - 1;
+    size_t match = find_delimiter(text, 0, old), match_count = (size_t)count_parts(text, old) - 1;
     *out = text;
-    if (!found)
+    if (!match_count)
         return MR_OK;
-    uint8_t *to = reserve(arena, text.size - found * old.size + found * new.size);
+    uint8_t *to = reserve(arena, text.size - match_count * old.size + match_count * new.size);
     if (!to)
         return MR_NEED_ROOM;
     out->at = to;
-    for (size_t start = 0;; at = find(text, start, old)) {
-        memcpy(to, text.at + start, at - start);
-        to += at - start;
-        if (at == text.size)
+    for (size_t start = 0;; match = find_delimiter(text, start, old)) {
+        memcpy(to, text.at + start, match - start);
+        to += match - start;
+        if (match == text.size)
             break;
         if (new.size)
             memcpy(to, new.at, new.size);
         to += new.size;
-        start = at + old.size;
+        start = match + old.size;
     }
     out->size = (size_t)(to - out->at);
     arena->used += out->size;
     return MR_OK;
 }
 
-static double real(const mr_column *column, size_t row)
+static double float_at(const mr_column *column, size_t row)
 {
     double value;
     memcpy(&value, &column->numbers[row], sizeof value);
     return value;
 }
 
-/* Returns the text that bytes are, or the bytes of a text. What is no text is null. */
-static mr_string same_bytes(mr_column *out, mr_string bytes, size_t row, size_t rows)
+/* Casts between text and binary without copying. Marks the row null if the target is text and the bytes are not valid
+ * UTF-8. */
+static mr_string cast_bytes(mr_column *out, mr_string bytes, size_t row, size_t rows)
 {
     if (out->type == MR_TYPE_BINARY || mr_utf8_valid(bytes.at, bytes.size) == bytes.size)
         return bytes;
@@ -116,47 +122,49 @@ static mr_string same_bytes(mr_column *out, mr_string bytes, size_t row, size_t 
     return (mr_string){0, 0};
 }
 
+/* Formats one non-string value as text in the arena. */
 static mr_status to_text(mr_string *out, const mr_column *a, size_t row, mr_arena *arena)
 {
-    uint8_t *to = reserve(arena, VALUE_MAX);
+    uint8_t *to = reserve(arena, FORMATTED_BYTES_MAX);
     if (!to)
         return MR_NEED_ROOM;
     int64_t value = (int64_t)a->numbers[row];
     out->at = to;
-    out->size = a->type == MR_TYPE_FLOAT ? mr_float64_format(real(a, row), to)
+    out->size = a->type == MR_TYPE_FLOAT ? mr_float64_format(float_at(a, row), to)
                 : a->type == MR_TYPE_INT ? mr_int64_format(value, to)
                                          : mr_value_format(a->type, value, to);
     arena->used += out->size;
     return MR_OK;
 }
 
+/* Runs a conversion with a string result on all non-null rows. */
 static mr_status convert_text(mr_conversion operation, mr_column *out, const mr_column *a, const mr_column *b,
                               const mr_column *c, size_t rows, mr_arena *arena)
 {
     mr_status status = MR_OK;
     for (size_t i = 0; i < rows && !status; i++) {
-        mr_string *made = &out->strings[i];
-        *made = (mr_string){0, 0};
+        mr_string *result = &out->strings[i];
+        *result = (mr_string){0, 0};
         if (mr_is_null(out, i))
             continue;
         switch (operation) {
         case MR_SPLIT_PART:
-            *made = split_part(a->strings[i], b->strings[i], (int64_t)c->numbers[i]);
+            *result = split_part(a->strings[i], b->strings[i], (int64_t)c->numbers[i]);
             break;
         case MR_STRIP:
-            *made = strip(a->strings[i]);
+            *result = strip(a->strings[i]);
             break;
         case MR_REPLACE:
-            status = replace(made, a->strings[i], b->strings[i], c->strings[i], arena);
+            status = replace(result, a->strings[i], b->strings[i], c->strings[i], arena);
             break;
         case MR_TO_TEXT:
             if (mr_type_is_text(a->type))
-                *made = same_bytes(out, a->strings[i], i, rows);
+                *result = cast_bytes(out, a->strings[i], i, rows);
             else
-                status = to_text(made, a, i, arena);
+                status = to_text(result, a, i, arena);
             break;
         default:
-            status = change_case(made, a->strings[i], operation == MR_UPPER, arena);
+            status = change_case(result, a->strings[i], operation == MR_UPPER, arena);
         }
     }
     return status;
@@ -164,31 +172,35 @@ static mr_status convert_text(mr_conversion operation, mr_column *out, const mr_
 
 /* ---- numbers --------------------------------------------------------------------------------- */
 
-/* MR_CORRUPT: the value is no number. */
-static mr_status to_int(const mr_column *a, size_t row, int64_t *made)
+/* Converts one value to an int, truncating any fraction. Returns MR_CORRUPT for NaN or invalid text, and MR_OVERFLOW if
+ * it is out of range. */
+static mr_status to_int(const mr_column *a, size_t row, int64_t *result)
 {
     if (a->type == MR_TYPE_STRING)
-        return mr_int64_parse(a->strings[row].at, a->strings[row].size, made);
-    *made = (int64_t)a->numbers[row];
+        return mr_int64_parse(a->strings[row].at, a->strings[row].size, result);
+    *result = (int64_t)a->numbers[row];
     if (mr_type_is_decimal(a->type))
-        *made /= (int64_t)mr_decimal_unit(a->type);
+        *result /= (int64_t)mr_decimal_unit(a->type);
     if (a->type != MR_TYPE_FLOAT)
         return MR_OK;
-    double value = real(a, row);
+    double value = float_at(a, row);
     if (!(value >= -0x1p63 && value < 0x1p63))
         return isnan(value) ? MR_CORRUPT : MR_OVERFLOW;
-    *made = (int64_t)value;
+    *result = (int64_t)value;
     return MR_OK;
 }
 
+/* Parses text as a float into one row of `out`. Invalid text gives null. */
 static void read_float(mr_column *out, mr_string text, size_t row, size_t rows)
 {
     double value = 0;
-    if (mr_float64_parse(text.at, text.size, &value) == MR_CORRUPT) /* one that is too large is an infinity */
+    if (mr_float64_parse(text.at, text.size, &value) == MR_CORRUPT) /* overflow gives infinity, not null */
         mr_nulls_add(out, row, rows);
     memcpy(&out->numbers[row], &value, sizeof value);
 }
 
+/* Runs a conversion with a numeric result on all non-null rows. Invalid input gives null; overflow returns MR_OVERFLOW.
+ */
 static mr_status convert_number(mr_conversion operation, mr_column *out, const mr_column *a, const mr_column *b,
                                 size_t rows)
 {
@@ -199,7 +211,7 @@ static mr_status convert_number(mr_conversion operation, mr_column *out, const m
         return MR_OK;
     }
     for (size_t i = 0; i < rows && status != MR_OVERFLOW; i++) {
-        int64_t made = 0;
+        int64_t result = 0;
         if (mr_is_null(out, i))
             continue;
         if (operation == MR_READ_FLOAT) {
@@ -207,14 +219,14 @@ static mr_status convert_number(mr_conversion operation, mr_column *out, const m
             continue;
         }
         if (operation == MR_ROUND && a->type == MR_TYPE_FLOAT) {
-            double rounded = mr_round_float(real(a, i), (int64_t)b->numbers[i]);
-            memcpy(&made, &rounded, sizeof made);
+            double rounded = mr_round_float(float_at(a, i), (int64_t)b->numbers[i]);
+            memcpy(&result, &rounded, sizeof result);
         } else if (operation == MR_ROUND) {
-            status = mr_round_int((int64_t)a->numbers[i], scale, (int64_t)b->numbers[i], &made);
-        } else if ((status = to_int(a, i, &made)) == MR_CORRUPT) {
+            status = mr_round_int((int64_t)a->numbers[i], scale, (int64_t)b->numbers[i], &result);
+        } else if ((status = to_int(a, i, &result)) == MR_CORRUPT) {
             mr_nulls_add(out, i, rows);
         }
-        out->numbers[i] = (uint64_t)made;
+        out->numbers[i] = (uint64_t)result;
     }
     mr_nulls_clear(out, rows);
     return status == MR_OVERFLOW ? status : MR_OK;
