@@ -121,7 +121,7 @@ typedef struct {
     size_t rows;
     size_t dropped; /* rows removed by the last KEEP */
     mr_arena text;
-    uint16_t kept[MR_BATCH];
+    uint16_t kept[MR_BATCH]; /* indices of the rows that the last KEEP selected */
 } mr_computer;
 
 /* Returns a read-only column view of up to MR_BATCH dictionary entries, starting at index `first`. */

@@ -130,9 +130,12 @@ static mr_status to_text(mr_string *out, const mr_column *a, size_t row, mr_aren
         return MR_NEED_ROOM;
     int64_t value = (int64_t)a->numbers[row];
     out->at = to;
-    out->size = a->type == MR_TYPE_FLOAT ? mr_float64_format(float_at(a, row), to)
-                : a->type == MR_TYPE_INT ? mr_int64_format(value, to)
-                                         : mr_value_format(a->type, value, to);
+    if (a->type == MR_TYPE_FLOAT)
+        out->size = mr_float64_format(float_at(a, row), to);
+    else if (a->type == MR_TYPE_INT)
+        out->size = mr_int64_format(value, to);
+    else
+        out->size = mr_value_format(a->type, value, to);
     arena->used += out->size;
     return MR_OK;
 }

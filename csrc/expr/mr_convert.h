@@ -26,7 +26,7 @@ typedef enum {
 /* Memory for computed strings. It must outlive the columns that point into it. */
 typedef struct {
     uint8_t *at;
-    size_t room;
+    size_t room; /* capacity in bytes */
     size_t used; /* bytes in use; after MR_NEED_ROOM, the capacity needed so far */
 } mr_arena;
 

@@ -112,9 +112,13 @@ int mr_element_convert(mr_element element, mr_type type, int allow_casts, uint8_
 int mr_member_convert(const mr_layout *layout, mr_string member, mr_type type, uint64_t *number)
 {
     if (type == MR_TYPE_FLOAT) {
-        const double value = layout->kind == MR_LAYOUT_FLOAT ? mr_cell_float(member)
-                             : layout->kind == MR_LAYOUT_INT ? (double)mr_cell_int(member)
-                                                             : (double)mr_cell_uint(member);
+        double value;
+        if (layout->kind == MR_LAYOUT_FLOAT)
+            value = mr_cell_float(member);
+        else if (layout->kind == MR_LAYOUT_INT)
+            value = (double)mr_cell_int(member);
+        else
+            value = (double)mr_cell_uint(member);
         memcpy(number, &value, sizeof value);
         return 1;
     }

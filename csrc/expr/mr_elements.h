@@ -16,7 +16,7 @@
 
 /* The reason why a list kernel returned MR_CORRUPT. */
 typedef enum {
-    MR_NO_LIST = 0,
+    MR_NO_LIST = 0,       /* the value is not a well-formed list */
     MR_OTHER_ELEMENT = 1, /* an element does not have the expected type */
     MR_NO_ELEMENT = 2,    /* an index is out of bounds */
     MR_OTHER_LENGTH = 3   /* lists that are exploded together differ in length */
