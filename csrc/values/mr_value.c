@@ -2,7 +2,8 @@
 
 #include <string.h>
 
-static int is_word(mr_string text, const char *word)
+/* Returns whether the text is the lower-case `word` or its first letter, ignoring case. */
+static int is_word_or_initial(mr_string text, const char *word)
 {
     size_t size = strlen(word), i = 0;
     while (i < size && i < text.size && (text.at[i] | 0x20) == (uint8_t)word[i])
@@ -12,9 +13,9 @@ static int is_word(mr_string text, const char *word)
 
 static mr_status parse_bool(mr_string text, int64_t *value)
 {
-    int digit = text.size == 1 && (*text.at == '0' || *text.at == '1');
-    *value = digit ? *text.at == '1' : text.size && is_word(text, "true");
-    return digit || *value || (text.size && is_word(text, "false")) ? MR_OK : MR_CORRUPT;
+    int is_digit = text.size == 1 && (*text.at == '0' || *text.at == '1');
+    *value = is_digit ? *text.at == '1' : text.size && is_word_or_initial(text, "true");
+    return is_digit || *value || (text.size && is_word_or_initial(text, "false")) ? MR_OK : MR_CORRUPT;
 }
 
 mr_status mr_value_parse(mr_type type, mr_string text, int64_t *value)

@@ -1,13 +1,21 @@
 """The inner loops of the data plane: Cython wrappers over the plain C of ``csrc/``.
 
-Each module is about one noun. A wrapper checks and converts its arguments, releases the GIL, and raises errors. The C
-function below it works on (pointer, length) and returns a status. Kernels open no files, know nothing of tasks, and
-do not import NumPy.
+A wrapper checks and converts its arguments, releases the GIL, and raises errors. The C function that it calls works on
+(pointer, length) and returns a status. Unlike :mod:`mrcore.engine`, which drives them, kernels open no files and are
+independent of tasks. They do not import NumPy.
 
-Each subject is a package here, and a folder of the same name in ``csrc/``; only ``python`` has no C of its own. The
-``_c.pxd`` of a package declares its folder's C, and includes that of ``base``.
+Start with ``base`` (memory, hashing, CPU dispatch) and ``values`` (batches of columns). The other subpackages are:
 
-All kernels are linked into one shared object, ``_library``. Each is still a module that starts when it is imported.
+- Rows: ``formats`` (parsers), ``expr`` (expressions), ``aggregates`` and ``groupby`` (aggregation), ``join`` (hash
+  joins) and ``analytic`` (window functions and as-of joins).
+- Key-value pairs: ``shuffle`` (sorting and merging) and ``python`` (loops that call user functions).
+- Text: ``text`` (tokenizing and searching), ``strings`` (Unicode) and ``corpus`` (cleaning documents).
+- ``streaming`` (event time, windows and stream state) and ``system`` (system calls that Python lacks).
+
+Each subpackage except ``python`` wraps the directory of the same name in ``csrc/``. Its ``_c.pxd`` declares that
+directory's C interface, and includes the declarations of ``base``.
+
+All kernels are linked into one shared object, ``_library``. Each is still a separate module, initialized on import.
 """
 
 import importlib
@@ -18,10 +26,11 @@ from mrcore.errors import UsageError, shown
 
 
 class NotBuiltError(UsageError, ImportError):
-    """Python found mrcore's source folder, in which nothing is compiled, before the installed package."""
+    """Python imported mrcore from its uncompiled source directory instead of the installed package."""
 
 
 def _register_kernels() -> None:
+    """Registers the kernel modules in the shared object ``_library`` with the import finder."""
     try:
         library = importlib.import_module(f"{__name__}._library")
     except ModuleNotFoundError:

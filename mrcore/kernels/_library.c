@@ -1,8 +1,8 @@
-/* The module mrcore.kernels._library, after which the shared object with all kernels is named.
+/* The module mrcore.kernels._library, which gives its name to the shared object that contains all kernels.
  *
- * It lists the kernels for the finder of mrcore/base/importing.py. The build defines MR_KERNELS as their full module
- * names, separated by spaces. Cython cannot write this module, because its modules import one of the kernels as they
- * start.
+ * It lists the kernels for the import finder in mrcore/base/importing.py. The build defines MR_KERNELS as their full
+ * module names, separated by spaces. It is written in C because every Cython module imports one of the kernels during
+ * its initialization.
  */
 #include <Python.h>
 

@@ -1,4 +1,4 @@
-# What the kernels use of csrc/aggregates/. Those of this folder cimport it as `_c`.
+# Declarations of csrc/aggregates/. The kernels of this package cimport them as `_c`.
 from mrcore.kernels.base._c cimport *
 
 cdef extern from "aggregates/mr_sum.h" nogil:

@@ -16,8 +16,8 @@ from mrcore.kernels.base.fault import TruncatedError
 from mrcore.kernels.base.memory cimport Pages
 from mrcore.kernels.text.tokenize import TOKENIZERS
 
-# Bytes fed between two checks for Ctrl-C: 21 ms of one-letter words on the slowest CPU path. A longer token takes a
-# longer step.
+# Bytes fed between two checks for Ctrl-C: 21 ms of one-letter words on the slowest CPU path. The step grows for a token
+# that is longer than this.
 cdef enum:
     FEED_STEP = 8 << 20
 
@@ -32,6 +32,7 @@ cdef struct feed_call:
 
 
 cdef _c.mr_status run_feed(void *context) noexcept nogil:
+    """Calls ``mr_hyperloglog_feed`` with the arguments in a ``feed_call``; a callback for ``guard_call``."""
     cdef feed_call *call = <feed_call *>context
     return _c.mr_hyperloglog_feed(call.sketch, call.tokenize, call.text, call.size, call.final, call.lower,
                                   &call.consumed)
@@ -54,14 +55,14 @@ cdef class HyperLogLog:
     cdef int tokenizer
     cdef bint lower
     cdef Pages pages  # the registers
-    cdef Pages room   # for the folded copy of a token that is longer than a block
+    cdef Pages room   # buffer for the lower-case copy of a token that is longer than a block
 
     def __cinit__(self, int precision=14, str tokenizer="whitespace", bint lower=False):
         if not _c.MR_HYPERLOGLOG_PRECISION_MIN <= precision <= _c.MR_HYPERLOGLOG_PRECISION_MAX:
             raise ValueError(f"precision must be from {_c.MR_HYPERLOGLOG_PRECISION_MIN} to "
                              f"{_c.MR_HYPERLOGLOG_PRECISION_MAX}, not {precision}")
         if tokenizer not in TOKENIZERS:
-            raise ValueError(f"unknown tokenizer {tokenizer!r}: one of {', '.join(TOKENIZERS)}")
+            raise ValueError(f"unknown tokenizer {tokenizer!r}: use one of {', '.join(TOKENIZERS)}")
         guard_install()
         self.tokenizer = TOKENIZERS.index(tokenizer)
         self.lower = lower
@@ -84,7 +85,7 @@ cdef class HyperLogLog:
 
     @property
     def registers(self):
-        """A copy of the registers, ``2**precision`` bytes: what :meth:`merge` takes."""
+        """A copy of the ``2**precision`` one-byte registers, for :meth:`merge`."""
         return (<const char *>self.sketch.registers)[:1 << self.sketch.precision]
 
     @property
@@ -96,7 +97,7 @@ cdef class HyperLogLog:
     def memory_bytes(self):
         """The bytes of memory that the sketch has mapped.
 
-        They are more than those of the registers after a long token was fed with ``lower``.
+        This exceeds the size of the registers once a long token has been fed with ``lower``.
         """
         return self.pages.size + self.room.size
 
@@ -111,15 +112,15 @@ cdef class HyperLogLog:
         twice its length, which the sketch keeps.
 
         Raises:
-            IndexError: ``start`` and ``stop`` are not a window of ``data``.
-            TruncatedError: ``data`` is a mapping whose file became shorter. Some of its tokens may have been added;
-                feeding them again changes nothing.
+            IndexError: ``start`` and ``stop`` are not a valid range of ``data``.
+            TruncatedError: ``data`` maps a file that was truncated. Some of its tokens may have been added; feeding
+                them again changes nothing.
         """
         cdef feed_call call
         cdef _c.mr_status status
         cdef size_t step = FEED_STEP
         if start > stop or stop > <size_t>data.shape[0]:
-            raise IndexError(f"[{start}, {stop}) of {data.shape[0]} bytes")
+            raise IndexError(f"the range [{start}, {stop}) is invalid for data of {data.shape[0]} bytes")
         call.sketch = &self.sketch
         call.tokenize = dispatch().tokenize[self.tokenizer]
         call.lower = self.lower
@@ -135,22 +136,23 @@ cdef class HyperLogLog:
                 return start + call.consumed
             start += call.consumed
             if status == _c.MR_NEED_ROOM:
-                self.grow()
+                self.grow_fold_buffer()
             else:
+                # No progress means that one token is longer than the step.
                 step = FEED_STEP if call.consumed else 2 * step
             PyErr_CheckSignals()
         return start
 
-    cdef void grow(self) except *:
+    cdef void grow_fold_buffer(self) except *:
+        """Grows the buffer in which long tokens are converted to lower case."""
         self.sketch.room_size = 0
-        # The room doubles, because otherwise tokens that are each a little longer than the last would require growing
-        # again and again.
+        # At least double it, so that a series of ever longer tokens does not cause a reallocation each.
         self.room.reserve(max(self.sketch.want, 2 * self.room.size))
         self.sketch.room = <uint8_t *>self.room.address
         self.sketch.room_size = self.room.size
 
     def add(self, bytes key not None):
-        """Adds one key as it is. ``lower`` and the tokenizer apply only to fed text.
+        """Adds one key unchanged. ``lower`` and the tokenizer apply only to :meth:`feed`.
 
         Cost: one hash, O(len(key)), in one native call.
         """
@@ -160,17 +162,19 @@ cdef class HyperLogLog:
             _c.mr_hyperloglog_add(self.sketch.registers, self.sketch.precision, _c.mr_hash_xxh3(first, size, 0))
 
     def merge(self, bytes registers not None):
-        """Adds everything that another sketch of the same precision has seen, by its registers.
+        """Merges the registers of another sketch of the same precision into this sketch.
 
         Raises:
-            ValueError: these are not the registers of a sketch of this precision, because their number is not
-                ``2**precision`` or one of them is above ``64 - precision + 1``. Then nothing was changed.
+            ValueError: there are not ``2**precision`` registers, or a register exceeds ``64 - precision + 1``. The
+                sketch is then unchanged.
         """
         cdef const uint8_t *others = <const uint8_t *><const char *>registers
         cdef size_t size = len(registers)
         cdef size_t expected = <size_t>1 << self.sketch.precision
         if size != expected:
-            raise ValueError(f"{size} registers: a sketch of precision {self.precision} has {expected}")
+            raise ValueError(
+                f"cannot merge {size} registers: a sketch of precision {self.precision} has {expected}"
+            )
         if _c.mr_hyperloglog_merge(self.sketch.registers, others, self.sketch.precision) == _c.MR_CORRUPT:
             largest = _c.mr_hyperloglog_rank_max(self.sketch.precision)
             raise ValueError(f"a register holds {max(registers)}: at precision {self.precision} "

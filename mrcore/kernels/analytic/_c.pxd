@@ -1,4 +1,4 @@
-# What the kernels use of csrc/analytic/. Those of this folder cimport it as `_c`.
+# Declarations of csrc/analytic/. The kernels of this package cimport them as `_c`.
 from mrcore.kernels.base._c cimport *
 
 cdef extern from "analytic/mr_array.h" nogil:

@@ -1,5 +1,6 @@
-"""Joins each row with at most one row of some arrays: the closest in time of its partition
-(``csrc/analytic/mr_asof.h``).
+"""The as-of join: matches each row with the right-side row of its partition that is closest in time, if any.
+
+``csrc/analytic/mr_asof.h`` describes the search.
 """
 from libc.string cimport memcpy
 
@@ -9,19 +10,20 @@ from mrcore.kernels.analytic.arrays cimport Array, ArrayReader, Block
 from mrcore.kernels.analytic.partition_order cimport PartitionKeys, Partitions, RowOrder
 from mrcore.kernels.values.columns cimport Columns
 
-STRATEGIES = ("backward", "forward", "nearest")  # by their numbers in mr_asof.h
+STRATEGIES = ("backward", "forward", "nearest")  # in the order of mr_asof_strategy
 
 
 cdef class AsofJoin:
-    """Finds the right row for each left one.
+    """Matches batches of left rows with right rows that are stored in arrays.
 
     Args:
-        order: of the right rows, by their times if they have any. It must not be freed before this object.
-        keys: of the left rows.
-        reader: of the right columns that are taken, and of the left ones that are carried.
-        times: of the right rows, in their input order and without nulls; None: a partition's first row is its match.
+        order: the right rows, sorted by partition and then by time, if any. It must not be freed before this object.
+        keys: encodes the partition keys of the left rows.
+        reader: builds the output from the carried left columns and the right arrays.
+        times: the times of the right rows, in input order and without nulls. With None, each left row matches the first
+            row of its partition.
         time_column: the index of the time among the left columns.
-        tolerance: the largest distance, as a number of the times' type; None: any.
+        tolerance: the maximum distance, as a number of the times' type, or None for no limit.
     """
 
     cdef _c.mr_asof asof
@@ -51,7 +53,9 @@ cdef class AsofJoin:
         if times is None:
             return
         if keys.types[time_column] != times.type:
-            raise ValueError(f"times of the types {keys.types[time_column]} and {times.type}")
+            raise ValueError(
+                f"the left and right times must have the same type, got {keys.types[time_column]} and {times.type}"
+            )
         self.time_column = time_column
         self.times = order.arranged(times)
         self.hints = partitions.workspace.take(partitions.table.count * sizeof(uint64_t), True)
@@ -61,14 +65,15 @@ cdef class AsofJoin:
         self.asof.allows_equal = allows_equal
         self.asof.has_tolerance = tolerance is not None
         if tolerance is not None and times.type == "float":
-            real = abs(tolerance)  # without the sign of -0.0
+            real = abs(tolerance)  # turns -0.0 into 0.0
             memcpy(&self.asof.tolerance, &real, sizeof(real))
         elif tolerance is not None:
             self.asof.tolerance = tolerance
 
     def run(self, Columns batch not None):
-        """Returns the carried columns of a batch and those of each row's match, or nulls. They are valid until the
-        next.
+        """Returns the batch's carried columns, followed by the columns of each row's match, or nulls if it has none.
+
+        The result is valid until the next call.
         """
         if batch.types != self.keys.types or self.order.order is not self.entries:
             raise ValueError(f"columns of {batch.types}, not of {self.keys.types}; or the order was freed")

@@ -11,10 +11,11 @@ FUNCTIONS = (
     "shift", "fill", "first", "len", "cum_count", "cum_sum", "cum_min", "cum_max", "rank_average", "rank_min",
     "rank_max", "rank_dense", "rank_ordinal", "rolling_count", "rolling_sum", "rolling_mean", "rolling_min",
     "rolling_max",
-)  # by their numbers in mr_over.h
+)  # in the order of mr_over_kind
 
 
 cdef str result_type(str function, str argument_type):
+    """Returns the column type that a window function produces."""
     if function in ("rank_average", "rolling_mean"):
         return "float"
     return "int" if function == "len" or function.startswith("rank") or function.endswith("count") else argument_type
@@ -24,12 +25,14 @@ def evaluate(
     Partitions partitions not None, str function not None, Array argument, *, uint64_t size=0, uint64_t min_count=0,
     bint is_reversed=False, bint is_wide=False, Array times=None, Array frame_starts=None, str closed="right",
 ):
-    """Returns the results of one of :data:`FUNCTIONS`. The options are described in ``mr_over.h``.
+    """Evaluates a window function from :data:`FUNCTIONS` on all partitions, and returns one result per row.
+
+    ``csrc/analytic/mr_over.h`` describes the options.
 
     Args:
-        argument, times, frame_starts: sorted by partition and by the function's order. ``len`` and the counts may have
-            no argument, and then count rows.
-        closed: which ends belong to a frame of time: ``left``, ``right``, ``both`` or ``none``.
+        argument, times, frame_starts: arrays sorted by partition and then by the function's order. For ``len`` and the
+            counts, ``argument`` may be None, to count rows.
+        closed: which ends of a time frame are inclusive: ``left``, ``right``, ``both`` or ``none``.
 
     Raises:
         OverflowError: a sum does not fit its type.
@@ -64,6 +67,7 @@ def evaluate(
         over.scratch = <uint64_t *>scratch.address
     cdef Array result = Array(partitions.workspace, result_type(function, argument.type if argument else "int"), rows)
     result.add_nulls(False)
+    # Sums of wide numbers are new strings. Other text results point into the argument's text.
     if is_wide and function.endswith("sum"):
         result.reserve_text(rows * (_c.MR_ARRAY_SIZE_BYTES + _c.MR_WIDE_BYTES))
     elif _c.mr_type_is_text(result.array.type):
@@ -75,7 +79,7 @@ def evaluate(
     if status != _c.MR_OK:
         raise OverflowError(function)
     result.filled = rows
-    if memchr(result.array.nulls, 1, rows) == NULL:  # then nobody has to move or count the flags
+    if memchr(result.array.nulls, 1, rows) == NULL:  # no nulls: drop the flags, so that later steps skip them
         partitions.workspace.give(result.nulls)
         result.nulls = None
         result.array.nulls = NULL
@@ -83,13 +87,14 @@ def evaluate(
 
 
 cdef int check_arguments(str function, Array argument, uint64_t size, bint is_wide, Array times) except -1:
+    """Raises ValueError if a window function does not support these arguments."""
     cdef bint is_text = argument is not None and _c.mr_type_is_text(argument.array.type)
     if argument is None and function != "len" and not function.endswith("count"):
         raise ValueError(f"{function} needs an argument")
     if is_wide and not is_text:
-        raise ValueError("wide numbers are strings")
+        raise ValueError("is_wide requires a text or binary argument, because wide numbers are stored as bytes")
     if is_text and (function == "rolling_mean" or (function.endswith("sum") and not is_wide)):
-        raise ValueError(f"no {function} of strings")
+        raise ValueError(f"{function} does not support text values")
     if function.startswith("rolling") and times is None and not size:
-        raise ValueError("a frame of no rows")
+        raise ValueError("a rolling function needs times or a frame size of at least 1 row")
     return 0
