@@ -266,8 +266,12 @@ INLINE int take_ordered_date(cursor *in, unsigned first, parts *time)
         return 0;
     if (!(first == 'Y' ? take_number(in, 99, &c) : take_year(in, 1969, &c)))
         return 0;
-    time->year = first == 'Y' ? a : c, time->month = first == 'M' ? a : b;
-    time->day = first == 'D' ? a : first == 'M' ? b : c;
+    time->year = first == 'Y' ? a : c;
+    time->month = first == 'M' ? a : b;
+    if (first == 'D')
+        time->day = a;
+    else
+        time->day = first == 'M' ? b : c;
     return resolve_date(time);
 }
 
@@ -348,7 +352,11 @@ INLINE int take_time_of_day(cursor *in, int is_iso, parts *time)
 /* Parses a UTC offset such as -07:00 into seconds east of UTC. Returns 0 if it is invalid. */
 INLINE int take_offset(cursor *in, int *zone)
 {
-    int sign = take(in, '+') ? 1 : take(in, '-') ? -1 : 0, hour = 0, minute = 0, second = 0;
+    int sign = 0, hour = 0, minute = 0, second = 0;
+    if (take(in, '+'))
+        sign = 1;
+    else if (take(in, '-'))
+        sign = -1;
     if (!sign && in->end - in->at > 3 && !memcmp(in->at, "\xE2\x88\x92", 3)) /* the minus sign that ISO 8601 prefers */
         in->at += 3, sign = -1;
     if (!sign || !take_digits(in, 2, &hour))
@@ -367,10 +375,13 @@ INLINE int take_offset(cursor *in, int *zone)
 INLINE int take_utc(cursor *in)
 {
     uint32_t head = three_letters(in);
-    int size = head == NAME('u', 't', 'c') || head == NAME('g', 'm', 't') ? 3
-               : (peek(in, 0) | 0x20) == 'z'                              ? 1
-               : peek(in, 0) == 'U' && peek(in, 1) == 'T'                 ? 2
-                                                                          : 0;
+    int size = 0;
+    if (head == NAME('u', 't', 'c') || head == NAME('g', 'm', 't'))
+        size = 3;
+    else if ((peek(in, 0) | 0x20) == 'z')
+        size = 1;
+    else if (peek(in, 0) == 'U' && peek(in, 1) == 'T')
+        size = 2;
     in->at += size;
     return size;
 }
@@ -470,12 +481,17 @@ mr_status mr_time_parse_spelled(const uint8_t *text, size_t len, char first, mr_
     }
     /* Parse the date. Its first characters select the format. */
     cursor date_start = in;
-    if (take_digits(&in, 4, &time.year))
+    if (take_digits(&in, 4, &time.year)) {
         is_iso = has_date = take_after_year(&in, &time);
-    else if (is_letter(peek(&in, 0)))
+    } else if (is_letter(peek(&in, 0))) {
         has_date = take_month_first(&in, &time);
-    else if (!(is_mail = has_date = (is_letter(peek(&in, 3)) || !first) && take_day_first(&in, &time)))
-        in = date_start, has_date = first && take_ordered_date(&in, (unsigned)first, &time);
+    } else {
+        is_mail = has_date = (is_letter(peek(&in, 3)) || !first) && take_day_first(&in, &time);
+        if (!has_date) {
+            in = date_start;
+            has_date = first && take_ordered_date(&in, (unsigned)first, &time);
+        }
+    }
     if (!has_date)
         return MR_CORRUPT;
     /* Parse the optional time of day, unless the date included it, and then the zone. */
@@ -530,12 +546,12 @@ INLINE int take_polars_directive(cursor *in, char letter, parts *time)
 {
     int ignored;
     switch (letter) {
-    case '_':
+    case '_': /* optional blanks */
         take_blanks(in);
         return 1;
-    case '.':
+    case '.': /* an optional point and fraction */
         return !take(in, '.') || take_subseconds(in, 0, time);
-    case 'J':
+    case 'J': /* an optional point and 3 (J), 6 (K) or 9 (L) digits */
     case 'K':
     case 'L':
         return !take(in, '.') || take_subseconds(in, 3 * (letter - 'I'), time);
@@ -543,13 +559,13 @@ INLINE int take_polars_directive(cursor *in, char letter, parts *time)
     case '6':
     case '9':
         return take_subseconds(in, letter - '0', time);
-    case 'o':
+    case 'o': /* a two-digit year from 1970 to 2069 */
         return take_digits(in, 2, &time->year) && (time->year += time->year < 70 ? 2000 : 1900);
-    case 'O':
+    case 'O': /* a UTC offset, which is ignored */
         return take(in, 'Z') || take_offset(in, &ignored);
-    case '1':
+    case '1': /* sets the year to 1 */
         return time->year = 1;
-    case 'N':
+    case 'N': /* skips a word */
         while (in->at != in->end && !is_blank(*in->at))
             in->at++;
         return 1;

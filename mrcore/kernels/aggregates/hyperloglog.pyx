@@ -177,8 +177,8 @@ cdef class HyperLogLog:
             )
         if _c.mr_hyperloglog_merge(self.sketch.registers, others, self.sketch.precision) == _c.MR_CORRUPT:
             largest = _c.mr_hyperloglog_rank_max(self.sketch.precision)
-            raise ValueError(f"a register holds {max(registers)}: at precision {self.precision} "
-                             f"none is above {largest}")
+            raise ValueError(f"cannot merge the sketch: a register holds {max(registers)}, but the maximum at "
+                             f"precision {self.precision} is {largest}")
 
     def estimate(self):
         """Returns the estimated number of distinct tokens: exactly 0.0 if there was none.

@@ -9,7 +9,7 @@ from mrcore.kernels.values.columns cimport Columns
 from mrcore.kernels.values.value cimport number_of_type
 
 cdef enum:
-    BLOCK_MIN = 4096
+    BLOCK_MIN = 4096  # minimum block size, one page; such blocks always stay in memory
     HUGE_PAGE = 2 << 20
     AMPLE_SHARE = 8  # blocks are rounded up to huge pages only while at most 1/8 of the budget is in use
 
@@ -190,7 +190,7 @@ cdef class Array:
     cdef int check_full(self, size_t rows) except -1:
         """Checks that the array has exactly ``rows`` rows, all written, and prepares it for reading."""
         if self.values is None or self.rows != rows:
-            raise ValueError(f"an array of {self.rows} rows, not of {rows}")
+            raise ValueError(f"expected an allocated array of {rows} rows, got an array of {self.rows}")
         if self.filled != rows:
             raise CorruptionError(
                 f"a window task received only {self.filled} of the {rows} rows that its input declared"
@@ -255,7 +255,7 @@ cdef class ArrayReader:
         cdef Array array
         for column in self.carried:
             if batch is None or batch.rows != rows or column >= batch.count:
-                raise ValueError(f"no column {column} with {rows} rows")
+                raise ValueError(f"expected an input batch with {rows} rows and a column {column}")
             if batch.column[column].type != self.joined.column[index].type:
                 raise ValueError(f"column {column} of {batch.types} is not of type {self.joined.types[index]}")
             self.joined.column[index] = batch.column[column]
@@ -284,7 +284,7 @@ cdef class RowNumbers:
         """Returns the batch with its row numbers appended. The result is valid until the next call."""
         cdef size_t row, column
         if batch.types != self.joined.types[:-1]:
-            raise ValueError(f"a batch of {batch.types}, not of {self.joined.types[:-1]}")
+            raise ValueError(f"expected a batch with the types {self.joined.types[:-1]}, got {batch.types}")
         for column in range(batch.count):
             self.joined.column[column] = batch.column[column]
         for row in range(batch.rows):

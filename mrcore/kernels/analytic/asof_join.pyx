@@ -42,7 +42,7 @@ cdef class AsofJoin:
         cdef Partitions partitions = order.partitions
         cdef double real
         if reader.arrays and reader.rows != partitions.rows:
-            raise ValueError(f"arrays of {reader.rows} rows, not of {partitions.rows}")
+            raise ValueError(f"expected right-side arrays of {partitions.rows} rows, got {reader.rows}")
         self.order = order
         self.keys = keys
         self.reader = reader
@@ -76,7 +76,10 @@ cdef class AsofJoin:
         The result is valid until the next call.
         """
         if batch.types != self.keys.types or self.order.order is not self.entries:
-            raise ValueError(f"columns of {batch.types}, not of {self.keys.types}; or the order was freed")
+            raise ValueError(
+                f"an as-of join needs a row order that was not freed and a batch with the types {self.keys.types}, "
+                f"got {batch.types}"
+            )
         self.order.partitions.find(self.keys, batch, self.matches)
         _c.mr_asof_match(&self.asof, &batch.column[self.time_column], batch.rows, self.matches)
         return self.reader.fill(batch, 0, self.matches, batch.rows)

@@ -18,7 +18,9 @@ cdef str result_type(str function, str argument_type):
     """Returns the column type that a window function produces."""
     if function in ("rank_average", "rolling_mean"):
         return "float"
-    return "int" if function == "len" or function.startswith("rank") or function.endswith("count") else argument_type
+    if function == "len" or function.startswith("rank") or function.endswith("count"):
+        return "int"
+    return argument_type
 
 
 def evaluate(
