@@ -1,7 +1,7 @@
-/* The operations of the namespace dt on columns of dates and timestamps. What is made of a null is null.
+/* The `dt.*` operations on date and timestamp columns. A null input gives a null result.
  *
- * MR_OVERFLOW: a time is outside the years 1 to 9999, or an int outside int64. Durations are at most 2^60 microseconds,
- * or as many months.
+ * MR_OVERFLOW means that a time is outside the years 1 to 9999, or that an int overflowed int64. Durations must not
+ * exceed 2^60 microseconds, or the equivalent in months.
  */
 #ifndef MR_TIMES_H
 #define MR_TIMES_H
@@ -22,64 +22,71 @@ typedef enum {
     MR_NANOSECOND
 } mr_time_part;
 
-mr_status mr_times_part(mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows, mr_time_part wanted);
+/* Extracts one calendar or sub-second field from each date or timestamp. */
+mr_status mr_times_part(mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows, mr_time_part field);
 
-/* Finds the start of the period that has each time plus `ahead`. Periods have so many months and begin in January 1970,
- * or without months, they have `size` microseconds, and one begins at `origin`. A date gives the day of that start. */
+/* Adds `ahead` microseconds to each time, then rounds it down to the start of its period. If `months` is not 0, periods
+ * have that many months and are aligned to January 1970. Otherwise they have `size` microseconds and are aligned to
+ * `origin`. For dates, the result is the day on which the period starts. */
 mr_status mr_times_floor_to(mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows, int32_t months,
                             int64_t size, int64_t origin, int64_t ahead);
 
-/* Adds months, goes to a day of the month unless that is 0 (or to the last of a shorter month), and adds `us`. */
+/* Shifts each time: adds `months`, sets the day of the month to `day` unless that is 0, clamps it to the length of the
+ * month, and adds `us` microseconds. */
 mr_status mr_times_move(mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows, int32_t months,
                         uint32_t day, int64_t us);
 
-/* Computes value * multiply / divide, of which one is 1, rounded down. A product of floats loses its fraction. */
+/* Computes value * multiply / divide, rounded down. Either `multiply` or `divide` must be 1. For floats, the product is
+ * truncated to an integer first. */
 mr_status mr_times_scale(mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows, int64_t multiply,
                          int64_t divide);
 
-/* Counts the units of so many microseconds in a float of seconds or an int of days. An int result has no fraction. */
+/* Converts durations, given as float seconds or int days, to units of `unit` microseconds. An int result is truncated.
+ */
 mr_status mr_times_total(mr_cpu_level level, mr_column *out, const mr_column *a, size_t rows, int64_t unit);
 
-/* Reads texts in a format of mr_time_parse(), or if that is empty, in the common spellings. Others become null.
- * Returns the first row of such a text, or `rows`. */
+/* Parses strings with an mr_time_parse() format, or with the common formats if `format` is empty. Invalid strings
+ * become null. Returns the first invalid row, or `rows`. */
 size_t mr_times_parse(mr_column *out, const mr_column *a, size_t rows, const char *format);
 
-/* Writes times by a pattern of pairs of bytes. The first is how a number is padded ('0', ' ' or '-' for none), and
- * the second the letter of a directive of strftime; or the first is '=', and the second stands for itself. */
+/* Formats times with a compiled pattern of byte pairs. A pair is either a padding mode ('0', ' ', or '-' for none) and
+ * the letter of a strftime directive, or '=' and a literal byte. */
 mr_status mr_times_format(mr_column *out, const mr_column *a, size_t rows, mr_string pattern, mr_arena *arena);
 
-/* By how many seconds the clocks of a zone are ahead of UTC on one day, in which they change once at most. */
+/* A time zone's UTC offsets in seconds during one UTC day, which has at most one transition. */
 typedef struct {
-    int32_t day; /* 0 for none: it counts from MR_ZONE_FIRST */
+    int32_t day; /* days since MR_ZONE_FIRST; 0 marks an empty entry */
     int32_t before, after;
-    int32_t change; /* the first second of the day that has `after` */
+    int32_t change; /* the first second of the day at which the offset `after` applies */
 } mr_zone_day;
 
-#define MR_ZONE_DAYS 65536     /* of a table, which has a day at its remainder */
-#define MR_ZONE_FIRST -1000000 /* before the year 1 */
+#define MR_ZONE_DAYS 65536     /* entries in mr_zone.days, a direct-mapped cache indexed by mr_zone_day.day */
+#define MR_ZONE_FIRST -1000000 /* a day number before the year 1 */
 
-/* What becomes of a time that clocks show twice, or never. */
+/* How to convert a local time that is ambiguous (it occurs twice) or nonexistent (a transition skips it). */
 typedef enum {
     MR_ZONE_RAISE,
     MR_ZONE_NULL,
-    MR_ZONE_EARLIEST,    /* subtracts the offset that holds before the change */
-    MR_ZONE_LATEST,      /* subtracts the one after it */
-    MR_ZONE_BY_ORIGIN,   /* shown twice: the later moment, unless that is after the origin */
-    MR_ZONE_KEEP_OFFSET, /* skipped: moves by the length of the gap, to the side that has the offset of the origin */
-    MR_ZONE_GAP_END      /* skipped: the moment of the change */
+    MR_ZONE_EARLIEST,    /* uses the offset before the transition */
+    MR_ZONE_LATEST,      /* uses the offset after the transition */
+    MR_ZONE_BY_ORIGIN,   /* if ambiguous: the later instant, unless that is after the origin */
+    MR_ZONE_KEEP_OFFSET, /* if nonexistent: shifts by the gap's length, to the side with the origin's offset */
+    MR_ZONE_GAP_END      /* if nonexistent: the instant of the transition */
 } mr_zone_choice;
 
 typedef struct {
     mr_zone_day *days;
-    int to_utc; /* from what clocks show; else the other way */
+    int to_utc; /* convert local time to UTC; otherwise UTC to local time */
     mr_zone_choice twice, never;
-    const uint64_t *origins;       /* the moments from which the times were computed, if a choice needs them */
-    const uint64_t *origin_clocks; /* what clocks show at those moments */
-    size_t row;                    /* where to go on; 0 for a new batch */
-    int32_t wanted;                /* the day that the table lacks */
+    const uint64_t *origins;       /* the UTC instants from which the times were derived, if a choice needs them */
+    const uint64_t *origin_clocks; /* the local times of those instants */
+    size_t row;                    /* the row at which to resume; 0 for a new batch */
+    int32_t wanted;                /* after MR_NEED_ROOM: the day that is missing from `days` */
 } mr_zone;
 
-/* Converts timestamps. MR_NEED_ROOM: add the wanted day, and call again. MR_CORRUPT: `row` is shown twice, or never. */
+/* Converts timestamps between UTC and local time. On MR_NEED_ROOM, add the day zone->wanted to zone->days and call
+ * again. Returns MR_CORRUPT if the time in row zone->row is ambiguous or nonexistent and the choice is MR_ZONE_RAISE.
+ */
 mr_status mr_times_convert(mr_zone *zone, mr_column *out, const mr_column *a, size_t rows);
 
 #endif
