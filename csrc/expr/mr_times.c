@@ -62,7 +62,7 @@ INLINE int64_t floor_divide(int64_t value, int64_t divisor)
     return value / divisor - (value % divisor < 0);
 }
 
-#define DIVISOR_MIN 4096
+#define DIVISOR_MIN 4096 /* the smallest divisor that divide_via_float() supports */
 
 /* Returns value / divisor and sets *modulo to the remainder, using floating point so that loops vectorize. Requires
  * value < 2^61 and divisor >= DIVISOR_MIN.
@@ -473,7 +473,10 @@ INLINE uint8_t *put_time(uint8_t *to, int32_t days, uint64_t us_of_day, mr_strin
             break;
         case '.': /* a dot and three or six digits, or nothing for a whole second */
             *to = '.';
-            to = us % 1000 ? put_number(to + 1, us, 6, '0') : us ? put_number(to + 1, us / 1000, 3, '0') : to;
+            if (us % 1000)
+                to = put_number(to + 1, us, 6, '0');
+            else if (us)
+                to = put_number(to + 1, us / 1000, 3, '0');
             break;
         case 's': {
             int64_t seconds = days * (int64_t)86400 + second;
@@ -563,9 +566,12 @@ mr_status mr_times_convert(mr_zone *zone, mr_column *out, const mr_column *a, si
             if (!find_utc_offset(zone, time - offset, &actual_offset) ||
                 !find_utc_offset(zone, time - later_offset, &actual_later_offset))
                 return MR_NEED_ROOM;
-            mr_zone_choice choice = actual_offset == offset
-                                        ? (actual_later_offset == later_offset ? zone->twice : MR_ZONE_EARLIEST)
-                                        : (actual_later_offset == later_offset ? MR_ZONE_LATEST : zone->never);
+            /* An offset is valid if it is in effect at the instant that it produces. */
+            mr_zone_choice choice;
+            if (actual_offset == offset)
+                choice = actual_later_offset == later_offset ? zone->twice : MR_ZONE_EARLIEST;
+            else
+                choice = actual_later_offset == later_offset ? MR_ZONE_LATEST : zone->never;
             if (choice == MR_ZONE_RAISE)
                 return MR_CORRUPT;
             if (choice == MR_ZONE_NULL)

@@ -76,8 +76,8 @@ typedef enum {
 
 typedef struct {
     mr_zone_day *days;
-    int to_utc; /* convert local time to UTC; otherwise UTC to local time */
-    mr_zone_choice twice, never;
+    int to_utc;                    /* convert local time to UTC; otherwise UTC to local time */
+    mr_zone_choice twice, never;   /* the choices for ambiguous and for nonexistent times */
     const uint64_t *origins;       /* the UTC instants from which the times were derived, if a choice needs them */
     const uint64_t *origin_clocks; /* the local times of those instants */
     size_t row;                    /* the row at which to resume; 0 for a new batch */

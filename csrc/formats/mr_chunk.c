@@ -107,7 +107,15 @@ size_t mr_chunk_encode(mr_chunk *chunk, size_t rows, uint64_t seed, uint8_t *out
         max_value = value > max_value ? value : max_value;
     }
     uint64_t base = (uint64_t)min_value, range = (uint64_t)max_value - base;
-    size_t width = range > UINT32_MAX ? 8 : range > UINT16_MAX ? 4 : range > UINT8_MAX ? 2 : range > 0;
+    size_t width = 0;
+    if (range > UINT32_MAX)
+        width = 8;
+    else if (range > UINT16_MAX)
+        width = 4;
+    else if (range > UINT8_MAX)
+        width = 2;
+    else if (range > 0)
+        width = 1;
     size_t size = HEADER_SIZE;
     out[WIDTH_OFFSET] = (uint8_t)width;
     out[HAS_NULLS_OFFSET] = chunk->nulls > 0;
