@@ -1,4 +1,6 @@
-"""Finds the partitions of a window (``csrc/analytic/mr_partition_table.h``), and sorts their rows (``mr_over_sort.h``).
+"""Assigns rows to window partitions, and sorts the rows within each partition.
+
+``csrc/analytic/mr_partition_table.h`` and ``mr_over_sort.h`` describe the algorithms.
 """
 from cpython.bytes cimport PyBytes_AS_STRING, PyBytes_FromStringAndSize
 from libc.string cimport memset
@@ -17,7 +19,7 @@ cdef enum:
 
 
 cdef class PartitionKeys:
-    """Makes the keys of batches with these types, from the columns with the indices ``by``."""
+    """Encodes the partition keys of batches. ``types`` are the column types, and ``by`` the key columns' indices."""
 
     def __init__(self, Workspace workspace not None, types, by):
         self.workspace = workspace
@@ -26,7 +28,7 @@ cdef class PartitionKeys:
         self.key_types = tuple([self.types[column] for column in by])
 
     def spread(self, Columns batch not None, uint32_t tasks):
-        """Returns a byte for each row: the task, of at most :data:`TASKS_MAX`, that gets all rows with its key."""
+        """Assigns rows to at most :data:`TASKS_MAX` tasks by key hash. Returns one byte per row: its task number."""
         if not 0 < tasks <= TASKS_MAX:
             raise ValueError(f"{tasks} tasks")
         self.encode(batch)
@@ -35,6 +37,7 @@ cdef class PartitionKeys:
         return assigned
 
     cdef int encode(self, Columns batch) except -1:
+        """Encodes the partition keys of a batch into ``self.keys``."""
         if batch.types != self.types:
             raise ValueError(f"columns of {batch.types}, not of {self.types}")
         cdef const uint32_t *by = <uint32_t *><uint8_t *>self.by
@@ -46,11 +49,11 @@ cdef class PartitionKeys:
 
 
 cdef class Partitions:
-    """The partitions of a known number of rows. With a key of no columns, all rows are in one.
+    """Assigns a fixed number of rows to partitions by key. Without key columns, all rows form one partition.
 
     Attributes:
-        added: how many rows it has got.
-        largest: the rows of the largest partition, once all have been added.
+        added: the number of rows added so far.
+        largest: the row count of the largest partition, once all rows have been added.
     """
 
     def __init__(self, PartitionKeys keys not None, size_t rows):
@@ -64,9 +67,11 @@ cdef class Partitions:
             self.reserve()
 
     def add(self, Columns batch not None):
-        """Takes the next rows."""
+        """Assigns the rows of the next batch to their partitions."""
         if batch.rows > self.rows - self.added:
-            raise CorruptionError(f"a window gets more than the {self.rows} rows that its input has declared")
+            raise CorruptionError(
+                f"a window task received more than the {self.rows} rows that its input declared"
+            )
         if self.numbers is not None:
             self.keys.encode(batch)
             self.reserve()
@@ -74,7 +79,7 @@ cdef class Partitions:
         self.added += batch.rows
 
     def forget_keys(self):
-        """Frees the table of keys, once all rows have been added and if no other rows are looked up."""
+        """Frees the hash table of keys. All rows must have been added, and no key can be looked up afterwards."""
         self.bounds()
         self.workspace.give(self.slots)
         self.workspace.give(self.text)
@@ -82,11 +87,11 @@ cdef class Partitions:
         self.text = None
 
     cdef int reserve(self) except -1:
-        """Makes room for the keys of a batch. At most half of the slots are used."""
+        """Grows the hash table and its text buffer for one more batch of keys. The table stays at most half full."""
         cdef Block slots
         cdef unsigned slot_bits = max(<unsigned>SLOT_BITS_MIN, self.table.slot_bits + 1)
         if self.slots is None or 2 * (self.table.count + _c.MR_BATCH) > <uint64_t>1 << self.table.slot_bits:
-            # If most rows so far have had a new key, those to come probably have one, too.
+            # If most rows so far had a new key, later rows probably will too, so grow fourfold.
             if self.table.count > self.added // 2 and <uint64_t>1 << slot_bits < self.rows:
                 slot_bits += 1
             slots = self.workspace.take(sizeof(_c.mr_partition_slot) << slot_bits, True)
@@ -99,11 +104,13 @@ cdef class Partitions:
         return 0
 
     cdef uint64_t *bounds(self) except NULL:
-        """Returns the offset of each partition among the sorted rows, and of their end."""
+        """Returns the start offset of each partition among the sorted rows, followed by the end of the last."""
         if self.offsets is not None:
             return <uint64_t *>self.offsets.address
         if self.added != self.rows:
-            raise CorruptionError(f"a window gets {self.added} of the {self.rows} rows that its input has declared")
+            raise CorruptionError(
+                f"a window task received only {self.added} of the {self.rows} rows that its input declared"
+            )
         self.offsets = self.workspace.take((self.table.count + 1) * sizeof(uint64_t), True)
         cdef uint64_t *offsets = <uint64_t *>self.offsets.address
         if self.numbers is None:
@@ -117,25 +124,25 @@ cdef class Partitions:
         return offsets
 
     cdef int find(self, PartitionKeys keys, Columns batch, uint64_t *numbers) except -1:
-        """Writes the number of the partition that has the key of each row of a batch."""
+        """Writes each row's partition number to ``numbers``, or the partition count if its key is unknown."""
         if keys.key_types != self.keys.key_types:
             raise ValueError(f"a key of {keys.key_types}, not of {self.keys.key_types}")
         if self.numbers is None:
             memset(numbers, 0, batch.rows * sizeof(uint64_t))
             return 0
         if self.slots is None:
-            raise ValueError("the keys were forgotten")
+            raise ValueError("cannot look up partitions after forget_keys()")
         keys.encode(batch)
         _c.mr_partition_find(&self.table, &keys.keys, numbers)
         return 0
 
 
 cdef class RowOrder:
-    """The rows by partition, within each by some keys, and then by their position.
+    """The permutation that sorts rows by partition, then by sort keys, then by input position.
 
     Args:
-        keys: triples of an array, whether it descends, and whether its nulls are last.
-        local_rows: arrays of more rows are moved in two passes, neither of which jumps through a whole array.
+        keys: the sort keys, as triples ``(array, descending, nulls_last)``.
+        local_rows: longer arrays are permuted in two passes, which avoids random access across a whole array.
     """
 
     def __init__(self, Partitions partitions not None, keys, size_t local_rows):
@@ -152,11 +159,11 @@ cdef class RowOrder:
 
     @property
     def moves_rows(self):
-        """False if the rows are known to be in this order already."""
+        """Whether sorting may move rows; False if the input is known to be in this order already."""
         return self.order is not None
 
     cpdef Array arranged(self, Array array):
-        """Returns a new array with the same rows in this order."""
+        """Returns a copy of an array with its rows in sorted order."""
         array.check_full(self.partitions.rows)
         if not self.factor():
             return array.moved(self.entries(), True)
@@ -167,7 +174,7 @@ cdef class RowOrder:
             staged.free()
 
     def restored(self, Array array not None):
-        """Undoes :meth:`arranged`."""
+        """Returns a copy of a sorted array with its rows back in input order; the inverse of :meth:`arranged`."""
         array.check_full(self.partitions.rows)
         if not self.factor():
             return array.moved(self.entries(), False)
@@ -178,13 +185,13 @@ cdef class RowOrder:
             staged.free()
 
     def free(self):
-        """Gives its memory back to the workspace. Afterwards it is the order of the input."""
+        """Releases the permutation's memory to the workspace. Afterwards this object represents the input order."""
         self.drop_factors()
         self.partitions.workspace.give(self.order)
         self.order = None
 
     cdef uint64_t *entries(self) except NULL:
-        """Returns the position of each sorted row."""
+        """Returns the input position of each sorted row. Creates the identity permutation if there is none yet."""
         cdef size_t row
         cdef uint64_t *order
         if self.order is None:
@@ -195,7 +202,10 @@ cdef class RowOrder:
         return <uint64_t *>self.order.address
 
     cdef int factor(self) except -1:
-        """Returns whether rows are moved by the two factors of the order."""
+        """Splits a large permutation into two passes with good locality (``mr_array_factor``), unless already done.
+
+        Returns whether the passes ``within`` and ``across`` are to be used.
+        """
         cdef size_t rows = self.partitions.rows
         if rows > self.local_rows and self.within is None:
             self.across = self.partitions.workspace.take(rows * sizeof(uint64_t))
@@ -204,6 +214,7 @@ cdef class RowOrder:
         return self.within is not None
 
     cdef int drop_factors(self) except -1:
+        """Releases the two-pass form of the permutation, which is stale once the order changes."""
         self.partitions.workspace.give(self.within)
         self.partitions.workspace.give(self.across)
         self.within = None
@@ -211,6 +222,7 @@ cdef class RowOrder:
         return 0
 
     cdef int sort(self, keys) except -1:
+        """Sorts the rows of each partition by the triples ``(array, descending, nulls_last)`` in ``keys``."""
         cdef Partitions partitions = self.partitions
         cdef Workspace workspace = partitions.workspace
         cdef Array key, words
@@ -223,6 +235,8 @@ cdef class RowOrder:
             <uint64_t *>spare_entries.address,
         )
         _c.mr_over_sort_begin(&sorter, partitions.bounds(), partitions.table.count)
+        # Each pass sorts only the rows that are still tied: by the key's null flags, then by its values. A pass changes
+        # the order, so the key is arranged again for the next pass.
         for key, descends, nulls_last in keys:
             if key.nulls is not None:
                 words = self.arranged(key)

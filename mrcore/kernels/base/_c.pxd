@@ -1,8 +1,8 @@
-# What the kernels use of csrc/base/, of Python and of the C library. Each other _c.pxd includes these.
+# Declarations of csrc/base/, the Python C API and the C library. Every other _c.pxd includes them.
 from cpython.object cimport PyObject
 from libc.stdint cimport int32_t, int64_t, uint8_t, uint16_t, uint32_t, uint64_t
 
-# Functions that Cython's own declarations lack, or for which these count references that the functions give away.
+# Functions that Cython does not declare, or declares with reference counting that does not suit these callers.
 cdef extern from "Python.h":
     const char *PyUnicode_AsUTF8AndSize(object text, Py_ssize_t *size) except NULL
     long long PyLong_AsLongLongAndOverflow(object number, int *overflow) except? -1
@@ -35,7 +35,7 @@ cdef extern from "base/mr_cpu.h" nogil:
         MR_CPU_AVX512
     uint32_t mr_cpu_available()
 
-# These are here, and not with their folder, because mr_dispatch has the tokenizers' type.
+# Declared here instead of in text/_c.pxd, because mr_dispatch needs the tokenizer function type.
 cdef extern from "text/mr_tokenize.h" nogil:
     const int MR_TOKEN_BLOCK
     ctypedef enum mr_tokenizer:

@@ -1,9 +1,8 @@
 # cython: language_level=3
-"""Says which CPU path the kernels take, and can force one.
+"""Selects the instruction set (CPU level) that the kernels use.
 
-The active level is the best one that the machine has, unless the environment variable ``MRCORE_CPU`` (read once, at
-import) or :func:`forced` names another. Forcing is for tests and measurements. A level that the machine lacks is
-refused.
+The active level is the best that the machine supports, unless the environment variable ``MRCORE_CPU`` (read once, at
+import) or :func:`forced` selects another. Forcing is for tests and benchmarks. An unsupported level is an error.
 """
 import contextlib
 import os
@@ -28,24 +27,28 @@ def active():
 
 
 cdef void activate(str name) except *:
+    """Switches all kernels to a CPU level. Raises ValueError if this machine does not support it."""
     global active_level
     if name not in available():
-        raise ValueError(f"CPU level {name!r} is not one of this machine's: {', '.join(available())}")
+        raise ValueError(
+            f"CPU level {name!r} is not available on this machine: use one of {', '.join(available())}"
+        )
     active_level = LEVELS[name]
 
 
 @contextlib.contextmanager
 def forced(str name):
     """Runs the body of a ``with`` on the CPU level ``name``. It changes the level for all threads."""
-    before = active()
+    previous_level = active()
     activate(name)
     try:
         yield
     finally:
-        activate(before)
+        activate(previous_level)
 
 
 cdef const _c.mr_dispatch *dispatch() noexcept:
+    """Returns the table of kernel functions for the active CPU level."""
     return _c.mr_dispatch_at(<_c.mr_cpu_level>active_level)
 
 

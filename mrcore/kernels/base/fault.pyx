@@ -1,28 +1,28 @@
-"""The guard around mapped text, one for all kernels of a process (``csrc/base/mr_fault.h``).
+"""Turns a SIGBUS from reading a truncated, memory-mapped file into an error (``csrc/base/mr_fault.h``).
 
-Other kernels call :func:`guard_call`. They do not link ``mr_fault.c`` themselves, because two copies of it would each
-treat the other's SIGBUS as foreign.
+All kernels of a process share this guard through :func:`guard_call`. They do not link ``mr_fault.c`` themselves,
+because one copy of it would not recognize the SIGBUS of a read guarded by another copy.
 """
 from mrcore.kernels.base cimport _c
 
 
 class TruncatedError(Exception):
-    """Mapped text disappeared while it was read, because its file was truncated. What was fed is invalid."""
+    """A memory-mapped file was truncated while a kernel read it. The data fed from it is invalid."""
 
 
 cdef int guard_install() except -1:
-    """Installs the handler that :func:`guard_call` needs.
+    """Installs the SIGBUS handler that :func:`guard_call` needs.
 
     Raises:
         OSError: the system refused the handler.
     """
     cdef int error = _c.mr_fault_install()
     if error:
-        raise OSError(error, "cannot handle SIGBUS")
+        raise OSError(error, "cannot install the SIGBUS handler")
     return 0
 
 
 cdef _c.mr_status guard_call(_c.mr_status (*kernel)(void *) noexcept nogil, void *context, const void *base,
                              size_t size) noexcept nogil:
-    """Returns what the kernel returns, or MR_FAULT if mapped text in ``[base, base + size)`` was gone."""
+    """Returns ``kernel(context)``, or MR_FAULT if it reads a truncated part of the mapping ``[base, base + size)``."""
     return _c.mr_fault_call(kernel, context, base, size)

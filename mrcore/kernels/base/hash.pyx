@@ -1,10 +1,9 @@
 # cython: language_level=3
 """Computes the XXH3-64 of a buffer, and the partition that a key belongs to.
 
-The engine's native loops call ``mr_hash_xxh3`` directly. This module is for Python: the keys of user functions, tests
-and tools. Both give the same number. It decides in which partition the values of a key meet, so it may never change:
-for every length and seed, and on every machine, it equals that of the ``xxhash`` package. Do not use it for secrets,
-because XXH3 does not resist an adversary.
+The engine's native loops call ``mr_hash_xxh3`` directly. This module exposes the same hash to Python, for the keys of
+user functions, tests and tools. The hash determines a key's partition, so it must never change: for every length and
+seed, and on every machine, it matches the ``xxhash`` package. XXH3 is not cryptographic, so do not use it for secrets.
 
 Source: the xxHash project's ``doc/xxhash_spec.md``, from "XXH3 Algorithm Overview" on.
 """
@@ -14,8 +13,8 @@ from libc.stdint cimport uint8_t, uint64_t
 
 from mrcore.kernels.base cimport _c
 
-# Releasing the GIL and taking it back costs about 25 ns, and more if others wait for it. Hashing this many bytes
-# takes twenty times as long (both measured on a Zen 4).
+# The GIL is released for buffers of at least this size. Releasing and reacquiring it costs about 25 ns, and more under
+# contention. Hashing this many bytes takes twenty times as long (both measured on a Zen 4).
 cdef Py_ssize_t NOGIL_BYTES_MIN = 8192
 
 
@@ -37,9 +36,9 @@ def xxh3_64(data, seed=0):
     """Returns the XXH3-64 of ``data``.
 
     Args:
-        data: a C-contiguous bytes-like object, writable or not. Its items count as raw bytes, and they are not
-            copied. Above 8 KiB the GIL is released, so the caller must make sure that meanwhile nobody writes to the
-            bytes or truncates a mapped file.
+        data: a C-contiguous bytes-like object, writable or not. It is hashed as raw bytes, without a copy. From 8 KiB
+            on the GIL is released, so the caller must ensure that the bytes are not modified, and a mapped file is not
+            truncated, during the call.
         seed: from 0 to 2**64 - 1.
 
     Returns:
@@ -58,7 +57,7 @@ def xxh3_64(data, seed=0):
 
 
 def xxh3_128(const uint8_t[::1] data not None):
-    """Returns the XXH3-128 of contiguous bytes, from 0 to 2**128 - 1: that of the ``xxhash`` package with seed 0."""
+    """Returns the XXH3-128 of contiguous bytes, from 0 to 2**128 - 1. It matches the ``xxhash`` package with seed 0."""
     cdef _c.mr_hash128 hash = _c.mr_hash_xxh3_128(&data[0] if data.shape[0] else NULL, data.shape[0])
     return int(hash.high) << 64 | hash.low
 
@@ -86,29 +85,33 @@ def partition(key, reducers):
 
 
 cdef inline uint64_t mix(uint64_t word) noexcept nogil:
-    """The last steps of SplitMix64 (Steele, Lea and Flood, "Fast Splittable Pseudorandom Number Generators", 2014)."""
+    """Scrambles a word with the finalizer of SplitMix64.
+
+    Source: Steele, Lea and Flood, "Fast Splittable Pseudorandom Number Generators", 2014.
+    """
     word = (word ^ word >> 30) * <uint64_t>0xBF58476D1CE4E5B9
     word = (word ^ word >> 27) * <uint64_t>0x94D049BB133111EB
     return word ^ word >> 31
 
 
 cdef inline double draw_at(uint64_t salt, uint64_t place, uint64_t number) noexcept nogil:
+    """Hashes three integers to a uniform pseudorandom float in [0, 1)."""
     cdef uint64_t word = mix(mix(salt + place * <uint64_t>0x9E3779B97F4A7C15) + number * <uint64_t>0x9E3779B97F4A7C15)
     return (word >> 11) * 2.0 ** -53
 
 
 def draw(uint64_t salt, uint64_t place, uint64_t number=0):
-    """Returns a float from 0 to below 1 that follows from these numbers alone, and looks like chance."""
+    """Returns a pseudorandom float in [0, 1) that depends only on the three arguments."""
     return draw_at(salt, place, number)
 
 
 def drawn(places, uint64_t salt, double below):
-    """Returns the indices of the places for which :func:`draw` gives less than ``below``."""
+    """Samples positions: returns each index ``i`` for which ``draw(salt, places[i])`` is less than ``below``."""
     cdef uint64_t place
     cdef size_t index = 0
-    found = []
+    indices = []
     for place in places:
         if draw_at(salt, place, 0) < below:
-            found.append(index)
+            indices.append(index)
         index += 1
-    return found
+    return indices

@@ -18,8 +18,8 @@ cdef class Scratch:
 cdef bytearray numbers_of(numbers)
 
 
-cdef inline uint8_t *room_for(Scratch scratch, size_t more) except NULL:
-    """Does :meth:`Scratch.reserve`, mostly without a call. Returns where the room is."""
-    if scratch.room - scratch.used <= more:
-        scratch.reserve(more)
+cdef inline uint8_t *room_for(Scratch scratch, size_t size) except NULL:
+    """Reserves ``size`` more bytes in ``scratch``, usually without a call, and returns their address."""
+    if scratch.room - scratch.used <= size:
+        scratch.reserve(size)
     return scratch.bytes + scratch.used

@@ -1,9 +1,9 @@
-"""The memory that kernels work in: pages, which are kept and reused from task to task, and byte buffers that grow.
+"""Memory for kernels: mapped pages that are reused from task to task, and growable byte buffers.
 
-Touching a new page costs far more than using it: the page fault and the zeroing take several microseconds under a
-hypervisor. So a :class:`Pages` never shrinks by itself; its owner clears and reuses it.
+The first access to a page costs far more than later ones: the page fault and the zeroing take several microseconds
+under a hypervisor. So a :class:`Pages` never shrinks by itself; its owner clears and reuses it.
 
-What expressions make of a batch grows with its text. Their caller limits that with :data:`ROOM`.
+The memory that expressions need for a batch grows with its text. Their caller limits it with :data:`ROOM`.
 """
 from cpython.mem cimport PyMem_Free, PyMem_Realloc
 from libc.string cimport memcpy
@@ -16,28 +16,30 @@ from contextvars import ContextVar
 
 from mrcore.errors import BudgetError
 
-BATCH_ROOM = 4 << 20  # bytes for several rows, and the least for one
-ROOM = ContextVar("room", default=sys.maxsize)  # bytes for the text, the matches or the words of a batch
-TASK_MEMORY = ContextVar("task_memory", default=sys.maxsize)  # of the task, or the stream's worker, in this thread
+BATCH_ROOM = 4 << 20  # the byte limit for a batch of several rows, and the lowest limit for a single row
+ROOM = ContextVar("room", default=sys.maxsize)  # the byte limit for a batch's text, matches or words
+# The memory budget of the task or stream worker in this thread.
+TASK_MEMORY = ContextVar("task_memory", default=sys.maxsize)
 
 cdef enum:
     HUGE_PAGE = 2 << 20  # on x86-64, and on arm64 with 4 KiB pages
 
-# The system's limit for data applies to the whole process, so these counts are for the whole process, too.
+# RLIMIT_DATA applies to the whole process, so these counters do too.
 cdef size_t mapped = 0  # bytes of all Pages
-cdef size_t others_max = 0  # bytes that everything else may have; 0: this module sets no limit
+cdef size_t others_max = 0  # the byte limit for all other data; 0: this module sets no limit
 
 
 class NoRoom(BudgetError):
-    """A batch needs more than :data:`ROOM`. Fewer rows may fit."""
+    """A batch needs more memory than :data:`ROOM` allows. A batch of fewer rows may fit."""
 
 
 def check_room(size):
-    """Returns :data:`ROOM`, or raises :class:`NoRoom` if ``size`` is more."""
-    room = ROOM.get()
-    if size > room:
+    """Returns the current batch's memory limit in bytes, or raises :class:`NoRoom` if ``size`` exceeds it."""
+    limit = ROOM.get()
+    if size > limit:
+        # The caller that reports the error embeds this text in its own message.
         raise NoRoom(f"{size:,} bytes or more")
-    return room
+    return limit
 
 
 def mapped_bytes():
@@ -46,32 +48,34 @@ def mapped_bytes():
 
 
 def limit_others(size_t size):
-    """Limits how many bytes of data everything in this process except :class:`Pages` may map.
+    """Limits the data memory of this process, excluding :class:`Pages`, to ``size`` bytes.
 
-    The system's limit (RLIMIT_DATA) counts both, so each mapping adjusts it from now on. After a call with 0 it stays
-    as it is, and the caller may set it.
+    RLIMIT_DATA also counts :class:`Pages`, so from now on it is adjusted whenever they are mapped or unmapped. A
+    ``size`` of 0 stops the adjustments and leaves RLIMIT_DATA unchanged, for the caller to set.
     """
     global others_max
     others_max = size
-    follow()
+    update_data_limit()
 
 
 def others_limit():
-    """Returns the last argument of :func:`limit_others`."""
+    """Returns the byte limit that :func:`limit_others` last set, or 0 if there is none."""
     return others_max
 
 
-cdef void follow() noexcept:
+cdef void update_data_limit() noexcept:
+    """Sets RLIMIT_DATA to the size of all ``Pages`` plus the limit for other data, if there is such a limit."""
     cdef _c.rlimit limits
     if others_max and not _c.getrlimit(_c.RLIMIT_DATA, &limits):
         limits.rlim_cur = min(<unsigned long>(others_max + mapped), limits.rlim_max)
         _c.setrlimit(_c.RLIMIT_DATA, &limits)
 
 
-cdef void count(size_t more, size_t fewer) noexcept:
+cdef void track_mapping(size_t added_bytes, size_t removed_bytes) noexcept:
+    """Updates the total size of all ``Pages``, and adjusts RLIMIT_DATA to match."""
     global mapped
-    mapped = mapped + more - fewer
-    follow()
+    mapped = mapped + added_bytes - removed_bytes
+    update_data_limit()
 
 
 cdef class Pages:
@@ -86,22 +90,23 @@ cdef class Pages:
     def __dealloc__(self):
         if self.address != NULL:
             _c.munmap(self.address, self.size)
-            count(0, self.size)
+            track_mapping(0, self.size)
 
     cdef void reserve(self, size_t size) except *:
-        """Makes room for ``size`` bytes. The contents are lost if the room has to grow."""
+        """Ensures a capacity of ``size`` bytes. The contents are lost if the mapping has to grow."""
         if size <= self.size:
             return
         size = (size + 4095) // 4096 * 4096
         if self.address != NULL:
             _c.munmap(self.address, self.size)
-            count(0, self.size)
+            track_mapping(0, self.size)
             self.address = NULL
             self.size = 0
-        count(size, 0)
+        # Raise RLIMIT_DATA first, so that it allows the new mapping.
+        track_mapping(size, 0)
         cdef void *address = _c.mmap(NULL, size, _c.PROT_READ | _c.PROT_WRITE, _c.MAP_PRIVATE | _c.MAP_ANONYMOUS, -1, 0)
         if address == _c.MAP_FAILED:
-            count(0, size)
+            track_mapping(0, size)
             raise MemoryError(f"cannot map {size} bytes of memory")
         if size >= HUGE_PAGE:  # this is only advice, and does nothing where huge pages are off
             _c.madvise(address, size, _c.MADV_HUGEPAGE)
@@ -109,43 +114,44 @@ cdef class Pages:
         self.size = size
 
     cdef void release(self) noexcept:
-        """Gives the memory back to the system. The pages are zero when they are used again."""
+        """Returns the physical memory to the system, but keeps the mapping. The pages then read as zeros."""
         if self.address != NULL:
             _c.madvise(self.address, self.size, _c.MADV_DONTNEED)
 
 
 cdef class Scratch:
-    """A buffer that grows while something is encoded into it. It never shrinks, and is freed with the object."""
+    """A growable byte buffer for encoding. It never shrinks, and is freed with the object."""
 
     def __dealloc__(self):
         PyMem_Free(self.bytes)
 
     cdef int reserve(self, size_t more) except -1:
-        """Makes room for ``more`` bytes."""
-        cdef size_t room
+        """Ensures that ``more`` additional bytes fit, keeping the contents."""
+        cdef size_t capacity
         cdef uint8_t *larger
         if self.bytes != NULL and self.room - self.used >= more:  # memcpy needs an address even for 0 bytes
             return 0
-        room = max(self.used + more, 2 * self.room, <size_t>256)
-        larger = <uint8_t *>PyMem_Realloc(self.bytes, room)
+        capacity = max(self.used + more, 2 * self.room, <size_t>256)
+        larger = <uint8_t *>PyMem_Realloc(self.bytes, capacity)
         if larger == NULL:
-            raise MemoryError(f"{room} bytes for one record")
+            raise MemoryError(f"cannot allocate {capacity} bytes for one record")
         self.bytes = larger
-        self.room = room
+        self.room = capacity
         return 0
 
     cdef int put(self, const uint8_t *data, size_t size) except -1:
+        """Appends ``size`` bytes, growing the buffer if necessary."""
         self.reserve(size)
-        if size:  # data may have no address if size is 0
+        if size:  # `data` may be NULL if the size is 0
             memcpy(self.bytes + self.used, data, size)
         self.used += size
         return 0
 
 
 cdef bytearray numbers_of(numbers):
-    """Returns an array of numbers of 32 bits, for C."""
-    cdef bytearray made = bytearray((len(numbers) + 1) * sizeof(uint32_t))
-    cdef uint32_t *at = <uint32_t *><uint8_t *>made
+    """Returns a bytearray that holds the numbers as a C array of ``uint32_t``."""
+    cdef bytearray storage = bytearray((len(numbers) + 1) * sizeof(uint32_t))
+    cdef uint32_t *items = <uint32_t *><uint8_t *>storage
     for index, number in enumerate(numbers):
-        at[index] = number
-    return made
+        items[index] = number
+    return storage

@@ -10,8 +10,11 @@ cdef extern from "corpus/mr_addresses.h" nogil:
     mr_string mr_find_ipv4(const uint8_t *text, size_t size, size_t start)
 
 
-cdef mr_string find(bint is_email, mr_string text, size_t start, mr_string replacement) noexcept:
-    """Returns the next address that is not the replacement itself, so that a masked address is not counted again."""
+cdef mr_string find_address(bint is_email, mr_string text, size_t start, mr_string replacement) noexcept:
+    """Returns the next e-mail or IPv4 address at or after ``start``, or an empty string if there is none.
+
+    Skips addresses that equal the replacement, so that a masked address is not counted again.
+    """
     cdef mr_string address
     while True:
         address = mr_find_email(text.at, text.size, start) if is_email else mr_find_ipv4(text.at, text.size, start)
@@ -21,39 +24,43 @@ cdef mr_string find(bint is_email, mr_string text, size_t start, mr_string repla
 
 
 def mask_text(bytes text not None, bint is_email, bytes replacement not None):
-    """Returns a text with its e-mail addresses replaced, or else its IPv4 addresses."""
-    cdef mr_string whole = mr_string(text, len(text))
-    cdef mr_string new = mr_string(replacement, len(replacement))
-    cdef mr_string address = find(is_email, whole, 0, new)
+    """Returns the text with all e-mail addresses replaced or, without ``is_email``, all public IPv4 addresses."""
+    cdef mr_string source = mr_string(text, len(text))
+    cdef mr_string mask = mr_string(replacement, len(replacement))
+    cdef mr_string address = find_address(is_email, source, 0, mask)
     cdef size_t start = 0
     cdef list pieces = []
     while address.size:
-        pieces.append(text[start:address.at - whole.at])
-        start = address.at + address.size - whole.at
-        address = find(is_email, whole, start, new)
+        pieces.append(text[start:address.at - source.at])
+        start = address.at + address.size - source.at
+        address = find_address(is_email, source, start, mask)
     return replacement.join([*pieces, text[start:]])
 
 
 def mask_batch(Documents batch not None, bint is_email, bytes replacement not None):
-    """Does the same to the texts of a batch; returns the index of each changed one, with the number of addresses."""
-    cdef mr_string new = mr_string(replacement, len(replacement))
+    """Replaces the e-mail addresses or, without ``is_email``, the public IPv4 addresses in a batch's kept documents.
+
+    Returns ``(index, number of addresses)`` for each changed document.
+    """
+    cdef mr_string mask = mr_string(replacement, len(replacement))
     cdef mr_string text, address
     cdef size_t index, start, count
     cdef size_t used = 0
     cdef size_t old_start = 0
     cdef list counts = []
     batch.check_texts()
+    # Copy all texts to the spare buffer, replacing addresses on the way, then swap the buffers.
     for index in range(batch.count):
         text = mr_string(batch.texts.bytes + old_start, batch.ends[index + 1] - old_start)
         old_start = batch.ends[index + 1]
         start = 0
         count = 0
         while batch.reasons[index] is None:
-            address = find(is_email, text, start, new)
+            address = find_address(is_email, text, start, mask)
             if not address.size:
                 break
             used = batch.spare.append(used, text.at + start, address.at - text.at - start)
-            used = batch.spare.append(used, new.at, new.size)
+            used = batch.spare.append(used, mask.at, mask.size)
             start = address.at + address.size - text.at
             count += 1
         used = batch.spare.append(used, text.at + start, text.size - start)

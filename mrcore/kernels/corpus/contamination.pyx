@@ -1,16 +1,16 @@
 """Finds the word n-grams of test examples in documents; see ``docs/internals/design/corpus.md``.
 
-An index is a hash table with chaining behind a Bloom filter, in native byte order::
+An index is a chained hash table with a Bloom filter in front of it, stored in native byte order::
 
     index := Head filter:u64{slots / 4} first:u32{slots} Gram{grams} Example{examples + 1} ids
 
-Grams are numbered from 1 in links. Chains ascend, so the first gram with a hash is that of the first example.
-The filter has the *tail* of each gram (``csrc/corpus/mr_grams.h``), so that one probe serves grams of all lengths. It
-also has the whole of each example that is shorter than an n-gram.
+Links number the n-grams from 1, and 0 ends a chain. Chains ascend, so the first n-gram with a given hash belongs to the
+earliest example. The filter contains the *tail* (the last few words, see ``csrc/corpus/mr_grams.h``) of each n-gram, so
+one probe covers n-grams of all lengths. It also contains the hash of each example that is shorter than an n-gram.
 
-Each index holds a range of the examples. A removal names the first matching example, so the number of indexes does not
-show. Of an example with several fields, only the n-grams that span a selection of them are added to those of the single
-fields, so long fields cost at most ``n`` entries for each pair.
+Each index holds a range of the examples. A removal reports the first matching example, so the output does not depend on
+the number of indexes. An example with several fields has the n-grams of each field, plus those that cross the
+boundaries of a selection of its fields. Long fields therefore add at most ``n`` entries per pair.
 """
 from libc.string cimport memchr, memcpy
 
@@ -42,19 +42,19 @@ cdef extern from "corpus/mr_grams.h" nogil:
                           size_t mask, uint16_t *ends)
 
 cdef enum:
-    SHOWN_MAX = 200  # bytes of a matching word
-    GRAM_COST = 48   # bytes of memory, with the table, the filter and the counter
+    REPORTED_WORD_MAX = 200  # maximum bytes reported for each word of a match
+    GRAM_COST = 48   # bytes of memory per n-gram, including the table, the filter and the counter
     EXAMPLE_COST = 32
     RECORD_GRAMS = 2048
 
-cdef enum:  # flags of a record of grams, and of an index that has such a record
-    HAS_GRAMS = 1     # so that the first byte of the record is not NUL
+cdef enum:  # flags of a GramRecord; an index has the union of its records' flags
+    HAS_GRAMS = 1     # always set, so that the record's first byte is not NUL
     HAS_WHOLE = 2     # examples that are shorter than an n-gram
     HAS_UNSPACED = 4  # words of a script without spaces
 
 cdef packed struct GramRecord:
     uint8_t flags, n
-    uint64_t[2 * RECORD_GRAMS] hashes  # of each gram and of its tail
+    uint64_t[2 * RECORD_GRAMS] hashes  # pairs: the hash of an n-gram, and the hash of its tail
 
 cdef struct Head:
     uint64_t slots, grams, examples
@@ -65,28 +65,30 @@ cdef struct Gram:
     uint32_t example, next
 
 cdef struct Example:
-    uint64_t position, id  # the offset of the id
+    uint64_t position, id  # `id` is an offset in the index's ids
 
 cdef struct Counter:
-    uint64_t last, documents  # the last document's position + 1
+    uint64_t last, documents  # the position + 1 of the last document counted, and the count
 
 cdef struct Match:
     size_t example
-    size_t start, end  # words of the document
+    size_t start, end  # word indices in the document
 
-cdef uint64_t COMMON = <uint64_t>-1  # as the last document: the gram is ignored
+cdef uint64_t COMMON = <uint64_t>-1  # in Counter.last: the n-gram is too common, and is ignored
 
 
 def add_examples(Documents batch not None, BucketWriter to not None, uint32_t checked, uint32_t short, unsigned n,
                  size_t fields=1, bint skips_fields=True):
-    """Writes the grams of examples to a partition, or their ids to another. Returns their bytes in an index.
+    """Writes the n-grams of a batch of examples to the shuffle, and returns the bytes that they need in an index.
 
-    The records of an example are a NUL and its id, and then ``GramRecord``s.
+    Each example becomes a record with a NUL and its id, followed by ``GramRecord``s.
 
     Args:
-        fields: each text is so many fields, with a NUL between them. Its grams are those of every selection of its
-            fields, joined in their order, so that a further field only adds grams.
-        skips_fields: else only adjacent fields are joined.
+        checked: the partition for those records.
+        short: the partition for the ids of examples that are too short to check.
+        fields: the number of NUL-separated fields in each text. The n-grams come from every selection of the fields,
+            concatenated in order, so an additional field can only add n-grams.
+        skips_fields: whether a selection may skip fields. Otherwise only adjacent fields are concatenated.
     """
     if not (0 < n <= MR_SHINGLE_MAX and 0 < fields <= MR_DOCUMENT_FIELDS):
         raise ValueError(f"{n}-grams of {fields} fields")
@@ -99,10 +101,11 @@ def add_examples(Documents batch not None, BucketWriter to not None, uint32_t ch
 
 
 cdef class ExampleWriter:
-    """Finds the grams of examples.
+    """Computes the n-grams of test examples, and writes them to the shuffle.
 
-    A *chain* is a selection of fields, joined. It contributes only the grams that begin in its first field and end in
-    its last one, because shorter chains have the others. So long fields end the search, and no gram is hashed twice.
+    A *chain* is the concatenation of a selection of an example's fields; the chains are enumerated depth-first. Each
+    contributes only the n-grams that begin in its first field and end in its last, because shorter chains cover the
+    others. So a long field prunes the search, and no n-gram is hashed twice.
     """
 
     cdef Documents batch
@@ -113,14 +116,14 @@ cdef class ExampleWriter:
     cdef mr_grams grams
     cdef size_t cost
     cdef Arena words_memory
-    cdef mr_gram_total *words  # of all fields of the example
-    cdef size_t[MR_DOCUMENT_FIELDS + 1] field_starts  # in these
+    cdef mr_gram_total *words  # running hash and weight of the words of all fields
+    cdef size_t[MR_DOCUMENT_FIELDS + 1] field_starts  # indices into `words`
     cdef Arena chain_memory
     cdef mr_gram_total *chain
     cdef uint8_t[8] key
     cdef uint8_t[8 + ID_MAX] id_record  # 8 NULs and the id
     cdef size_t id_size
-    cdef bint is_checked  # the example has a gram, so its id is written
+    cdef bint has_grams  # the example has an n-gram, and its id record has been written
     cdef GramRecord record
     cdef size_t record_grams
 
@@ -137,13 +140,14 @@ cdef class ExampleWriter:
         mr_grams_init(&self.grams, n)
 
     cdef int add(self, size_t index, uint32_t short_partition) except -1:
+        """Writes the id and n-grams of one example. If it has no n-grams, writes its id to ``short_partition``."""
         cdef mr_string id = self.batch.id(index)
         cdef size_t field, end
         put(self.key, self.batch.rows[index].position)
         if id.size:
             memcpy(self.id_record + 8, id.at, id.size)
         self.id_size = id.size
-        self.is_checked = False
+        self.has_grams = False
         self.read_fields(self.batch.text(index))
         self.chain[0] = mr_gram_total(0, 0)
         for field in range(self.fields):
@@ -151,11 +155,12 @@ cdef class ExampleWriter:
             if end:
                 self.extend_chain(field, end, 0)
         self.flush()
-        if not self.is_checked:
+        if not self.has_grams:
             self.to.add_to(short_partition, self.key, 8, self.id_record, 8 + id.size)
         return 0
 
     cdef int read_fields(self, mr_string text) except -1:
+        """Splits an example's NUL-separated fields into words, filling ``words`` and ``field_starts``."""
         cdef mr_words *piece = &self.batch.words
         cdef const uint8_t *start = text.at
         cdef const uint8_t *text_end = text.at + text.size
@@ -182,10 +187,12 @@ cdef class ExampleWriter:
         return 0
 
     cdef int extend_chain(self, size_t field, size_t first_end, size_t end) except -1:
-        """Appends a field to the chain up to ``end``, and adds the grams of that chain and of all longer ones.
+        """Appends a field to a chain of concatenated fields, adds the new n-grams, and recurses into later fields.
 
         Args:
-            first_end: where the chain's first field ends.
+            field: the index of the field to append.
+            first_end: the number of words in the chain's first field. Only n-grams that start there are added.
+            end: the number of words in the chain so far.
         """
         cdef uint64_t gram_weight = self.grams.n * MR_WEIGHT_WORD
         cdef size_t word, start, following
@@ -198,6 +205,7 @@ cdef class ExampleWriter:
             if start >= first_end:
                 return 0
             self.add_gram(start, end, HAS_GRAMS)
+        # A chain that is shorter than an n-gram is indexed as a whole.
         if self.chain[end].weight < gram_weight:
             self.add_gram(0, end, HAS_GRAMS | HAS_WHOLE)
         for following in range(field + 1, self.fields):
@@ -208,7 +216,7 @@ cdef class ExampleWriter:
         return 0
 
     cdef int add_gram(self, size_t start, size_t end, uint8_t flags) except -1:
-        """Adds a run of the chain, unless it is too short to have a tail."""
+        """Buffers the hashes of the chain's words ``[start, end)`` and of their tail, unless too short for a tail."""
         cdef size_t tail_start = mr_grams_tail_start(&self.grams, self.chain, end)
         if tail_start == MR_GRAM_NONE:
             return 0
@@ -223,12 +231,13 @@ cdef class ExampleWriter:
         return 0
 
     cdef int flush(self) except -1:
+        """Writes the buffered n-grams as one record, preceded by the example's id record on the first call."""
         if not self.record_grams:
             return 0
-        if not self.is_checked:
+        if not self.has_grams:
             self.to.add_to(self.partition, self.key, 8, self.id_record + 7, 1 + self.id_size)
             self.cost += EXAMPLE_COST + self.id_size
-            self.is_checked = True
+            self.has_grams = True
         self.to.add_to(self.partition, self.key, 8, <uint8_t *>&self.record, 2 + 16 * self.record_grams)
         self.cost += GRAM_COST * self.record_grams
         self.record_grams = 0
@@ -237,7 +246,11 @@ cdef class ExampleWriter:
 
 
 def write_index(Records records not None, allocate, size_t start, size_t stop, write):
-    """Writes the index of the examples that begin in a range of the bytes that :func:`add_examples` has counted."""
+    """Builds the n-gram index for a range of the examples, and passes its bytes to ``write``.
+
+    An example is in the range if the examples before it need from ``start`` to less than ``stop`` bytes, as counted by
+    :func:`add_examples`.
+    """
     cdef Arena all_grams = Arena(allocate)
     cdef Arena tails = Arena(allocate)
     cdef Arena examples = Arena(allocate)
@@ -245,16 +258,17 @@ def write_index(Records records not None, allocate, size_t start, size_t stop, w
     cdef Head head = Head(64, 0, 0, 0, 1)
     cdef size_t cost = 0
     cdef size_t id_bytes = 0
-    cdef size_t size, index, at
-    cdef bint is_wanted = False
+    cdef size_t size, index, link
+    cdef bint is_in_range = False
     cdef Gram *grams = NULL
     records.expect(1)
+    # Collect the examples and their n-grams. A record that starts with NUL begins a new example.
     while not records.is_over and (cost < stop or records.value.at[0]):
         size = records.value.size - 1
         if not records.value.at[0]:
-            is_wanted = cost >= start
+            is_in_range = cost >= start
             cost = cost + EXAMPLE_COST + size
-            if is_wanted:
+            if is_in_range:
                 examples.reserve((head.examples + 2) * sizeof(Example), head.examples * sizeof(Example))
                 (<Example *>examples.bytes)[head.examples] = Example(records.first, id_bytes)
                 ids.reserve(id_bytes + size, id_bytes)
@@ -263,14 +277,14 @@ def write_index(Records records not None, allocate, size_t start, size_t stop, w
                 id_bytes = id_bytes + size
         else:
             cost += size // 16 * GRAM_COST
-            if is_wanted and size:
+            if is_in_range and size:
                 head.flags |= records.value.at[0]
                 head.n = records.value.at[1]
                 all_grams.reserve((head.grams + size // 16) * sizeof(Gram), head.grams * sizeof(Gram))
                 tails.reserve(8 * (head.grams + size // 16), 8 * head.grams)
                 grams = <Gram *>all_grams.bytes
                 for index in range(size // 16):
-                    # These values hold until the gram is linked.
+                    # `next` holds the HAS_WHOLE flag until the n-gram is linked.
                     grams[head.grams] = Gram(0, head.examples - 1, records.value.at[0] & HAS_WHOLE)
                     memcpy(&grams[head.grams].hash, records.value.at + 2 + 16 * index, 8)
                     memcpy(tails.bytes + 8 * head.grams, records.value.at + 10 + 16 * index, 8)
@@ -279,23 +293,25 @@ def write_index(Records records not None, allocate, size_t start, size_t stop, w
     (<Example *>examples.bytes)[head.examples] = Example(0, id_bytes)
     while head.slots < head.grams:
         head.slots *= 2
+    # Each slot has 2 bytes of Bloom filter and a 4-byte chain head.
     table = allocate(6 * head.slots)
     cdef uint8_t[::1] memory = table
     cdef uint64_t *bloom = <uint64_t *>&memory[0]
-    cdef uint32_t *first = <uint32_t *>(bloom + head.slots // 4)
+    cdef uint32_t *heads = <uint32_t *>(bloom + head.slots // 4)
     cdef uint32_t *slot
     cdef uint64_t tail
+    # Fill the filter and the chains. Prepending in reverse order makes each chain ascend.
     for index in reversed(range(head.grams)):
         tail = (<uint64_t *>tails.bytes)[index]
         bloom[tail & (head.slots // 4 - 1)] |= mr_shingles_bits(tail)
         if grams[index].next == HAS_WHOLE:
             grams[index].next = 0
             bloom[grams[index].hash & (head.slots // 4 - 1)] |= mr_shingles_bits(grams[index].hash)
-        slot = first + (grams[index].hash & (head.slots - 1))
-        at = slot[0]
-        while at and grams[at - 1].example == grams[index].example and grams[at - 1].hash != grams[index].hash:
-            at = grams[at - 1].next
-        if not at or grams[at - 1].example != grams[index].example:  # else the example repeats the gram
+        slot = heads + (grams[index].hash & (head.slots - 1))
+        link = slot[0]
+        while link and grams[link - 1].example == grams[index].example and grams[link - 1].hash != grams[index].hash:
+            link = grams[link - 1].next
+        if not link or grams[link - 1].example != grams[index].example:  # skip repeats within an example
             grams[index].next = slot[0]
             slot[0] = index + 1
     write((<uint8_t *>&head)[:sizeof(Head)])
@@ -306,7 +322,7 @@ def write_index(Records records not None, allocate, size_t start, size_t stop, w
 
 
 cdef class Index:
-    """Looks up the n-grams of documents, and counts the documents of each gram and each example."""
+    """Looks up the n-grams of documents, and counts the matching documents per n-gram and per example."""
 
     cdef const uint8_t[::1] data
     cdef uint8_t[::1] memory
@@ -316,10 +332,10 @@ cdef class Index:
     cdef const Gram *grams
     cdef const Example *examples
     cdef mr_string ids
-    cdef Counter *counters  # of the grams, and then of the examples
+    cdef Counter *counters  # one per n-gram, then one per example
     cdef mr_grams gram_shape
     cdef mr_gram_window window
-    cdef Match match  # of the document that is searched
+    cdef Match match  # the best match in the current document
 
     def __init__(self, const uint8_t[::1] data not None, allocate):
         cdef size_t size = data.shape[0]
@@ -327,9 +343,9 @@ cdef class Index:
         cdef Head head = self.head
         cdef size_t fixed = sizeof(Head) + 6 * head.slots + 16 * (head.grams + head.examples + 1)
         if max(head.slots, head.grams, head.examples, fixed) > size or head.slots < 4 or head.slots & (head.slots - 1):
-            raise damaged()
+            raise corrupt_index_error()
         if not 0 < head.n <= MR_SHINGLE_MAX:
-            raise damaged()
+            raise corrupt_index_error()
         mr_grams_init(&self.gram_shape, head.n)
         self.data = data
         self.memory = allocate((head.grams + head.examples + 1) * sizeof(Counter))
@@ -341,38 +357,46 @@ cdef class Index:
         self.ids = mr_string(&data[0] + fixed, size - fixed)
 
     def ignore(self, Records common not None):
-        """Ignores the grams that :func:`find_common` has found."""
+        """Excludes the n-grams that :func:`find_common` has listed from all later searches."""
         while common.first < self.head.grams:
             self.counters[common.first].last = COMMON
             common.advance()
 
     cdef mr_string id(self, size_t example) except *:
-        cdef const Example *one = self.examples + example
-        if not one[0].id <= one[1].id <= self.ids.size:
-            raise damaged()
-        return mr_string(self.ids.at + one.id, one[1].id - one.id)
+        """Returns the id of the example with the given index."""
+        cdef const Example *entry = self.examples + example
+        if not entry[0].id <= entry[1].id <= self.ids.size:
+            raise corrupt_index_error()
+        return mr_string(self.ids.at + entry.id, entry[1].id - entry.id)
 
     cdef size_t find(self, uint64_t hash, uint64_t document, bint counts_examples) except? 0:
-        """Returns the first example with a gram that is new to the document; else the number of examples."""
-        cdef size_t at = self.first[hash & (self.head.slots - 1)]
-        cdef size_t before = 0
-        cdef size_t found = self.head.examples
+        """Counts a document for an n-gram hash and, with ``counts_examples``, for each example with that n-gram.
+
+        Returns the index of the first such example. Returns the number of examples instead if the n-gram is absent,
+        ignored or already counted for this document, or if ``counts_examples`` is false.
+        """
+        cdef size_t link = self.first[hash & (self.head.slots - 1)]
+        cdef size_t previous_link = 0
+        cdef size_t first_example = self.head.examples
         cdef const Gram *gram
-        while at:
-            gram = self.grams + at - 1
-            if not before < at <= self.head.grams or gram.example >= self.head.examples:
-                raise damaged()
+        while link:
+            gram = self.grams + link - 1
+            if not previous_link < link <= self.head.grams or gram.example >= self.head.examples:
+                raise corrupt_index_error()
             if gram.hash == hash:
-                if found == self.head.examples and not (count(self.counters + at - 1, document) and counts_examples):
+                if first_example == self.head.examples and not (count(self.counters + link - 1,
+                                                                      document) and counts_examples):
                     break
-                found = min(found, gram.example)
+                first_example = min(first_example, gram.example)
                 count(self.counters + self.head.grams + gram.example, document)
-            before = at
-            at = gram.next
-        return found
+            previous_link = link
+            link = gram.next
+        return first_example
 
     def search(self, Documents batch not None, BucketWriter to, uint32_t partition):
-        """Writes a verdict for each kept document with a gram, which names its first example. None: only count grams.
+        """Writes a removal verdict for each kept document that shares an n-gram with an example.
+
+        The verdict names the first such example. If ``to`` is None, only counts the documents per n-gram.
         """
         cdef size_t index
         cdef uint64_t position
@@ -393,12 +417,15 @@ cdef class Index:
                 else:
                     self.search_by_count(batch, position + 1, to is not None)
             if self.match.example < self.head.examples:
-                shown = b',"match":"%b"' % words_between(batch, index, self.match.start, self.match.end)
+                match_json = b',"match":"%b"' % words_between(batch, index, self.match.start, self.match.end)
                 add_verdict(to, partition, position, 0, self.examples[self.match.example].position,
-                            self.id(self.match.example), scratch, shown)
+                            self.id(self.match.example), scratch, match_json)
 
     cdef int search_by_count(self, Documents batch, uint64_t document, bint counts_examples) except -1:
-        """Looks up the grams of a piece that can only match in scripts with spaces, where they have ``n`` words."""
+        """Looks up the n-grams that end in the current chunk of words, where an n-gram has exactly ``n`` words.
+
+        This suffices if only scripts with spaces can match. Only the ends whose tail passes the Bloom filter are tried.
+        """
         cdef uint16_t[MR_SHINGLES_WORDS] hits
         cdef mr_words *words = &batch.words
         cdef size_t n = self.head.n
@@ -415,7 +442,7 @@ cdef class Index:
         return 0
 
     cdef int search_by_weight(self, const mr_words *words, uint64_t document, bint counts_examples) except -1:
-        """Does the same for a piece in any script."""
+        """Looks up the n-grams that end in a chunk of words in any script, measuring their length by word weights."""
         cdef uint16_t[MR_SHINGLES_WORDS] ends
         cdef const mr_gram_total *totals = self.window.totals
         cdef size_t hit, start, end, gram_start, last_start
@@ -425,6 +452,7 @@ cdef class Index:
         ):
             end = ends[hit]
             gram_start = mr_grams_start(&self.gram_shape, totals, end)
+            # If the index has examples shorter than an n-gram, try every length from the tail upwards.
             if self.head.flags & HAS_WHOLE:
                 last_start = mr_grams_tail_start(&self.gram_shape, totals, end)
             elif gram_start != MR_GRAM_NONE:
@@ -440,17 +468,23 @@ cdef class Index:
         return 0
 
     cdef inline bint is_in_filter(self, uint64_t hash) noexcept:
+        """Returns whether the Bloom filter may contain a hash."""
         return not mr_shingles_bits(hash) & ~self.bloom[hash & (self.head.slots // 4 - 1)]
 
     cdef inline int look_up(self, uint64_t hash, uint64_t document, bint counts_examples, size_t start,
                             size_t end) except -1:
+        """Looks up the document's words ``[start, end)`` by hash, and keeps the match with the earliest example."""
         cdef size_t example = self.find(hash, document, counts_examples)
         if example < self.match.example:
             self.match = Match(example, start, end)
         return 0
 
     def write_counts(self, BucketWriter to not None, uint32_t partition, bint of_examples):
-        """Writes the number of documents by the position of each example, with its id, or by the number of a gram."""
+        """Writes the nonzero counts of matching documents to the shuffle.
+
+        With ``of_examples``, a record's key is an example's position, and its value the count and the example's id.
+        Otherwise the key is an n-gram's index, and the value is the count.
+        """
         cdef const Counter *counters = self.counters + (self.head.grams if of_examples else 0)
         cdef Scratch record = Scratch()
         cdef size_t index
@@ -465,11 +499,12 @@ cdef class Index:
                 to.add_to(partition, record.bytes, 8, record.bytes + 8, record.used - 8)
 
 
-cdef damaged():
-    return CorruptionError("the index of the examples is damaged: run the job again")
+cdef corrupt_index_error():
+    return CorruptionError("the n-gram index of the test examples is corrupt: run the job again")
 
 
 cdef inline bint count(Counter *counter, uint64_t document) noexcept:
+    """Counts a document at most once, given ascending document numbers. Returns whether the count changed."""
     if counter.last >= document:
         return False
     counter.last = document
@@ -478,18 +513,19 @@ cdef inline bint count(Counter *counter, uint64_t document) noexcept:
 
 
 cdef bytes words_between(Documents batch, size_t index, size_t start, size_t stop):
+    """Returns the case-folded words ``[start, stop)`` of a document, joined by spaces, for the removal report."""
     cdef mr_words *words = &batch.words
-    cdef size_t at
-    cdef list found = []
+    cdef size_t word
+    cdef list selected = []
     mr_words_begin(words, batch.text(index).at, batch.text(index).size)
     while words.before + words.count < stop and batch.shingles.next(words):
-        for at in range(max(start, words.before) - words.before, min(stop - words.before, words.count)):
-            found.append(words.folded[words.edges[2 * at]:words.edges[2 * at + 1]][:SHOWN_MAX])
-    return b" ".join(found).decode(errors="ignore").encode()
+        for word in range(max(start, words.before) - words.before, min(stop - words.before, words.count)):
+            selected.append(words.folded[words.edges[2 * word]:words.edges[2 * word + 1]][:REPORTED_WORD_MAX])
+    return b" ".join(selected).decode(errors="ignore").encode()
 
 
 def find_common(Records counts not None, BucketWriter to not None, uint64_t most):
-    """Writes the numbers of the grams that more than ``most`` documents have."""
+    """Sums the document counts of each n-gram, and writes the indices of the n-grams whose total exceeds ``most``."""
     cdef uint8_t[8] key
     cdef uint64_t total
     counts.expect(8)
