@@ -12,10 +12,10 @@ from mrcore.kernels.analytic cimport _c
 from mrcore.kernels.analytic.arrays cimport Array, Block, Workspace
 from mrcore.kernels.values.columns cimport Columns
 
-TASKS_MAX = 256
+TASKS_MAX = 256  # a row's task number is stored in one byte
 
 cdef enum:
-    SLOT_BITS_MIN = 13
+    SLOT_BITS_MIN = 13  # the hash table of partition keys starts with at least 2**13 slots
 
 
 cdef class PartitionKeys:
@@ -30,7 +30,7 @@ cdef class PartitionKeys:
     def spread(self, Columns batch not None, uint32_t tasks):
         """Assigns rows to at most :data:`TASKS_MAX` tasks by key hash. Returns one byte per row: its task number."""
         if not 0 < tasks <= TASKS_MAX:
-            raise ValueError(f"{tasks} tasks")
+            raise ValueError(f"the number of tasks must be from 1 to {TASKS_MAX}, got {tasks}")
         self.encode(batch)
         assigned = PyBytes_FromStringAndSize(NULL, batch.rows)
         _c.mr_partition_spread(&self.keys, tasks, <uint8_t *>PyBytes_AS_STRING(assigned))
@@ -39,7 +39,7 @@ cdef class PartitionKeys:
     cdef int encode(self, Columns batch) except -1:
         """Encodes the partition keys of a batch into ``self.keys``."""
         if batch.types != self.types:
-            raise ValueError(f"columns of {batch.types}, not of {self.types}")
+            raise ValueError(f"expected a batch with the types {self.types}, got {batch.types}")
         cdef const uint32_t *by = <uint32_t *><uint8_t *>self.by
         cdef uint32_t count = len(self.key_types)
         cdef size_t size = _c.mr_partition_scratch_size(batch.column, by, count, batch.rows)
@@ -126,7 +126,9 @@ cdef class Partitions:
     cdef int find(self, PartitionKeys keys, Columns batch, uint64_t *numbers) except -1:
         """Writes each row's partition number to ``numbers``, or the partition count if its key is unknown."""
         if keys.key_types != self.keys.key_types:
-            raise ValueError(f"a key of {keys.key_types}, not of {self.keys.key_types}")
+            raise ValueError(
+                f"expected a partition key with the types {self.keys.key_types}, got {keys.key_types}"
+            )
         if self.numbers is None:
             memset(numbers, 0, batch.rows * sizeof(uint64_t))
             return 0

@@ -44,8 +44,8 @@ cdef extern from "corpus/mr_grams.h" nogil:
 cdef enum:
     REPORTED_WORD_MAX = 200  # maximum bytes reported for each word of a match
     GRAM_COST = 48   # bytes of memory per n-gram, including the table, the filter and the counter
-    EXAMPLE_COST = 32
-    RECORD_GRAMS = 2048
+    EXAMPLE_COST = 32  # bytes of memory per example, including its counter but not its id
+    RECORD_GRAMS = 2048  # maximum n-grams in one shuffle record
 
 cdef enum:  # flags of a GramRecord; an index has the union of its records' flags
     HAS_GRAMS = 1     # always set, so that the record's first byte is not NUL
@@ -91,7 +91,9 @@ def add_examples(Documents batch not None, BucketWriter to not None, uint32_t ch
         skips_fields: whether a selection may skip fields. Otherwise only adjacent fields are concatenated.
     """
     if not (0 < n <= MR_SHINGLE_MAX and 0 < fields <= MR_DOCUMENT_FIELDS):
-        raise ValueError(f"{n}-grams of {fields} fields")
+        raise ValueError(
+            f"expected n from 1 to {MR_SHINGLE_MAX} and 1 to {MR_DOCUMENT_FIELDS} fields, got n={n} and {fields} fields"
+        )
     cdef ExampleWriter writer = ExampleWriter(batch, to, checked, n, fields, skips_fields)
     cdef size_t index
     for index in range(batch.count):
@@ -384,9 +386,9 @@ cdef class Index:
             if not previous_link < link <= self.head.grams or gram.example >= self.head.examples:
                 raise corrupt_index_error()
             if gram.hash == hash:
-                if first_example == self.head.examples and not (count(self.counters + link - 1,
-                                                                      document) and counts_examples):
-                    break
+                if first_example == self.head.examples:  # the first entry with a hash holds the n-gram's counter
+                    if not (count(self.counters + link - 1, document) and counts_examples):
+                        break
                 first_example = min(first_example, gram.example)
                 count(self.counters + self.head.grams + gram.example, document)
             previous_link = link
