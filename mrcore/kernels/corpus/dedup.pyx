@@ -2,10 +2,10 @@
 
 A function that takes :class:`mrcore.kernels.corpus.documents.Records` consumes them, and returns a tuple of counts.
 
-A task drops the lines that it has seen before, but never whole documents: each removal needs the name of the document
-that is kept, which must not depend on the splits. A reference document has a hash or a signature for each selection of
-its fields, all with its position. A shingle has 64 bits, because with 32, ten million texts of under five words would
-have about ten thousand false duplicates.
+A task drops repeated lines locally, but never whole documents: each removal must name the document that is kept, and
+that must not depend on the splits. A reference document has one hash or signature for each selection of its fields, all
+with the same position. Shingle hashes have 64 bits, because with 32, ten million texts of under five words would have
+about ten thousand false duplicates.
 """
 from libc.string cimport memcpy, memset
 
@@ -21,23 +21,25 @@ cdef extern from "base/mr_bytes.h" nogil:
     void mr_bytes_prefetch(const void *at)
 
 cdef enum:
-    BUCKET_MAX = 64  # kept documents of a bucket, with which later ones are compared
+    BUCKET_MAX = 64  # maximum kept documents per MinHash bucket that later documents are compared with
     RANK_MAX = 255
 
 UNITS = ("documents", "lines", "paragraphs")
 
 
 cdef class Keys:
-    """Writes the hashes or the MinHash bands of documents to the partitions from ``first`` on.
+    """Writes the shuffle records for deduplication: the hashes or the MinHash bands of documents.
+
+    Among duplicates, the document whose rank sorts first is kept.
 
     Args:
-        own: the partition for signatures, and for the lines that the task finds repeated.
-        longest: longer texts rank first.
-        is_kept: the documents rank before all others, and are never removed.
-        minhash: bands, rows, words of a shingle, and seed; None: compare exactly.
-        unicode_form: the index in :data:`mrcore.kernels.strings.normalization.FORMS` of the form in which texts are
-        compared;
-            -1: they are compared as they are.
+        own: the partition for this task's signatures, and for the repeated lines that it detects locally.
+        first: the first of the partitions over which hashes and bands are spread.
+        longest: whether longer texts rank first.
+        is_kept: whether these documents rank before all others, and are never removed.
+        minhash: ``(bands, rows, words per shingle, seed)``, or None for exact deduplication.
+        unicode_form: the normalization form in which texts are compared, as an index in
+            :data:`mrcore.kernels.strings.normalization.FORMS`, or -1 for none.
     """
 
     cdef BucketWriter to
@@ -67,75 +69,87 @@ cdef class Keys:
         if minhash is not None:
             self.bands, self.rows, words, seed = minhash
             if not (0 < minhash[0] * minhash[1] <= MR_MINHASH_MAX and 0 < words <= MR_SHINGLE_MAX):
-                raise ValueError(f"MinHash {minhash}")
+                raise ValueError(
+                    f"the MinHash parameters (bands, rows, words, seed) are out of range: {minhash}"
+                )
             mr_minhash_seed(&self.minhash, self.bands * self.rows, words, seed)
 
     def drop_repeats(self, uint8_t[::1] cache not None):
-        """Takes zeroed memory for recent lines or paragraphs, whose repeats skip the shuffle. Rank must be position."""
+        """Enables a cache of recent line or paragraph hashes, so that their repeats skip the shuffle.
+
+        ``cache`` must be zeroed, and documents must be ranked by position.
+        """
         self.cache = cache
         self.seen = <mr_hash128 *>&cache[0]
         self.slots = cache.shape[0] // sizeof(mr_hash128)
 
     def add(self, Documents batch not None, list ranks, list groups):
-        """Adds the documents that are kept.
+        """Writes the hash or MinHash records for the kept documents of a batch.
 
         Args:
-            ranks: bytes for each, by whose order they rank.
-            groups: bytes for each; only documents with the same are compared.
+            ranks: a byte string for each document, or None. The duplicate with the lowest is kept.
+            groups: a byte string for each document, or None. Only documents of the same group are compared.
         """
-        cdef size_t index, size
+        cdef size_t index, rank_size
         cdef uint64_t salt = 0
-        cdef bytes given
+        cdef bytes encoded
+        # The rank follows the 16-byte hash. Its first byte is 0 for documents that are never removed.
         self.key[16] = not self.is_kept
         if self.unicode_form >= 0 and self.normalized is None:
             self.normalized = Arena(batch.texts.allocate)
         for index in range(batch.count):
             if batch.reasons[index] is not None:
                 continue
-            size = 1
+            rank_size = 1
             if ranks is not None:
-                given = ranks[index]
-                size = min(1 + len(given), RANK_MAX)
-                memcpy(self.key + 17, <uint8_t *>given, size - 1)
+                encoded = ranks[index]
+                rank_size = min(1 + len(encoded), RANK_MAX)
+                memcpy(self.key + 17, <uint8_t *>encoded, rank_size - 1)
             elif self.longest:
                 put(self.key + 17, ~<uint64_t>mr_characters_count(batch.text(index)))
-                size = 9
+                rank_size = 9
             if groups is not None:
-                given = groups[index]
-                salt = _c.mr_hash_xxh3(given, len(given), 0)
+                encoded = groups[index]
+                salt = _c.mr_hash_xxh3(encoded, len(encoded), 0)
             if self.bands:
-                self.sign(batch, index, size, salt)
+                self.write_minhash(batch, index, rank_size, salt)
             else:
-                self.hash(batch, index, size, salt)
+                self.hash(batch, index, rank_size, salt)
 
     cdef int normalize(self, mr_string *text) except -1:
-        """Brings a text into the Unicode form. A changed text is valid until the next call."""
+        """Points ``text`` to its Unicode normalization. If that differs, it is valid until the next call."""
         cdef mr_normal_form form = <mr_normal_form>self.unicode_form
         cdef size_t unchanged = mr_normalize_check(form, text.at, text.size)
-        cdef size_t room = text.size
+        cdef size_t capacity = text.size
         cdef size_t size = MR_NORMALIZE_NO_ROOM
         if unchanged == text.size:
             return 0
         while size == MR_NORMALIZE_NO_ROOM:
-            self.normalized.reserve(room)
+            self.normalized.reserve(capacity)
             size = mr_normalize(form, text.at, text.size, unchanged, self.normalized.bytes, self.normalized.room)
-            room = self.normalized.room + 1
+            capacity = self.normalized.room + 1
         text[0] = mr_string(self.normalized.bytes, size)
         return 0
 
     cdef mr_hash128 hash_of(self, Documents batch, mr_string text, uint64_t salt) noexcept:
+        """Returns the salted 128-bit hash of a text or, with ``normalizes``, of its normalized words."""
         cdef mr_hash128 hash = (mr_words_hash(batch.shingles, &batch.words, text.at, text.size) if self.normalizes
                                 else batch.shingles.hash(text.at, text.size))
         hash.low ^= salt
         return hash
 
     cdef int send(self, mr_hash128 hash, uint32_t number, size_t rank_size) except -1:
+        """Writes a record keyed by hash and rank, with the line or paragraph ``number`` in its value.
+
+        The caller has stored the rank in ``self.key``, and the document's position in ``self.value``.
+        """
         put(self.key, hash.low)
         put(self.key + 8, hash.high)
         memcpy(self.value.bytes + 8, &number, 4)
         return self.to.add_to(self.partition_of(hash.low), self.key, 16 + rank_size, self.value.bytes, self.value.used)
 
     cdef int hash(self, Documents batch, size_t index, size_t rank_size, uint64_t salt) except -1:
+        """Writes the hash record of one document, or a record for each of its lines or paragraphs."""
         cdef mr_string id = batch.id(index)
         cdef mr_string text = batch.text(index)
         put(self.value.bytes, batch.rows[index].position)
@@ -147,23 +161,27 @@ cdef class Keys:
             self.normalize(&text)
         return self.send(self.hash_of(batch, text, salt), 0, rank_size)
 
-    cdef int hash_units(self, Documents batch, const uint8_t *at, const uint8_t *end, size_t rank_size,
+    cdef int hash_units(self, Documents batch, const uint8_t *cursor, const uint8_t *end, size_t rank_size,
                         uint64_t salt) except -1:
-        """Units that the task has seen become bits. The first one of a text is sent all the same, to learn its cause.
+        """Writes a hash record for each line or paragraph of a document, in groups of 64.
+
+        Repeats found in the task's cache are written as one bitmap per group instead. A document's first repeat still
+        gets a hash record, so that the report can name the document that it duplicates.
         """
         cdef mr_hash128[64] hashes
         cdef mr_hash128 *slot
         cdef mr_string unit
-        cdef size_t first = 0
+        cdef size_t first_unit = 0
         cdef size_t count = 64
         cdef size_t index
         cdef size_t repeats = 0
-        cdef uint64_t bits
+        cdef uint64_t repeat_mask
         while count == 64:
             count = 0
-            bits = 0
+            repeat_mask = 0
+            # Hash the whole group first, so that its cache slots are prefetched.
             while count < 64:
-                unit = mr_document_unit(&at, end, self.unit == 2)
+                unit = mr_document_unit(&cursor, end, self.unit == 2)
                 if not unit.size:
                     break
                 if self.unicode_form >= 0:
@@ -176,22 +194,24 @@ cdef class Keys:
                 if self.slots:
                     slot = self.seen + scaled(hashes[index].high, self.slots)
                     if slot.low == hashes[index].low and slot.high == hashes[index].high:
-                        bits |= <uint64_t>(repeats > 0) << index
+                        repeat_mask |= <uint64_t>(repeats > 0) << index
                         repeats += 1
                     slot[0] = hashes[index]
-                if not bits >> index:
-                    self.send(hashes[index], first + index, rank_size)
-            if bits:
+                if not repeat_mask >> index:
+                    self.send(hashes[index], first_unit + index, rank_size)
+            if repeat_mask:
                 memcpy(self.key, self.value.bytes, 8)
-                put(self.key + 8, first)
-                self.to.add_to(self.own, self.key, 16, <uint8_t *>&bits, 8)
-            first += 64
+                put(self.key + 8, first_unit)
+                self.to.add_to(self.own, self.key, 16, <uint8_t *>&repeat_mask, 8)
+            first_unit += 64
         return 0
 
     cdef uint32_t partition_of(self, uint64_t hash) noexcept:
+        """Maps the low 32 bits of a hash to a partition from ``self.first`` on."""
         return self.first + scaled(hash << 32, self.to.buffer.partitions - self.first)
 
-    cdef int sign(self, Documents batch, size_t index, size_t rank_size, uint64_t salt) except -1:
+    cdef int write_minhash(self, Documents batch, size_t index, size_t rank_size, uint64_t salt) except -1:
+        """Computes a document's MinHash signature. Writes a record per band, and the signature to ``self.own``."""
         cdef mr_string id = batch.id(index)
         cdef mr_string text = batch.text(index)
         cdef uint16_t *signature = <uint16_t *>self.value.bytes
@@ -211,35 +231,46 @@ cdef class Keys:
 
 
 cdef inline uint64_t band_key(const uint16_t *signature, size_t band, size_t rows) noexcept:
+    """Returns the bucket key for one band of a MinHash signature."""
     return _c.mr_hash_xxh3(<const uint8_t *>(signature + band * rows), 2 * rows, 0) + band * 0x9E3779B97F4A7C15ULL
 
 
-cdef int remove(BucketWriter to, uint64_t position, uint32_t number, uint64_t kept, mr_string id, bint counts,
+cdef int add_duplicate_verdict(BucketWriter to, uint64_t position, uint32_t number, uint64_t kept_position,
+                               mr_string id, bint counts,
                 Scratch scratch) except -1:
-    """The partitions are the tasks of the corpus. Those of reference documents have higher numbers."""
-    if counts and kept >> TASK_SHIFT < to.buffer.partitions:
-        add_verdict(to, kept >> TASK_SHIFT, kept, COPY, position, mr_string(NULL, 0), scratch)
-    return add_verdict(to, position >> TASK_SHIFT, position, number, kept, id, scratch)
+    """Writes a verdict that the document at ``position`` duplicates the document at ``kept_position``.
+
+    With ``counts``, also writes a COPY verdict for the kept document, unless it is a reference document. There is one
+    partition per task of the corpus; the tasks of reference documents have higher numbers.
+    """
+    if counts and kept_position >> TASK_SHIFT < to.buffer.partitions:
+        add_verdict(to, kept_position >> TASK_SHIFT, kept_position, COPY, position, mr_string(NULL, 0), scratch)
+    return add_verdict(to, position >> TASK_SHIFT, position, number, kept_position, id, scratch)
 
 
 def keep_first(Records hashes not None, BucketWriter to not None, bint counts):
-    """Writes a verdict for all but the first of equal hashes, and with ``counts`` one for each copy of the first."""
+    """Keeps the first record of each hash, and writes a removal verdict for each of the others.
+
+    With ``counts``, each removal also adds a verdict that counts a copy of the kept document.
+    """
     cdef Scratch id = Scratch()
     cdef Scratch scratch = Scratch()
-    cdef uint64_t low, high, kept
+    cdef uint64_t low, high, kept_position
     cdef uint32_t number
     hashes.expect(12)
     while not hashes.is_over:
         low = hashes.first
         high = get(hashes.key.at + 8)
-        kept = get(hashes.value.at)
+        kept_position = get(hashes.value.at)
         id.used = 0
         id.put(hashes.value.at + 12, hashes.value.size - 12)
         hashes.advance()
         while not hashes.is_over and hashes.first == low and get(hashes.key.at + 8) == high:
+            # The rank starts with 0 for a document that is never removed.
             if hashes.key.at[16]:
                 memcpy(&number, hashes.value.at + 8, 4)
-                remove(to, get(hashes.value.at), number, kept, mr_string(id.bytes, id.used), counts, scratch)
+                add_duplicate_verdict(to, get(hashes.value.at), number, kept_position, mr_string(id.bytes, id.used),
+                                      counts, scratch)
             hashes.advance()
     return ()
 
@@ -248,6 +279,7 @@ def keep_first(Records hashes not None, BucketWriter to not None, bint counts):
 
 
 cdef int add_edge(BucketWriter to, uint64_t node, uint64_t other, bint by_task=False) except -1:
+    """Writes the edge ``(node, other)``, partitioned by the hash of ``node`` or, with ``by_task``, by its task."""
     cdef uint8_t[16] key
     put(key, node)
     put(key + 8, other)
@@ -256,7 +288,10 @@ cdef int add_edge(BucketWriter to, uint64_t node, uint64_t other, bint by_task=F
 
 
 def link(Records bands not None, BucketWriter to not None):
-    """Links the members of each bucket to the first, which has the least position. Returns a bound for the nodes."""
+    """Writes an edge from each member of a MinHash bucket to its first member, which has the lowest position.
+
+    Returns an upper bound on the number of linked documents, as a 1-tuple.
+    """
     cdef uint64_t key, first, members, nodes = 0
     bands.expect(8)
     while not bands.is_over:
@@ -273,34 +308,38 @@ def link(Records bands not None, BucketWriter to not None):
 
 
 def star(Records edges not None, BucketWriter to not None, bint is_large):
-    """Does small-star or large-star (Kiveris et al., SoCC 2014). Returns the nodes with edges, and the edges moved.
+    """Runs one small-star or large-star round of connected components (Kiveris et al., SoCC 2014).
 
-    Small-star takes edges to smaller nodes, and writes them in both directions; large-star does the opposite.
+    Both find the smallest among a node and its neighbors. Large-star links the larger neighbors to it: it reads edges
+    in both directions, and writes them toward the smaller node. Small-star links the node and its smaller neighbors to
+    it: it reads edges toward the smaller node, and writes both directions.
+
+    Returns the number of nodes with edges, and the number of edges that changed.
     """
-    cdef uint64_t node, least, other, last
+    cdef uint64_t node, smallest, neighbor, previous
     cdef uint64_t nodes = 0
-    cdef uint64_t moved = 0
+    cdef uint64_t moved_edges = 0
     while not edges.is_over:
-        last = edges.first
+        previous = edges.first
         node = edges.first
-        least = min(node, get(edges.key.at + 8))
+        smallest = min(node, get(edges.key.at + 8))
         nodes += 1
         while not edges.is_over and edges.first == node:
-            other = get(edges.key.at + 8)
-            if other != last and is_large and other > node:
-                add_edge(to, other, least)
-                moved += least != node
-            elif other != last and not is_large:
-                add_edge(to, node if other == least else other, least)
-                add_edge(to, least, node if other == least else other)
-                moved += other != least
-            last = other
+            neighbor = get(edges.key.at + 8)
+            if neighbor != previous and is_large and neighbor > node:
+                add_edge(to, neighbor, smallest)
+                moved_edges += smallest != node
+            elif neighbor != previous and not is_large:
+                add_edge(to, node if neighbor == smallest else neighbor, smallest)
+                add_edge(to, smallest, node if neighbor == smallest else neighbor)
+                moved_edges += neighbor != smallest
+            previous = neighbor
             edges.advance()
-    return nodes, moved
+    return nodes, moved_edges
 
 
 def label_stars(Records edges not None, BucketWriter to not None):
-    """Tells the task of each node its root, when every component is a star."""
+    """Sends ``(node, root)`` to the task of each node, including the roots. Every component must already be a star."""
     while not edges.is_over:
         add_edge(to, edges.first, get(edges.key.at + 8), True)
         add_edge(to, get(edges.key.at + 8), get(edges.key.at + 8), True)
@@ -309,7 +348,7 @@ def label_stars(Records edges not None, BucketWriter to not None):
 
 
 cdef class Forest:
-    """Union-find of at most ``nodes`` positions, in 16 bytes for each. A root is the least position of its tree."""
+    """A union-find of at most ``nodes`` document positions, at 16 bytes each. A tree's root is its lowest position."""
 
     cdef uint8_t[::1] memory
     cdef uint64_t *nodes  # a hash table of positions + 1
@@ -323,6 +362,7 @@ cdef class Forest:
         self.parents = <uint32_t *>(self.nodes + self.slots)
 
     cdef uint32_t root(self, uint64_t position) except? 0:
+        """Returns the slot of a position's root, with path halving. A new position is inserted as its own root."""
         cdef uint32_t slot = scaled(mr_shingles_mix(position, 0) * 0x9E3779B97F4A7C15ULL, self.slots)
         while self.nodes[slot] and self.nodes[slot] != position + 1:
             slot = slot + 1 if slot + 1 < self.slots else 0
@@ -331,24 +371,26 @@ cdef class Forest:
             self.parents[slot] = slot
             self.used = self.used + 1
             if self.used == self.slots:
-                raise CorruptionError("more linked documents than were counted: run the job again")
+                raise CorruptionError(
+                    "near deduplication found more linked documents than it had counted: run the job again"
+                )
         while self.parents[slot] != slot:
             self.parents[slot] = self.parents[self.parents[slot]]
             slot = self.parents[slot]
         return slot
 
     def add(self, Records edges not None):
-        """Joins the ends of edges."""
-        cdef uint32_t one, other
+        """Merges the components at the two ends of each edge."""
+        cdef uint32_t first_root, second_root
         while not edges.is_over:
-            one = self.root(edges.first)
-            other = self.root(get(edges.key.at + 8))
-            self.parents[one] = one if self.nodes[one] < self.nodes[other] else other
-            self.parents[other] = self.parents[one]
+            first_root = self.root(edges.first)
+            second_root = self.root(get(edges.key.at + 8))
+            self.parents[first_root] = first_root if self.nodes[first_root] < self.nodes[second_root] else second_root
+            self.parents[second_root] = self.parents[first_root]
             edges.advance()
 
     def label(self, BucketWriter to not None):
-        """Tells the task of each node its root."""
+        """Sends ``(node, root)`` to the task of each node."""
         cdef size_t slot
         for slot in range(self.slots):
             if self.nodes[slot]:
@@ -356,13 +398,14 @@ cdef class Forest:
 
 
 def gather(Records labels not None, Records signatures not None, BucketWriter to not None):
-    """Writes the signatures of the documents that have a root, by root and rank."""
+    """Joins component labels with MinHash signatures by position, and writes the signatures keyed by root and rank."""
     cdef Scratch record = Scratch()
     while not labels.is_over and not signatures.is_over:
         if labels.first < signatures.first:
             labels.advance()
             continue
         if labels.first == signatures.first:
+            # The key is the root and the rank. The value is the position, the signature and the id.
             record.used = 0
             record.put(labels.key.at + 8, 8)
             record.put(signatures.key.at + 8, signatures.key.size - 8)
@@ -374,23 +417,28 @@ def gather(Records labels not None, Records signatures not None, BucketWriter to
     return ()
 
 
-# ---- the rule
+# ---- comparing the signatures within a component
 
 cdef struct Bucket:
     uint64_t key
-    uint64_t last  # of its members, as an offset in the store, times 128, plus their number
+    uint64_t last  # the newest member's offset in the store, times 128, plus the number of members
 
-cdef struct Kept:  # followed by the offset of the member before it in each bucket, the signature, and the id
+# Followed by the offset of the previous member of each of its buckets, the signature, and the id.
+cdef struct KeptDocument:
     uint64_t position, id_size
-    uint64_t compared  # the last document that it was compared with, + 1
+    uint64_t compared  # the position + 1 of the last document that was compared with it
 
 
 cdef class Checker:
-    """Removes each document that shares a band and ``least`` hashes with a kept one of its component.
+    """Removes the near duplicates within each connected component.
+
+    Documents are visited in rank order. A document is removed if it shares a band and at least ``least`` MinHash values
+    with a kept document. Otherwise it is kept: it is appended to ``store``, and linked into one bucket per band, in a
+    hash table with linear probing.
 
     Args:
-        least: 0: all but the first of a component are removed.
-        counts: see :func:`keep_first`.
+        least: the minimum number of equal values. With 0, all documents but the first of a component are removed.
+        counts: whether to also write verdicts that count the copies of each kept document.
     """
 
     cdef Arena store, table
@@ -398,7 +446,7 @@ cdef class Checker:
     cdef size_t bands, rows, least, stored, slots, filled
     cdef bint counts
     cdef uint16_t[MR_MINHASH_MAX] signature
-    cdef uint64_t[MR_MINHASH_MAX + 1] keys  # the last band is the whole signature
+    cdef uint64_t[MR_MINHASH_MAX + 1] keys  # the bucket key of each band, then of the whole signature
 
     def __init__(self, allocate, bands, rows, size_t least, bint counts):
         if not 0 < bands * rows <= MR_MINHASH_MAX:
@@ -411,7 +459,10 @@ cdef class Checker:
         self.counts = counts
 
     def check(self, Records members not None, BucketWriter to not None):
-        """Returns the number of components, and the size of the largest."""
+        """Writes a removal verdict for each near duplicate among signatures that are sorted by component and rank.
+
+        Returns the number of components, and the size of the largest.
+        """
         cdef size_t size = 2 * self.bands * self.rows
         cdef size_t count
         cdef size_t components = 0
@@ -419,24 +470,26 @@ cdef class Checker:
         cdef size_t equal = 0
         cdef size_t band
         cdef uint64_t root, position
-        cdef Kept *best
+        cdef KeptDocument *best
         cdef Scratch scratch = Scratch()
         members.expect(8 + size)
         while not members.is_over:
             root = members.first
             count = 0
+            # Empty the store for this component. Offset 0 is reserved for the end of a list.
             self.stored = 8
             self.filled = 0
-            self.clear(64)
+            self.reset_buckets(64)
             while not members.is_over and members.first == root:
                 position = get(members.value.at)
                 memcpy(self.signature, members.value.at + 8, size)
                 for band in range(self.bands):
                     self.keys[band] = band_key(self.signature, band, self.rows)
                 self.keys[self.bands] = ~band_key(self.signature, 0, size // 2)
+                # Never remove the first member, or a document whose rank starts with 0.
                 best = self.closest(position, &equal) if count and members.key.at[8] else NULL
                 if best != NULL:
-                    remove(to, position, equal, best.position,
+                    add_duplicate_verdict(to, position, equal, best.position,
                            mr_string(<uint8_t *>self.signature_of(best) + size, best.id_size), self.counts, scratch)
                 elif self.least or not count:
                     self.keep(position, members.value.at + 8, members.value.size - 8)
@@ -446,73 +499,86 @@ cdef class Checker:
             largest = max(largest, count)
         return components, largest
 
-    cdef int clear(self, size_t slots) except -1:
+    cdef int reset_buckets(self, size_t slots) except -1:
+        """Replaces the bucket table with ``slots`` empty slots, a power of two."""
         self.table.reserve(slots * sizeof(Bucket))
         self.buckets = <Bucket *>memset(self.table.bytes, 0, slots * sizeof(Bucket))
         self.slots = slots
         return 0
 
     cdef inline Bucket *bucket(self, uint64_t key) noexcept:
+        """Returns the bucket for a band key, or the empty slot in which to create it."""
         cdef size_t slot = key & (self.slots - 1)
         while self.buckets[slot].last and self.buckets[slot].key != key:
             slot = (slot + 1) & (self.slots - 1)
         return &self.buckets[slot]
 
-    cdef inline uint16_t *signature_of(self, Kept *kept) noexcept:
-        return <uint16_t *>(<uint64_t *>(kept + 1) + self.bands + 1)
+    cdef inline uint16_t *signature_of(self, KeptDocument *document) noexcept:
+        """Returns a kept document's MinHash signature, which is stored after its bucket links."""
+        return <uint16_t *>(<uint64_t *>(document + 1) + self.bands + 1)
 
-    cdef inline size_t equal_hashes(self, Kept *kept) noexcept:
-        cdef const uint16_t *other = self.signature_of(kept)
+    cdef inline size_t equal_hashes(self, KeptDocument *document) noexcept:
+        """Returns how many MinHash values a kept document has in common with the current signature."""
+        cdef const uint16_t *other = self.signature_of(document)
         cdef uint16_t equal = 0
         cdef size_t index
         for index in range(self.bands * self.rows):
             equal += other[index] == self.signature[index]
         return equal
 
-    cdef Kept *closest(self, uint64_t position, size_t *most) noexcept:
-        """Returns the candidate with the most equal hashes, if these are enough; among several, the best ranked."""
-        cdef Kept *best = NULL
-        cdef Kept *kept = <Kept *>(self.store.bytes + 8)
-        cdef size_t band, at, equal
+    cdef KeptDocument *closest(self, uint64_t position, size_t *best_equal) noexcept:
+        """Returns the most similar kept document that shares a bucket with the current one, and sets ``best_equal``.
+
+        Returns NULL if none has ``self.least`` equal MinHash values. Ties go to the best rank. If ``self.least`` is 0,
+        returns the component's first document.
+        """
+        cdef KeptDocument *best = NULL
+        cdef KeptDocument *candidate = <KeptDocument *>(self.store.bytes + 8)
+        cdef size_t band, offset, equal
         if not self.least:
-            most[0] = self.equal_hashes(kept)
-            return kept
-        most[0] = self.least - 1
+            best_equal[0] = self.equal_hashes(candidate)
+            return candidate
+        best_equal[0] = self.least - 1
         for band in range(self.bands + 1):
-            at = self.bucket(self.keys[band]).last >> 7
-            while at:
-                kept = <Kept *>(self.store.bytes + at)
-                if kept.compared != position + 1:
-                    equal = self.equal_hashes(kept)
-                    kept.compared = position + 1
-                    if equal > most[0] or (equal == most[0] and best != NULL and kept < best):
-                        best = kept
-                        most[0] = equal
-                at = (<uint64_t *>(kept + 1))[band]
+            offset = self.bucket(self.keys[band]).last >> 7
+            while offset:
+                candidate = <KeptDocument *>(self.store.bytes + offset)
+                if candidate.compared != position + 1:
+                    equal = self.equal_hashes(candidate)
+                    candidate.compared = position + 1
+                    if equal > best_equal[0] or (equal == best_equal[0] and best != NULL and candidate < best):
+                        best = candidate
+                        best_equal[0] = equal
+                offset = (<uint64_t *>(candidate + 1))[band]
         return best
 
     cdef int keep(self, uint64_t position, const uint8_t *value, size_t size) except -1:
-        cdef size_t band, at = self.stored
+        """Stores the current document as kept, and adds it to each of its buckets that is not full.
+
+        ``value`` holds its signature and id.
+        """
+        cdef size_t band, offset = self.stored
         cdef Bucket *bucket
-        cdef Arena old
+        cdef Arena old_table
+        # Keep the bucket table at most two thirds full.
         while 3 * (self.filled + self.bands + 1) > 2 * self.slots:
-            old = self.table
+            old_table = self.table
             self.table = Arena(self.table.allocate)
-            self.clear(2 * self.slots)
+            self.reset_buckets(2 * self.slots)
             for band in range(self.slots // 2):
-                bucket = <Bucket *>old.bytes + band
+                bucket = <Bucket *>old_table.bytes + band
                 if bucket.last:
                     self.bucket(bucket.key)[0] = bucket[0]
-        self.stored += sizeof(Kept) + 8 * (self.bands + 1) + (size + 7) // 8 * 8
-        self.store.reserve(self.stored, at)
-        cdef Kept *kept = <Kept *>(self.store.bytes + at)
-        kept[0] = Kept(position, size - 2 * self.bands * self.rows, 0)
-        memcpy(self.signature_of(kept), value, size)
+        self.stored += sizeof(KeptDocument) + 8 * (self.bands + 1) + (size + 7) // 8 * 8
+        self.store.reserve(self.stored, offset)
+        cdef KeptDocument *document = <KeptDocument *>(self.store.bytes + offset)
+        document[0] = KeptDocument(position, size - 2 * self.bands * self.rows, 0)
+        memcpy(self.signature_of(document), value, size)
         for band in range(self.bands + 1):
             bucket = self.bucket(self.keys[band])
             if bucket.last & 127 < BUCKET_MAX:
-                (<uint64_t *>(kept + 1))[band] = bucket.last >> 7
+                (<uint64_t *>(document + 1))[band] = bucket.last >> 7
                 self.filled += not bucket.last
                 bucket.key = self.keys[band]
-                bucket.last = (at << 7) + (bucket.last & 127) + 1
+                bucket.last = (offset << 7) + (bucket.last & 127) + 1
         return 0

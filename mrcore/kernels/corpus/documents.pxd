@@ -51,9 +51,9 @@ cdef extern from "<endian.h>" nogil:
     uint64_t htobe64(uint64_t number)
 
 cdef enum:
-    TASK_SHIFT = 40  # a position is the number of a task, and below it that of a line or row in the task's input
-    ID_MAX = 4096    # bytes of an id that reports show
-    COPY = -1        # the number of a verdict that only counts a copy of a kept document
+    TASK_SHIFT = 40  # a position is task number << TASK_SHIFT | line or row number within the task's input
+    ID_MAX = 4096    # reports omit ids of more bytes than this
+    COPY = -1        # the verdict number that counts a copy of a kept document instead of removing it
 
 cdef struct Row:
     const uint8_t *line
@@ -63,19 +63,20 @@ cdef struct Row:
 
 
 cdef inline void put(uint8_t *out, uint64_t number) noexcept nogil:
-    """Writes a number so that bytes compare as numbers do."""
+    """Writes a number as 8 big-endian bytes, which sort as the numbers do."""
     number = htobe64(number)
     memcpy(out, &number, 8)
 
 
-cdef inline uint64_t get(const uint8_t *at) noexcept nogil:
+cdef inline uint64_t get(const uint8_t *data) noexcept nogil:
+    """Reads an 8-byte big-endian number."""
     cdef uint64_t number
-    memcpy(&number, at, 8)
+    memcpy(&number, data, 8)
     return htobe64(number)
 
 
 cdef inline uint32_t scaled(uint64_t hash, uint64_t count) noexcept nogil:
-    """Maps hashes to ``[0, count)``, in their order."""
+    """Maps a hash to ``[0, count)`` by its upper 32 bits, preserving order."""
     return (hash >> 32) * count >> 32
 
 
@@ -92,7 +93,7 @@ cdef class Records:
     cdef BucketReader reader
     cdef mr_string key, value
     cdef size_t value_least
-    cdef uint64_t first  # 8 bytes of the key; all ones at the end
+    cdef uint64_t first  # the first 8 bytes of the key as a number; 2**64 - 1 after the last record
     cdef bint is_over
     cdef int advance(self) except -1
     cdef int expect(self, size_t value_least) except -1

@@ -2,8 +2,8 @@
 
 :mod:`mrcore.stages.corpus.driver` describes the records that tasks exchange about them.
 
-JSON is not read by the parser of tables, which builds an index of a line, limits its size and refuses half a surrogate
-pair. The one here (``csrc/corpus/mr_document.h``) decodes the text as it scans.
+The JSON parser for tables is not used here, because it indexes each line, limits its size and rejects lone surrogates.
+The document parser (``csrc/corpus/mr_document.h``) decodes the text as it scans.
 """
 from libc.string cimport memchr, memcmp, memmove
 from posix.unistd cimport pread
@@ -19,14 +19,15 @@ cdef extern from "base/mr_bytes.h" nogil:
     void mr_bytes_copy(uint8_t *to, const uint8_t *source, size_t size)
 
 cdef enum:
-    PREFETCHED = 8  # records; sorted ones are scattered over their buffer
+    PREFETCH_DISTANCE = 8  # in records; sorted records are scattered over their buffer
     ROWS = 4096
-    RULE_AT = 9  # in a reason, behind ,"rule":"
+    RULE_OFFSET = 9  # where the rule's name starts in a reason, after ,"rule":"
     PIECE = 32 << 10
     OUT_BYTES = 128 << 10
-    REFERRED_LEAST = 1 << 10  # bytes of a line that is read again faster than it is shuffled
+    REFERENCE_MIN_BYTES = 1 << 10  # from this size on, rereading a line is faster than shuffling it
 
-cdef packed struct Reference:  # to a line of the input; no piece of a line goes on behind an LF
+# Points to a line of an input file. Its leading LF distinguishes it from a chunk of a line, where LF can only be last.
+cdef packed struct Reference:
     uint8_t newline
     uint32_t file, size
     uint64_t offset
@@ -38,29 +39,32 @@ SKIPPED = b""  # the reason of a malformed record
 
 
 cdef class Arena:
-    """A buffer that grows, and shrinks after a large document. ``allocate(size)`` returns a writable memoryview."""
+    """A growable buffer that shrinks again after a large document. ``allocate(size)`` returns a writable memoryview."""
 
     def __init__(self, allocate):
         self.allocate = allocate
         self.reserve(1)
 
     cpdef int reserve(self, size_t size, size_t kept=0) except -1:
-        """Makes room for so many bytes and the slack of kernels, and keeps the first ``kept`` ones."""
-        cdef uint8_t[::1] made
+        """Ensures a capacity of ``size`` bytes plus padding for kernels, preserving the first ``kept`` bytes.
+
+        A buffer of more than 4 MiB shrinks if less than 1/16 of it is needed.
+        """
+        cdef uint8_t[::1] memory
         if size <= self.room and (self.room <= 4 << 20 or size >= self.room // 16):
             return 0
-        cdef size_t room = max(size + size // 2, <size_t>PIECE)
-        view = self.allocate(room + MR_DOCUMENT_SLACK)
-        made = view
+        cdef size_t capacity = max(size + size // 2, <size_t>PIECE)
+        view = self.allocate(capacity + MR_DOCUMENT_SLACK)
+        memory = view
         if kept:
-            memcpy(&made[0], self.bytes, min(kept, room, self.room))
+            memcpy(&memory[0], self.bytes, min(kept, capacity, self.room))
         self.view = view
-        self.bytes = &made[0]
-        self.room = room
+        self.bytes = &memory[0]
+        self.room = capacity
         return 0
 
     cdef Py_ssize_t append(self, size_t used, const uint8_t *data, size_t size) except -1:
-        """Writes bytes behind the first ``used`` ones, and returns their end."""
+        """Writes bytes at offset ``used``, growing the buffer if necessary. Returns the offset of their end."""
         if used + size > self.room:
             self.reserve(used + size, used)
         memcpy(self.bytes + used, data, size)
@@ -75,6 +79,7 @@ cdef class Records:
         self.advance()
 
     cdef int advance(self) except -1:
+        """Moves to the next record and sets ``key``, ``value`` and ``first``, or sets ``is_over`` at the end."""
         cdef mr_bucket_sorter *sorter = self.reader.sorter
         if sorter.next >= sorter.count and not self.reader.load():
             self.is_over = True
@@ -83,16 +88,16 @@ cdef class Records:
         self.key = mr_string(sorter.data + sorter.entries[sorter.next].at, sorter.entries[sorter.next].len)
         self.value.at = mr_buckets_value(self.key.at + self.key.size, &self.value.size)
         sorter.next += 1
-        if sorter.next + PREFETCHED < sorter.count:
-            mr_bytes_prefetch(sorter.data + sorter.entries[sorter.next + PREFETCHED].at + 16)
+        if sorter.next + PREFETCH_DISTANCE < sorter.count:
+            mr_bytes_prefetch(sorter.data + sorter.entries[sorter.next + PREFETCH_DISTANCE].at + 16)
         self.first = get(self.key.at)
         return self.expect(self.value_least) if self.key.size < 8 or self.value.size < self.value_least else 0
 
     cdef int expect(self, size_t value_least) except -1:
-        """Checks that this value and all later ones have at least so many bytes."""
+        """Requires the current value and all later values to have at least ``value_least`` bytes."""
         self.value_least = value_least
         if not self.is_over and (self.key.size < 8 or self.value.size < value_least):
-            raise CorruptionError(f"{self.reader.names[0]}: a record is too short: run the job again")
+            raise CorruptionError(f"{self.reader.names[0]}: a shuffle record is too short: run the job again")
         return 0
 
     def __iter__(self):
@@ -101,10 +106,12 @@ cdef class Records:
             self.advance()
 
     def write_lines(self, write, descriptor_of):
-        """Writes what :meth:`Documents.scatter` has sent, and returns the number of lines.
+        """Writes out the lines that :meth:`Documents.scatter` has shuffled, and returns their number.
+
+        Lines that were sent by reference are read from the file ``descriptor_of(input number)``.
 
         Raises:
-            EOFError: the input of this number cannot be read again.
+            EOFError: a line cannot be read from its input again. The argument is the input's number.
         """
         cdef Reference line
         cdef Scratch out = Scratch()
@@ -134,11 +141,12 @@ cdef extern from "Python.h":
 
 
 cdef object view_of(const uint8_t *data, size_t size):
+    """Returns a read-only memoryview of the bytes, without copying them."""
     return PyMemoryView_FromMemory(<char *>data, size, PyBUF_READ)
 
 
 cdef inline int put_short(Scratch out, const uint8_t *data, size_t size) except -1:
-    """Does what ``out.put`` does, mostly without a call. The line of each removal has a dozen such pieces."""
+    """Appends bytes to ``out``, usually without a call. Each line of the removal report needs a dozen such appends."""
     if out.room - out.used <= size:
         return out.put(data, size)
     mr_bytes_copy(out.bytes + out.used, data, size)
@@ -151,6 +159,7 @@ cdef inline int put_bytes(Scratch out, bytes data) except -1:
 
 
 cdef int put_number(Scratch out, double number, bint is_whole=True) except -1:
+    """Appends a number as decimal text: as an integer if ``is_whole``, and otherwise as a float."""
     out.reserve(64)
     if is_whole:
         out.used += mr_int64_format(<int64_t>number, out.bytes + out.used)
@@ -160,21 +169,27 @@ cdef int put_number(Scratch out, double number, bint is_whole=True) except -1:
 
 
 cdef class Places:
-    """Names positions by file and row. A span is its first position, the rows before it, and its file in JSON."""
+    """Translates document positions to file names and row numbers for reports.
+
+    Each span is a triple: its first position, the number of rows before it in its file, and the file's name as JSON.
+    """
 
     def __init__(self, spans):
-        self.spans = [(start, before + 1, b'{"file":%b,"row":' % name) for start, before, name in spans]
+        self.spans = [(start, rows_before + 1, b'{"file":%b,"row":' % name) for start, rows_before, name in spans]
         self.starts = [span[0] for span in self.spans]
 
     cdef int put(self, Scratch out, uint64_t position) except -1:
-        """Writes the beginning of an object of JSON."""
+        """Appends ``{"file":...,"row":...`` for a position, leaving the JSON object open."""
         cdef Py_ssize_t low = 0
         cdef Py_ssize_t high = len(self.starts)
         cdef Py_ssize_t middle
+        # Find the position's span by binary search, unless it is the span of the previous call.
         if not self.start <= position < self.stop:
             if not high:
-                raise IndexError(f"no span has position {position}")
-            while high - low > 1:  # kept documents are in any file, so this runs for most removals
+                raise IndexError(
+                    f"cannot find the file of document position {position}: there are no file spans"
+                )
+            while high - low > 1:  # the kept duplicate can be in any file, so this runs for most removals
                 middle = (low + high) >> 1
                 if <uint64_t>self.starts[middle] <= position:
                     low = middle
@@ -186,33 +201,43 @@ cdef class Places:
         return put_number(out, position - self.start + self.shift)
 
     def head_of(self, uint64_t position):
-        """Returns the same."""
+        """Returns the unclosed JSON object ``{"file":...,"row":...`` for a position."""
         cdef Scratch out = Scratch()
         self.put(out, position)
         return out.bytes[:out.used]
 
     def complete(self, bytes listed not None):
-        """Returns the lines of JSON for a text of :meth:`Documents.account`, their number, and its incomplete rest."""
+        """Converts the output of :meth:`Documents.account` to JSON lines, replacing positions with file and row.
+
+        Returns the lines, their number, and the bytes of an incomplete last line.
+        """
         cdef size_t count = 0
         cdef Scratch out = Scratch()
-        cdef const uint8_t *at = listed
-        cdef const uint8_t *end = at + len(listed)
-        cdef const uint8_t *stop
+        cdef const uint8_t *cursor = listed
+        cdef const uint8_t *end = cursor + len(listed)
+        cdef const uint8_t *newline
         out.reserve(2 * len(listed))
-        while end - at > 8:
-            stop = <const uint8_t *>memchr(at + 8, b"\n", end - at - 8)
-            if stop == NULL:
+        while end - cursor > 8:
+            newline = <const uint8_t *>memchr(cursor + 8, b"\n", end - cursor - 8)
+            if newline == NULL:
                 break
-            self.put(out, get(at))
-            put_short(out, at + 8, stop + 1 - at - 8)
+            self.put(out, get(cursor))
+            put_short(out, cursor + 8, newline + 1 - cursor - 8)
             count += 1
-            at = stop + 1
-        return out.bytes[:out.used], count, at[:end - at]
+            cursor = newline + 1
+        return out.bytes[:out.used], count, cursor[:end - cursor]
 
 
 cdef int add_verdict(BucketWriter to, uint32_t partition, uint64_t position, int64_t number, uint64_t cause,
                      mr_string id, Scratch scratch, bytes more=b"") except -1:
-    """Says that the document or example at ``cause``, which has ``id``, removes the one at ``position``."""
+    """Writes a verdict: a record that marks the document at ``position``, or one of its lines, for removal.
+
+    Args:
+        number: the number of the line or of equal MinHash values, or COPY to only count a duplicate.
+        cause: the position of the document or example that it matches.
+        id: the id of that document or example, as JSON; may be empty.
+        more: further JSON members for the report.
+    """
     cdef uint8_t[16] key
     put(key, position)
     put(key + 8, number)
@@ -229,22 +254,24 @@ cdef int add_verdict(BucketWriter to, uint32_t partition, uint64_t position, int
 
 
 cdef class Documents:
-    """The documents of one task, a batch at a time.
+    """The documents of one task, one batch at a time.
 
     Args:
-        names: of the fields that are read; the first is the id.
-        is_json: the lines are objects; else each is a text.
+        names: the names of the fields to read. The first is the id.
+        is_json: whether each line is a JSON object. Otherwise each line is a text.
+        keeps_last: whether to use the last value of a repeated text field, instead of failing.
 
     Attributes:
-        raw: the caller reads lines into it.
-        field: whose values the texts are; -1: none, but the lines are known to be well-formed; -2: not even that.
-        position: of the next line or row.
-        reasons: None for each document that is kept so far. Else members of a JSON object, of which the rule is the
-            first, each behind a comma.
-        edits: by index, the reasons for which a text has lost lines.
-        notes: by index, a dict of further values for a mark.
-        columns: by field, values in JSON that replace those of the lines.
-        added: for each document, the members that models add to its object, or None; None if no model adds any.
+        raw: the buffer into which the caller reads lines.
+        field: the index of the field that is decoded in ``texts``. It is -1 if the lines were only validated, and -2 if
+            they were not.
+        position: the position of the next line or row.
+        reasons: for each document, None if it is kept so far, or else the reason for its removal: JSON members, each
+            preceded by a comma, starting with the rule.
+        edits: by document index, the reasons why lines were removed from its text.
+        notes: by document index, a dict of further values for the document's mark in the output.
+        columns: by field index, JSON values that override the values in the lines.
+        added: for each document, the JSON members that models add, or None. It is None itself if no model adds any.
     """
 
     def __init__(self, allocate, names, bint is_json, bint keeps_last, uint64_t task):
@@ -273,6 +300,7 @@ cdef class Documents:
         self.begin(0)
 
     cdef void begin(self, size_t count) except *:
+        """Resets the state for a new batch of ``count`` documents, all of them kept."""
         self.count = count
         self.field = -2
         self.reasons = [None] * count
@@ -282,37 +310,38 @@ cdef class Documents:
         self.added = None
 
     def split(self, size_t at, size_t stop, size_t end, uint64_t base):
-        """Takes the lines of ``raw[at:end]`` that begin before ``stop``, and returns the offset behind them.
+        """Starts a batch with the complete lines of ``raw[at:end]`` that begin before ``stop``.
 
-        ``base`` is the offset of ``raw`` in its file. Blank lines of JSON are counted, but are no documents.
+        Returns the offset after the last line taken. ``base`` is the offset of ``raw`` in its file. Blank lines in JSON
+        input get a position, but are not documents.
         """
         cdef size_t count = 0
         cdef const uint8_t *line
-        cdef const uint8_t *last
-        cdef const uint8_t *first
+        cdef const uint8_t *newline
+        cdef const uint8_t *content
         end = min(end, self.raw.room)
         while at < min(stop, end) and count < ROWS:
-            first = self.raw.bytes + at
-            line = first
-            last = <const uint8_t *>memchr(line, b"\n", end - at)
-            if last == NULL:
+            content = self.raw.bytes + at
+            line = content
+            newline = <const uint8_t *>memchr(line, b"\n", end - at)
+            if newline == NULL:
                 break
-            while first[0] in b" \t\r":
-                first += 1
-            self.rows[count] = Row(line, last + 1 - line, self.position, base + at, not self.is_json)
-            count += first < last or not self.is_json
-            at += last + 1 - line
+            while content[0] in b" \t\r":
+                content += 1
+            self.rows[count] = Row(line, newline + 1 - line, self.position, base + at, not self.is_json)
+            count += content < newline or not self.is_json
+            at += newline + 1 - line
             self.position += 1
         self.begin(count)
         return at
 
     def append_line(self, size_t used, bytes head not None, const uint8_t[::1] text not None, bytes tail not None):
-        """Writes a text as the content of a JSON string into ``raw`` at ``used``, between two pieces of JSON.
+        """Writes ``head``, the JSON-escaped ``text`` and ``tail`` into ``raw`` at offset ``used``.
 
         Returns:
             The end of the line; -1 if the text is not UTF-8.
         """
-        cdef size_t at = 0
+        cdef size_t offset = 0
         cdef size_t size
         cdef size_t total = text.shape[0]
         used = self.raw.append(min(used, self.raw.room), head, len(head))
@@ -320,19 +349,20 @@ cdef class Documents:
         self.out.reserve(7 * PIECE + 2 * MR_DOCUMENT_SLACK)
         cdef uint8_t *piece = self.out.bytes  # a copy, because kernels read beyond the end
         cdef uint8_t *escaped = piece + <size_t>PIECE + MR_DOCUMENT_SLACK
-        while at < total:
-            size = min(<size_t>PIECE, total - at)
-            while at + size < total and size > PIECE - 3 and text[at + size] & 0xC0 == 0x80:
+        while offset < total:
+            size = min(<size_t>PIECE, total - offset)
+            # Do not split a UTF-8 character between two chunks.
+            while offset + size < total and size > PIECE - 3 and text[offset + size] & 0xC0 == 0x80:
                 size -= 1
-            memcpy(piece, &text[at], size)
+            memcpy(piece, &text[offset], size)
             if not self.path.is_utf8(piece, size):
                 return -1
             used = self.raw.append(used, escaped, self.path.escape(piece, size, escaped))
-            at += size
+            offset += size
         return self.raw.append(used, tail, len(tail))
 
     def load(self, uint64_t first, list sizes not None):
-        """Takes rows of a table, from its row ``first`` on, whose texts have these sizes."""
+        """Starts a batch of table rows. ``first`` is the first row's number, and ``sizes`` are their text sizes."""
         cdef size_t index
         if len(sizes) > ROWS:
             raise ValueError(f"{len(sizes)} rows")
@@ -342,13 +372,16 @@ cdef class Documents:
         self.begin(len(sizes))
 
     def parse(self, int field):
-        """Decodes a field of the lines that are kept, or with -1 checks them. Returns index and fault of bad ones."""
+        """Decodes one field of the kept lines into ``texts``, or only validates the lines if ``field`` is -1.
+
+        Returns ``(index, error code)`` for each malformed line.
+        """
         cdef size_t index, used = 0
         cdef Row *row
         cdef int fault
         cdef list faults = []
         cdef size_t size
-        cdef bint is_utf8 = False  # all lines are, which is much quicker to check than each short one
+        cdef bint is_utf8 = False  # the whole batch is valid; one check is much faster than one per short line
         if not -1 <= field < <int>self.parser.count:
             raise ValueError(f"field {field}")
         if self.count:
@@ -378,14 +411,16 @@ cdef class Documents:
         return faults
 
     def set_texts(self, int field, const uint8_t[::1] data not None, const int64_t[::1] ends not None, bytes edit=None):
-        """Copies the texts of the documents that are kept, and returns the faults as :meth:`parse` does.
+        """Sets the text of each kept document ``i`` to a copy of ``data[ends[i]:ends[i + 1]]``.
+
+        Returns ``(index, error code)`` for each text that is not valid UTF-8.
 
         Args:
-            edit: the reason for each text that gets shorter.
+            edit: the reason to record in ``edits`` for each text whose size changes.
         """
         cdef size_t index, size
         cdef size_t used = 0
-        cdef size_t before = 0
+        cdef size_t old_start = 0
         cdef list faults = []
         self.texts.reserve(max(0, min(data.shape[0], ends[self.count] - ends[0])))
         for index in range(self.count):
@@ -397,16 +432,16 @@ cdef class Documents:
             elif size:
                 memcpy(self.texts.bytes + used, &data[ends[index]], size)
                 used += size
-            if edit is not None and self.reasons[index] is None and size != self.ends[index + 1] - before:
+            if edit is not None and self.reasons[index] is None and size != self.ends[index + 1] - old_start:
                 self.edits.setdefault(index, []).append(edit)
-            before = self.ends[index + 1]
+            old_start = self.ends[index + 1]
             self.ends[index + 1] = used
         self.field = field
         return faults
 
     @property
     def offsets(self):
-        """Of the texts in ``texts``, and of their end."""
+        """The start offset of each document's text in ``texts``, followed by the end of the last."""
         return self.ends_view[:self.count + 1]
 
     @property
@@ -416,7 +451,7 @@ cdef class Documents:
 
     @property
     def positions(self):
-        """Of each document."""
+        """The position of each document, which combines its task number and its row within the task."""
         return [self.rows[index].position for index in range(self.count)]
 
     def strings(self):
@@ -432,16 +467,16 @@ cdef class Documents:
         return strings
 
     def forget_texts(self):
-        """Makes the next reader of a field decode it again."""
+        """Invalidates the decoded texts, so that the next step that needs a field decodes it again."""
         self.field = -2
 
     cdef int check_texts(self) except -1:
         if self.field < 0:
-            raise ValueError("no field is decoded")
+            raise ValueError("no field is decoded: call parse() or set_texts() first")
         return 0
 
     def record(self, size_t index):
-        """Returns the position and the place of a document, and the first bytes of its line."""
+        """Returns a document's position, its file offset or row number, and the first MiB of its line."""
         cdef Row *row = &self.rows[<size_t>range(self.count)[index]]
         return row.position, row.place, b"" if row.line == NULL else row.line[:min(row.size, <size_t>1 << 20)]
 
@@ -449,9 +484,10 @@ cdef class Documents:
         return mr_string(self.texts.bytes + self.ends[index], self.ends[index + 1] - self.ends[index])
 
     cdef mr_string value(self, size_t index, size_t field) except *:
+        """Returns the raw JSON of a document's field, or its override in ``columns``. Parses the line if needed."""
         if len(self.columns) and field in self.columns:
-            found = <bytes?>self.columns[field][index]
-            return mr_string(found, len(found))
+            override = <bytes?>self.columns[field][index]
+            return mr_string(override, len(override))
         if not self.rows[index].is_parsed:
             self.spare.reserve(self.rows[index].size)
             self.parser.text = -1
@@ -462,38 +498,39 @@ cdef class Documents:
         return self.values[index * self.parser.count + field]
 
     cdef mr_string id(self, size_t index) except *:
-        cdef mr_string found = self.value(index, 0)
-        return found if found.size <= ID_MAX else mr_string(NULL, 0)
+        """Returns a document's id as raw JSON, or an empty string if it is absent or longer than ID_MAX."""
+        cdef mr_string raw_id = self.value(index, 0)
+        return raw_id if raw_id.size <= ID_MAX else mr_string(NULL, 0)
 
     def column(self, size_t field):
-        """Returns the values of a field as they are written; no bytes where it is absent."""
-        cdef mr_string found
-        cdef list made = []
+        """Returns the raw JSON of a field for each document, or empty bytes where the field is absent."""
+        cdef mr_string raw_value
+        cdef list raw_values = []
         field = range(self.parser.count)[field]
         for index in range(self.count):
-            found = self.value(index, field)
-            made.append(found.at[:found.size] if found.size else b"")
-        return made
+            raw_value = self.value(index, field)
+            raw_values.append(raw_value.at[:raw_value.size] if raw_value.size else b"")
+        return raw_values
 
     def measure(self, list groups not None, size_t bins):
-        """Adds each kept document to its group, a pair of counters and a HyperLogLog.
+        """Adds each kept document to its statistics in ``groups[index]``, a pair ``(counters, HyperLogLog)``.
 
-        The counters are uint64: documents, bytes, characters, words, blank texts, and then a histogram of the
+        The counters are uint64: documents, bytes, characters, words, blank texts, and then a histogram of the length in
         characters, with ``bins`` bins for each power of two.
         """
-        cdef bytearray numbers
+        cdef bytearray counter_bytes
         cdef uint64_t *counters
         cdef mr_string text
         cdef mr_hash128 hash
-        cdef size_t index, length, at
+        cdef size_t index, length, first_bin
         for index in range(self.count):
             if self.reasons[index] is not None:
                 continue
-            numbers, sketch = groups[index]
+            counter_bytes, sketch = groups[index]
             text = self.text(index)
-            counters = <uint64_t *><uint8_t *>numbers
+            counters = <uint64_t *><uint8_t *>counter_bytes
             length = mr_characters_count(text)
-            at = 5
+            first_bin = 5
             hash = self.shingles.hash(text.at, text.size)
             sketch.add((<uint8_t *>&hash)[:16])
             mr_words_begin(&self.words, text.at, text.size)
@@ -505,28 +542,36 @@ cdef class Documents:
             counters[4] += not mr_document_unit(&text.at, text.at + text.size, 0).size
             while length >= 2 * bins:
                 length = length >> 1
-                at = at + bins
-            counters[min(at + length, <size_t>len(numbers) // 8 - 1)] += 1
+                first_bin = first_bin + bins
+            counters[min(first_bin + length, <size_t>len(counter_bytes) // 8 - 1)] += 1
 
     # ---- verdicts
 
     def reject(self, const int[::1] failed not None, const double[::1] values not None, list rules not None):
-        """Removes the documents that have failed a rule. A rule is the text before its value, and that behind it."""
+        """Removes the documents that have failed a rule, and records the measured value in their reasons.
+
+        Args:
+            failed: for each document, the index of the rule that it failed, or a negative number.
+            values: for each document, the value that this rule measured.
+            rules: triples of the reason's text before the value, its text after the value, and whether to format a
+                whole value as an integer.
+        """
         cdef size_t index
         for index in range(self.count):
             if failed[index] >= 0 and self.reasons[index] is None:
-                before, behind, is_whole = rules[failed[index]]
+                prefix, suffix, is_whole = rules[failed[index]]
                 self.out.used = 0
-                put_bytes(self.out, before)
+                put_bytes(self.out, prefix)
                 put_number(self.out, values[index], is_whole and values[index] == <int64_t>values[index])
-                put_bytes(self.out, behind)
+                put_bytes(self.out, suffix)
                 self.reasons[index] = self.out.bytes[:self.out.used]
 
     def apply(self, Records verdicts not None, Places places not None, list heads not None, bint counts):
-        """Removes each document for its first verdict, whose number chooses the beginning of the reason.
+        """Removes each document that has a removal verdict. Its first verdict provides the reason.
 
         Args:
-            counts: note the number of copies.
+            heads: the start of the reason, indexed by the verdict's number.
+            counts: whether to record the number of each kept document's duplicates in ``notes``.
         """
         cdef size_t index, copies
         cdef int64_t number
@@ -538,7 +583,7 @@ cdef class Documents:
                 if verdicts.first == self.rows[index].position and self.reasons[index] is None:
                     copies += number == COPY
                     if number != COPY:
-                        self.reasons[index] = reason_of(verdicts, places, heads[number], self.out)
+                        self.reasons[index] = format_reason(verdicts, places, heads[number], self.out)
                 verdicts.advance()
             if counts and self.reasons[index] is None:
                 notes = self.notes.setdefault(index, {})
@@ -546,61 +591,68 @@ cdef class Documents:
 
     def cut(self, Records verdicts not None, Records repeats not None, Places places not None, bytes head not None,
             bint paragraphs):
-        """Removes the lines or paragraphs that verdicts number or repeats have a bit for, and emptied documents."""
+        """Deletes duplicate lines or paragraphs from the texts in place, and removes documents that become empty.
+
+        ``verdicts`` name single lines or paragraphs by number, and ``repeats`` hold bitmaps for groups of 64. ``head``
+        is the start of the recorded reason.
+        """
         cdef size_t index, used = 0, removed
-        cdef uint64_t number, position, bits
+        cdef uint64_t unit_index, position, cut_mask
         cdef mr_string unit
-        cdef const uint8_t *start = self.texts.bytes  # of what is kept, but not yet moved
-        cdef const uint8_t *at
+        cdef const uint8_t *start = self.texts.bytes  # start of the kept text that has not been moved yet
+        cdef const uint8_t *cursor
         cdef const uint8_t *end
         repeats.expect(8)
         verdicts.expect(8)
         for index in range(self.count):
             position = self.rows[index].position
-            at = start
+            cursor = start
             end = self.texts.bytes + self.ends[index + 1]
-            number = 0
+            unit_index = 0
             removed = 0
-            bits = 0
+            cut_mask = 0
             while repeats.first < position:
                 repeats.advance()
             while verdicts.first < position:
                 verdicts.advance()
-            while (verdicts.first == position or repeats.first == position or bits) and self.reasons[index] is None:
-                unit = mr_document_unit(&at, end, paragraphs)
+            # Visit the units until no deletion is left. Bit 0 of the mask stands for the current unit.
+            while (verdicts.first == position or repeats.first == position or cut_mask) and self.reasons[index] is None:
+                unit = mr_document_unit(&cursor, end, paragraphs)
                 if not unit.size:
-                    raise CorruptionError("a document has fewer lines than before: run the job again")
-                if repeats.first == position and number == get(repeats.key.at + 8):
-                    memcpy(&bits, repeats.value.at, 8)
+                    raise CorruptionError(
+                        "a document has fewer lines than in the previous pass: run the job again"
+                    )
+                if repeats.first == position and unit_index == get(repeats.key.at + 8):
+                    memcpy(&cut_mask, repeats.value.at, 8)
                     repeats.advance()
-                if verdicts.first == position and number == get(verdicts.key.at + 8):
+                if verdicts.first == position and unit_index == get(verdicts.key.at + 8):
                     if not removed:
-                        cause = reason_of(verdicts, places, b',"kept":', self.out)
-                    bits |= 1
+                        cause = format_reason(verdicts, places, b',"kept":', self.out)
+                    cut_mask |= 1
                     verdicts.advance()
-                if bits & 1:
+                if cut_mask & 1:
                     memmove(self.texts.bytes + used, start, unit.at - start)
                     used = used + (unit.at - start)
                     start = unit.at + unit.size + 1
                     removed = removed + 1
-                number = number + 1
-                bits = bits >> 1
+                unit_index = unit_index + 1
+                cut_mask = cut_mask >> 1
             if removed:
                 reason = b"%b%d%b" % (head, removed, cause)
-                if removed == number and not mr_document_unit(&at, end, 0).size:
+                if removed == unit_index and not mr_document_unit(&cursor, end, 0).size:
                     self.reasons[index] = reason
                 else:
                     self.edits.setdefault(index, []).append(reason)
             if start <= end:
                 memmove(self.texts.bytes + used, start, end - start)
                 used += end - start
-            elif used > <size_t>self.ends[index]:  # the last line takes the LF before it along
+            elif used > <size_t>self.ends[index]:  # the last line was deleted: also drop the LF before it
                 used -= 1
             start = end
             self.ends[index + 1] = used
 
     def log(self, BucketWriter to not None, uint32_t partition, bint only_skipped):
-        """Writes the reasons, for :meth:`replay` in the next pass."""
+        """Writes the removal reasons for :meth:`replay` in the next pass; with ``only_skipped``, only of bad lines."""
         cdef uint8_t[8] key
         cdef size_t index
         for index in range(self.count):
@@ -610,7 +662,7 @@ cdef class Documents:
                 to.add_to(partition, key, 8, <bytes?>reason, len(reason))
 
     def replay(self, Records log not None):
-        """Removes what the last pass has removed."""
+        """Removes the documents that the previous pass removed, with the reasons from its log."""
         cdef size_t index
         for index in range(self.count):
             if log.first == self.rows[index].position:
@@ -618,7 +670,7 @@ cdef class Documents:
                 log.advance()
 
     def receive(self, Records records not None):
-        """Returns what an earlier pass has sent under the position of each document, or None."""
+        """Returns, for each document, the bytes that an earlier pass stored under its position, or None."""
         cdef size_t index
         cdef list received = [None] * self.count
         for index in range(self.count):
@@ -637,17 +689,17 @@ cdef class Documents:
     # ---- output
 
     def account(self, dict totals not None, list groups):
-        """Adds to ``[documents, bytes]`` by group, rule and whether they stay; the rule of all kept ones is empty.
+        """Adds the batch to the report's totals, and returns a report line for each removal or edit.
 
-        Returns:
-            A line for each removal, whose beginning is a position; see :meth:`Places.complete`.
+        ``totals`` maps ``(group, rule, is_kept)`` to ``[documents, bytes]``. The empty rule counts all kept documents.
+        Each line starts with an 8-byte position, which :meth:`Places.complete` converts to JSON.
         """
         cdef size_t index
-        cdef size_t count = 0
-        cdef size_t size = 0
+        cdef size_t kept_count = 0
+        cdef size_t kept_bytes = 0
         cdef uint8_t[8] position
         cdef mr_string id
-        cdef bytes one
+        cdef bytes entry
         cdef bytes reason
         cdef Removals removals = Removals(totals)
         self.out.used = 0
@@ -656,28 +708,31 @@ cdef class Documents:
             reason = self.reasons[index]
             group = None if groups is None else groups[index]
             if reason is None:
-                count = count + 1
-                size = size + self.rows[index].size
-            if count and (index + 1 == self.count or (groups is not None and groups[index + 1] is not group)):
-                add_to(totals, (group, b"", True), count, size)
-                count = 0
-                size = 0
+                kept_count = kept_count + 1
+                kept_bytes = kept_bytes + self.rows[index].size
+            # Add the kept documents once per run of the same group.
+            if kept_count and (index + 1 == self.count or (groups is not None and groups[index + 1] is not group)):
+                add_to(totals, (group, b"", True), kept_count, kept_bytes)
+                kept_count = 0
+                kept_bytes = 0
+            # Report only removed and edited documents. Malformed records have an empty reason.
             if not (reason or (reason is None and len(self.edits) > 0 and index in self.edits)):
                 continue
             id = self.id(index)
             put(position, self.rows[index].position)
-            for one in (reason,) if reason else self.edits[index]:
-                removals.add(group, one, reason is None, self.rows[index].size)
+            for entry in (reason,) if reason else self.edits[index]:
+                removals.add(group, entry, reason is None, self.rows[index].size)
                 put_short(self.out, position, 8)
                 if id.size:
                     put_bytes(self.out, b',"id":')
                     self.out.put(id.at, id.size)
-                put_bytes(self.out, one)
+                put_bytes(self.out, entry)
                 put_bytes(self.out, b"}\n" if reason else b',"partial":true}\n')
         removals.flush()
         return self.out.bytes[:self.out.used]
 
     cdef int emit(self, write, const uint8_t *data, size_t size) except -1:
+        """Appends bytes to the output buffer, flushing it when full. Large data goes to ``write`` without a copy."""
         if size >= OUT_BYTES or self.out.used >= 2 * OUT_BYTES:
             self.flush(write)
         if size < OUT_BYTES:
@@ -686,51 +741,56 @@ cdef class Documents:
         return 0
 
     cdef int flush(self, write) except -1:
+        """Passes the buffered output to ``write``, and empties the buffer."""
         if self.out.used:
             write(view_of(self.out.bytes, self.out.used))
         self.out.used = 0
         return 0
 
     cdef int emit_text(self, write, size_t index) except -1:
-        """Writes a text as the content of a JSON string."""
+        """Writes a document's text with JSON escapes, without the enclosing quotes."""
         cdef mr_string text = self.text(index)
-        cdef size_t at = 0
-        while at < text.size:
+        cdef size_t offset = 0
+        while offset < text.size:
+            # Flush the buffer if it is full.
             self.emit(write, NULL, 0)
             self.out.reserve(6 * PIECE + MR_DOCUMENT_SLACK)
-            self.out.used += self.path.escape(text.at + at, min(<size_t>PIECE, text.size - at),
+            self.out.used += self.path.escape(text.at + offset, min(<size_t>PIECE, text.size - offset),
                                               self.out.bytes + self.out.used)
-            at += PIECE
+            offset += PIECE
         return 0
 
     cdef int emit_line(self, write, size_t index, bint is_edited, bytes members) except -1:
-        """Writes an object of JSON, with its text as it is now if it is edited, and with further last members."""
+        """Writes a document's JSON line, with its current text if ``is_edited``, and with ``members`` appended."""
         cdef Row *row = &self.rows[index]
         cdef const uint8_t *start = row.line
         cdef const uint8_t *end = row.line + row.size
-        cdef const uint8_t *last = end - 1
-        cdef mr_string old
+        cdef const uint8_t *insert_at = end - 1
+        cdef mr_string old_text
         if is_edited:
-            old = self.values[index * self.parser.count + self.field]
-            self.emit(write, start, old.at + 1 - start)
+            old_text = self.values[index * self.parser.count + self.field]
+            self.emit(write, start, old_text.at + 1 - start)
             self.emit_text(write, index)
-            start = old.at + old.size - 1
+            start = old_text.at + old_text.size - 1
         if members:
-            while last > start and last[0] != b"}":
-                last -= 1
-            while last > start and last[-1] in b" \t\r":
-                last -= 1
-            self.emit(write, start, last - start)
-            self.out.put(b",", last > row.line and last[-1] != b"{")
+            # Insert before the closing brace and its blanks, with a comma unless the object is empty.
+            while insert_at > start and insert_at[0] != b"}":
+                insert_at -= 1
+            while insert_at > start and insert_at[-1] in b" \t\r":
+                insert_at -= 1
+            self.emit(write, start, insert_at - start)
+            self.out.put(b",", insert_at > row.line and insert_at[-1] != b"{")
             put_bytes(self.out, members)
-            start = last
+            start = insert_at
         return self.emit(write, start, end - start)
 
     def write(self, write, list marks=None, size_t start=0, size_t stop=ROWS):
-        """Writes the lines that are kept, and returns how many. A view is valid only during the call that gets it.
+        """Writes the lines of the kept documents in ``[start, stop)``, and returns their number.
 
         Args:
-            marks: instead, write all objects that have a mark, which is a last member.
+            write: receives memoryviews that are valid only during the call.
+            marks: a JSON member or None for each document. If given, all documents with a mark are written instead,
+                unedited and with the mark as their last member.
         """
         cdef size_t index, count = 0
         cdef bint is_edited
@@ -760,11 +820,13 @@ cdef class Documents:
         return [shuffle_key(salt, self.rows[index].place) for index in range(self.count)]
 
     def scatter(self, BucketWriter to not None, uint32_t first, uint64_t salt, int file, record_of):
-        """Sends the kept records, in pieces, to the partitions from ``first`` on, by a hash of salt and place.
+        """Shuffles the kept documents into a pseudorandom order, across the partitions from ``first`` on.
+
+        A document's key is a hash of ``salt`` and its file offset or row number. Long records are sent in chunks.
 
         Args:
-            file: the number of the input, if long lines may be read from it again; else -1.
-            record_of: returns the record of a row by its index.
+            file: the input's number if long lines may be sent by reference and read from it again; otherwise -1.
+            record_of: returns the bytes to send for a row, given its index. With None, the lines are sent.
         """
         cdef size_t index
         cdef Reference line
@@ -779,7 +841,7 @@ cdef class Documents:
                 record.write(record_of(index))
             elif self.added is not None or (self.edits and index in self.edits):
                 self.write(record.write, None, index, index + 1)
-            elif file >= 0 and REFERRED_LEAST <= self.rows[index].size <= 8 * OUT_BYTES:
+            elif file >= 0 and REFERENCE_MIN_BYTES <= self.rows[index].size <= 8 * OUT_BYTES:
                 line = Reference(ord("\n"), file, self.rows[index].size, self.rows[index].place)
                 record.add(<uint8_t *>&line, sizeof(Reference))
             else:
@@ -787,12 +849,13 @@ cdef class Documents:
 
 
 cdef inline uint64_t shuffle_key(uint64_t salt, uint64_t place) noexcept:
-    cdef uint64_t[2] both = [salt, place]
-    return _c.mr_hash_xxh3(<uint8_t *>both, 16, 0)
+    """Returns a document's pseudorandom sort key, given its file offset or row number."""
+    cdef uint64_t[2] words = [salt, place]
+    return _c.mr_hash_xxh3(<uint8_t *>words, 16, 0)
 
 
 def send(BucketWriter to not None, uint32_t partition, key, bytes record not None):
-    """Writes a record of any size in pieces, under a key that is a number or at least 8 bytes."""
+    """Writes a value of any size to the shuffle in chunks. The key is an int, or at least 8 bytes."""
     cdef uint8_t[8] number
     cdef mr_string key_bytes = mr_string(&number[0], 8)
     if isinstance(key, bytes):
@@ -803,6 +866,7 @@ def send(BucketWriter to not None, uint32_t partition, key, bytes record not Non
 
 
 cdef int send_pieces(BucketWriter to, uint32_t partition, mr_string key, const uint8_t *data, size_t size) except -1:
+    """Writes a value as consecutive records with the same key, each of at most PIECE bytes."""
     while size > PIECE:
         to.add_to(partition, key.at, key.size, data, PIECE)
         data = data + <size_t>PIECE
@@ -811,7 +875,7 @@ cdef int send_pieces(BucketWriter to, uint32_t partition, mr_string key, const u
 
 
 cdef class Scattered:
-    """Writes one record of a shuffle. Its pieces stay together, because the sort is stable."""
+    """Writes one document to the shuffle in chunks. They stay in order because they share a key in a stable sort."""
 
     cdef BucketWriter to
     cdef uint32_t partition
@@ -824,7 +888,8 @@ cdef class Scattered:
         self.add(&data[0], data.shape[0])
 
 
-cdef bytes reason_of(Records verdict, Places places, bytes head, Scratch out):
+cdef bytes format_reason(Records verdict, Places places, bytes head, Scratch out):
+    """Returns the removal reason for a verdict: ``head``, the file and row of its cause, and its remaining JSON."""
     out.used = 0
     put_bytes(out, head)
     places.put(out, get(verdict.value.at))
@@ -833,12 +898,12 @@ cdef bytes reason_of(Records verdict, Places places, bytes head, Scratch out):
 
 
 cdef class Removals:
-    """Adds a run of removals with the same group and rule to the totals at once, which saves a lookup for each."""
+    """Counts removals in the report's totals, with one dict lookup per run of the same group and rule."""
 
     cdef dict totals
-    cdef list total  # of the run
+    cdef list total  # the current run's [documents, bytes] entry in `totals`
     cdef object group
-    cdef bytes head, rule  # the former: the beginning of a reason, up to the end of its rule
+    cdef bytes head, rule  # `head` is the prefix of a reason up to the end of the rule's name
     cdef bint is_partial
     cdef size_t count, size
 
@@ -847,10 +912,11 @@ cdef class Removals:
         self.head = b"?"
 
     cdef int add(self, group, bytes reason, bint is_partial, size_t size) except -1:
+        """Counts one removed or, with ``is_partial``, edited document under its group and the rule in ``reason``."""
         if len(reason) < len(self.head) or memcmp(<char *>reason, <char *>self.head, len(self.head)):
             self.flush()
-            self.head = reason[:reason.index(b'"', RULE_AT) + 1]
-            self.rule = self.head[RULE_AT:-1]
+            self.head = reason[:reason.index(b'"', RULE_OFFSET) + 1]
+            self.rule = self.head[RULE_OFFSET:-1]
         if not self.count or group is not self.group or is_partial != self.is_partial:
             self.flush()
             self.group = group
@@ -861,6 +927,7 @@ cdef class Removals:
         return 0
 
     cdef int flush(self) except -1:
+        """Adds the counts of the current run to the totals."""
         if self.count:
             self.total[0] += self.count
             self.total[1] += self.size
@@ -870,10 +937,11 @@ cdef class Removals:
 
 
 cdef int add_to(dict totals, tuple key, size_t count, size_t size) except -1:
-    cdef list found = totals.get(key)
-    if found is None:
-        found = [0, 0]
-        totals[key] = found
-    found[0] += count
-    found[1] += size
+    """Adds to the ``[documents, bytes]`` entry of ``totals[key]``, creating it if necessary."""
+    cdef list entry = totals.get(key)
+    if entry is None:
+        entry = [0, 0]
+        totals[key] = entry
+    entry[0] += count
+    entry[1] += size
     return 0

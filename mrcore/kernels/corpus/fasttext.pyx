@@ -21,26 +21,26 @@ cdef extern from "corpus/mr_fasttext.h" nogil:
                                 float *probability)
 
 _FAULTS = {  # by mr_fasttext_fault
-    1: "it is no fastText model",
+    1: "it is not a fastText model",
     2: "its format is neither version 11 nor 12",
-    3: "it has word vectors, and is no classifier",
+    3: "it contains word vectors, and is not a classifier",
     4: "it is truncated",
-    5: "its arguments are damaged or unsupported",
-    6: "its dictionary is damaged",
-    7: "the sizes of its matrices are damaged",
-    8: "its weights are damaged",
+    5: "its training arguments are corrupt or unsupported",
+    6: "its dictionary is corrupt",
+    7: "the sizes of its matrices are corrupt",
+    8: "its weights are corrupt",
 }
 
 
 class ModelError(ValueError):
-    """A file is no model that can be used. The text says why."""
+    """A file is not a usable fastText model. The message gives the reason."""
 
 
 cdef class Model:
-    """A model in the bytes of its file, which must not change.
+    """A fastText classifier that reads directly from the bytes of its file, which must not change.
 
     Raises:
-        ModelError: the structure of the file is wrong.
+        ModelError: the file is malformed or unsupported.
     """
 
     cdef mr_fasttext model
@@ -55,16 +55,16 @@ cdef class Model:
 
     @property
     def index_bytes(self):
-        """The memory that :meth:`prepare` takes in any case."""
+        """The bytes that :meth:`prepare` always allocates, regardless of its arguments."""
         return self.model.index_bytes
 
     @property
     def decoded_bytes(self):
-        """The memory that a quantized model takes if it is decoded; 0 for a dense one."""
+        """The bytes needed to decode a quantized model, or 0 for a dense model."""
         return self.model.decoded_bytes
 
     def check_weights(self):
-        """Raises :class:`ModelError` if a weight is no number, or absurdly large. It reads the whole file."""
+        """Raises :class:`ModelError` if a weight is NaN or implausibly large. Reads the whole file."""
         cdef int fault
         with nogil:
             fault = mr_fasttext_check_weights(&self.model)
@@ -72,7 +72,7 @@ cdef class Model:
             raise ModelError(_FAULTS[fault])
 
     def prepare(self, size_t cache_bytes, bint decodes):
-        """Builds the tables for predictions. The arguments change their speed, and nothing else."""
+        """Builds the lookup tables for predictions. The arguments affect speed and memory use, but not the results."""
         if self.index is not None:
             raise ValueError("the model is prepared already")
         self.decoded = Pages(self.model.decoded_bytes) if decodes and self.model.decoded_bytes else None
@@ -88,14 +88,18 @@ cdef class Model:
         return [<bytes>mr_fasttext_label(&self.model, label) for label in range(self.model.labels)]
 
     cdef int check(self, int32_t wanted) except -1:
+        """Raises ValueError unless the model is prepared, and ``wanted`` is a label's index or -1."""
         if self.index is None:
-            raise ValueError("the model is not prepared")
+            raise ValueError("the model is not prepared: call prepare() first")
         if not -1 <= wanted < self.model.labels:
             raise ValueError(f"label {wanted}")
         return 0
 
     def predict(self, bytes text not None, int32_t wanted=-1):
-        """Returns the number of the best label, or else ``wanted``, and its probability; -1 if nothing is known."""
+        """Returns ``(label index, probability)`` for the label ``wanted`` or, if that is -1, the most probable label.
+
+        The index is -1 if the model recognizes nothing in the text.
+        """
         cdef float probability
         cdef Scratch padded = Scratch()
         self.check(wanted)
@@ -105,7 +109,7 @@ cdef class Model:
         return label, probability
 
     def predict_batch(self, Documents batch not None, int32_t wanted):
-        """Returns the same for each document that is kept, and None for the others."""
+        """Returns ``(label index, probability)`` as in :meth:`predict` for each kept document, and None for others."""
         cdef float probability
         cdef size_t index
         cdef mr_string text

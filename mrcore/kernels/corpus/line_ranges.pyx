@@ -10,7 +10,11 @@ from mrcore.kernels.corpus.documents cimport Documents, Row
 
 
 def kept_ranges(Documents batch not None):
-    """Returns the offset of the first kept line in its file, the number of kept lines, their bytes, and the ranges."""
+    """Describes the kept lines of a batch as byte ranges of their file, merging adjacent lines.
+
+    Returns the file offset of the first kept line, the number of kept lines, their total size, and the ranges as uint32
+    pairs ``(start, stop)`` relative to that offset.
+    """
     cdef Scratch out = Scratch()
     cdef size_t index
     cdef size_t count = 0
@@ -36,7 +40,10 @@ def kept_ranges(Documents batch not None):
 
 
 def compact(uint8_t[::1] text not None, const uint32_t[::1] bounds not None):
-    """Moves ranges of a text to its beginning, and returns their bytes; -1 if one is empty, overlaps or is outside."""
+    """Moves the ``(start, stop)`` ranges in ``bounds`` to the front of ``text``, and returns their total size.
+
+    Returns -1 if a range is empty, overlaps the previous range, or lies outside the text.
+    """
     cdef Py_ssize_t index
     cdef size_t size = 0
     cdef uint32_t stop = 0
