@@ -22,7 +22,7 @@ cdef extern from "base/mr_bytes.h" nogil:
 
 cdef enum:
     BUCKET_MAX = 64  # maximum kept documents per MinHash bucket that later documents are compared with
-    RANK_MAX = 255
+    RANK_MAX = 255  # maximum bytes of a rank in a key; longer ranks are truncated
 
 UNITS = ("documents", "lines", "paragraphs")
 
@@ -450,7 +450,9 @@ cdef class Checker:
 
     def __init__(self, allocate, bands, rows, size_t least, bint counts):
         if not 0 < bands * rows <= MR_MINHASH_MAX:
-            raise ValueError(f"{bands} bands of {rows}")
+            raise ValueError(
+                f"bands * rows must be from 1 to {MR_MINHASH_MAX}, got {bands} bands of {rows} rows"
+            )
         self.store = Arena(allocate)
         self.table = Arena(allocate)
         self.bands = bands

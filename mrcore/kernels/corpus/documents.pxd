@@ -58,7 +58,7 @@ cdef enum:
 cdef struct Row:
     const uint8_t *line
     size_t size  # with the LF
-    uint64_t position, place
+    uint64_t position, place  # `place` is the line's offset in its file, or the row's number
     bint is_parsed
 
 

@@ -20,10 +20,10 @@ cdef extern from "base/mr_bytes.h" nogil:
 
 cdef enum:
     PREFETCH_DISTANCE = 8  # in records; sorted records are scattered over their buffer
-    ROWS = 4096
+    ROWS = 4096  # maximum documents in a batch
     RULE_OFFSET = 9  # where the rule's name starts in a reason, after ,"rule":"
-    PIECE = 32 << 10
-    OUT_BYTES = 128 << 10
+    PIECE = 32 << 10  # bytes per chunk when a long text is escaped or shuffled; also the smallest Arena
+    OUT_BYTES = 128 << 10  # output is buffered into writes of about this size
     REFERENCE_MIN_BYTES = 1 << 10  # from this size on, rereading a line is faster than shuffling it
 
 # Points to a line of an input file. Its leading LF distinguishes it from a chunk of a line, where LF can only be last.
@@ -91,7 +91,9 @@ cdef class Records:
         if sorter.next + PREFETCH_DISTANCE < sorter.count:
             mr_bytes_prefetch(sorter.data + sorter.entries[sorter.next + PREFETCH_DISTANCE].at + 16)
         self.first = get(self.key.at)
-        return self.expect(self.value_least) if self.key.size < 8 or self.value.size < self.value_least else 0
+        if self.key.size < 8 or self.value.size < self.value_least:
+            return self.expect(self.value_least)  # raises CorruptionError
+        return 0
 
     cdef int expect(self, size_t value_least) except -1:
         """Requires the current value and all later values to have at least ``value_least`` bytes."""
@@ -278,7 +280,7 @@ cdef class Documents:
         cdef int64_t[::1] ends
         self.names = tuple(names)
         if not 0 < len(self.names) <= MR_DOCUMENT_FIELDS:
-            raise ValueError(f"{len(self.names)} fields")
+            raise ValueError(f"expected 1 to {FIELDS_MAX} field names, got {len(self.names)}")
         for name in self.names:
             self.parser.names[self.parser.count] = mr_string(<bytes?>name, len(name))
             self.parser.count += 1
@@ -365,7 +367,7 @@ cdef class Documents:
         """Starts a batch of table rows. ``first`` is the first row's number, and ``sizes`` are their text sizes."""
         cdef size_t index
         if len(sizes) > ROWS:
-            raise ValueError(f"{len(sizes)} rows")
+            raise ValueError(f"a batch holds at most {BATCH} rows, got {len(sizes)}")
         for index in range(len(sizes)):
             self.rows[index] = Row(NULL, sizes[index] or 0, self.position + index, first + index, True)
         self.position += len(sizes)
@@ -383,7 +385,7 @@ cdef class Documents:
         cdef size_t size
         cdef bint is_utf8 = False  # the whole batch is valid; one check is much faster than one per short line
         if not -1 <= field < <int>self.parser.count:
-            raise ValueError(f"field {field}")
+            raise ValueError(f"the field index must be -1 or below {self.parser.count}, got {field}")
         if self.count:
             size = self.rows[self.count - 1].line + self.rows[self.count - 1].size - self.rows[0].line
             self.texts.reserve(size)
@@ -797,7 +799,10 @@ cdef class Documents:
         cdef mr_string line
         self.out.used = 0
         for index in range(start, min(stop, self.count)):
-            if (self.reasons[index] is not None) if marks is None else (marks[index] is None):
+            if marks is None:
+                if self.reasons[index] is not None:
+                    continue
+            elif marks[index] is None:
                 continue
             count += 1
             is_edited = marks is None and len(self.edits) > 0 and index in self.edits

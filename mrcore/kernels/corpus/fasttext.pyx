@@ -92,7 +92,7 @@ cdef class Model:
         if self.index is None:
             raise ValueError("the model is not prepared: call prepare() first")
         if not -1 <= wanted < self.model.labels:
-            raise ValueError(f"label {wanted}")
+            raise ValueError(f"label {wanted} is out of range: the model has {self.model.labels} labels")
         return 0
 
     def predict(self, bytes text not None, int32_t wanted=-1):
