@@ -1,13 +1,22 @@
-"""Aggregates: rules that make one result of the values of a key. One object serves as combiner and as reducer.
+"""Aggregates reduce the values of a key to one result. The same object serves as combiner and as reducer.
 
-An aggregate keeps a *state* of the values that it has seen. The engine merges the states of parts of the values into
-the state of all values, and finishes that. It may merge in any grouping and any number of times, so merging must be
-associative. A state is stored as one or several values (:mod:`mrcore.kernels.python.codec`). Several stored states in a
-row, as in a group of a run file, stand for the state that they merge to.
+An aggregate summarizes values in a *state*. The engine merges partial states, then finishes the merged state into the
+result. It may merge in any grouping and any number of times, so merging must be associative. A state is stored as one
+or more values (:mod:`mrcore.kernels.python.codec`). Consecutive stored states, such as those in one group of a run
+file, are equivalent to their merged state.
 
 Code that gets one value at a time calls ``add``, ``merge`` and ``finish``. Map and reduce tasks have whole groups, and
 call ``fold`` and ``result``, or the native fold (:mod:`mrcore.kernels.python.fold`) that ``native`` names, if there is
 one. Both ways give the same states and results.
+
+Start with this module, which has the protocol and the simple aggregates such as :class:`Sum`.
+
+- More aggregates: ``moments`` (variance, correlation), ``value_aggregates`` (quantiles, distinct counts),
+  ``list_aggregates`` (list results) and ``function_aggregates`` (user functions).
+- Aggregates of columns: ``registry`` (the table that the planner reads), ``column_aggregates`` (the lower-case names),
+  ``column_fallbacks`` (kernel semantics in Python) and ``delegation`` (expression methods).
+
+Native grouping of rows is in :mod:`mrcore.kernels.groupby`.
 """
 
 from __future__ import annotations
@@ -29,11 +38,11 @@ if TYPE_CHECKING:
 class Aggregation(Protocol):
     """The interface that the engine expects of an aggregate."""
 
-    native: str | None  # a kind of mrcore.kernels.python.fold that does the same to whole groups
+    native: str | None  # the name of the equivalent native fold in mrcore.kernels.python.fold, if any
     ones: bool  # every value counts as the int 1
 
     def zero(self) -> Any:
-        """Returns the state of no values."""
+        """Returns the empty state."""
         ...
 
     def add(self, state: Any, value: Any, /) -> Any:
@@ -41,7 +50,7 @@ class Aggregation(Protocol):
         ...
 
     def merge(self, state: Any, later: Any, /) -> Any:
-        """Returns the state of the values of both states."""
+        """Returns the two states merged. The values of ``later`` follow those of ``state`` in the input."""
         ...
 
     def finish(self, state: Any, /) -> Any:
@@ -53,11 +62,11 @@ class Aggregation(Protocol):
         ...
 
     def decode(self, data: bytes, /) -> Any:
-        """Returns the state that one or several stored states merge to."""
+        """Decodes one or more concatenated states and returns their merged state."""
         ...
 
     def fold(self, values: Iterable[Any], /) -> Iterable[Any]:
-        """Returns the values to store for the state of ``values``, which are in input order, and at least one."""
+        """Aggregates one or more values, given in input order, and returns the values that store their state."""
         ...
 
     def result(self, stored: Iterable[Any], /) -> Any:
@@ -66,26 +75,27 @@ class Aggregation(Protocol):
 
 
 class Folded:
-    """An aggregate whose state is a single value, which is stored as it is.
+    """Base class of aggregates whose state is a single value, stored without conversion.
 
-    If a class of the user's replaces a documented method, the engine calls the documented methods, and neither native
-    code nor the methods for whole groups.
+    If a user's subclass overrides a documented method, the engine calls the documented methods and bypasses the fast
+    paths (native code and the inherited whole-group methods).
     """
 
     native: str | None = None
     ones = False
-    # merging promises neither, unless a class or the user says so
+    # Merging is assumed to have neither property unless a subclass or the user declares it.
     commutative = False
     idempotent = False
 
     def __init_subclass__(cls, **options: Any) -> None:
+        """Disables the fast paths for a user's subclass that overrides a documented method."""
         super().__init_subclass__(**options)
-        own = vars(cls)
-        if cls.__module__.partition(".")[0] != "mrcore" and not _DOCUMENTED.isdisjoint(own):
+        class_attributes = vars(cls)
+        if cls.__module__.partition(".")[0] != "mrcore" and not _DOCUMENTED.isdisjoint(class_attributes):
             cls.native = None
             cls.ones = False
             for name, method in (("fold", _fold_each), ("result", _result_of)):
-                if name not in own:
+                if name not in class_attributes:
                     setattr(cls, name, method)
 
     def zero(self) -> Any:
@@ -114,10 +124,10 @@ class Folded:
         return [state]
 
     def result(self, stored: Iterable[Any], /) -> Any:
-        each = iter(stored)
+        states = iter(stored)
         merge = self.merge
-        state = next(each)
-        for later in each:
+        state = next(states)
+        for later in states:
             state = merge(state, later)
         return self.finish(state)
 
@@ -126,7 +136,7 @@ _DOCUMENTED = {"zero", "add", "merge", "finish", "encode", "decode"}
 
 
 def _fold_each(aggregate: Aggregation, values: Iterable[Any], /) -> Iterable[Any]:
-    """Does what :meth:`Aggregation.fold` does, by the methods for single values."""
+    """Implements :meth:`Aggregation.fold` with ``zero``, ``add`` and ``encode``."""
     state = aggregate.zero()
     add = aggregate.add
     for value in values:
@@ -135,7 +145,7 @@ def _fold_each(aggregate: Aggregation, values: Iterable[Any], /) -> Iterable[Any
 
 
 def _result_of(aggregate: Aggregation, stored: Iterable[Any], /) -> Any:
-    """Does what :meth:`Aggregation.result` does, by the methods for states."""
+    """Implements :meth:`Aggregation.result` with ``decode`` and ``finish``."""
     return aggregate.finish(aggregate.decode(_encode(stored)))
 
 
@@ -156,8 +166,8 @@ def _decode(data: bytes) -> list[Any]:
 class _Native(Folded, ColumnAggregate):
     """An aggregate in native code. Its states are bytes in their stored form.
 
-    With ``column`` it aggregates a column of rows (:meth:`mrcore.Dataset.group_by`), else the values of pairs.
-    ``_kind`` and ``_counts`` say what ``native`` and ``ones`` do, also where a class of the user's has changed these.
+    With ``column`` it aggregates a column of rows (:meth:`mrcore.Dataset.group_by`), otherwise the values of pairs.
+    ``_kind`` and ``_counts`` duplicate ``native`` and ``ones``, because those two are reset in a user's subclass.
     """
 
     _kind = "sum"
@@ -172,6 +182,7 @@ class _Native(Folded, ColumnAggregate):
             self.column = column
 
     def _folder(self) -> Folder:
+        """Returns the native fold for this kind of aggregate."""
         from mrcore.engine.value_pickles import dumps, loads
         from mrcore.kernels.python.codec import ValueCodec
         from mrcore.kernels.python.fold import Folder
@@ -339,7 +350,7 @@ class Several(Folded):
         return self.merge(state, list(self.fold([value])))
 
     def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
-        """Returns both lists, one after the other."""
+        """Returns the two lists concatenated."""
         return [*state, *later]
 
     def finish(self, state: list[Any], /) -> Any:
@@ -347,35 +358,35 @@ class Several(Folded):
         return self.result(state)
 
     def encode(self, state: list[Any], /) -> bytes:
-        """Returns the values in their stored form, one after the other."""
+        """Returns the concatenated encodings of the values."""
         return _encode(state)
 
     def decode(self, data: bytes, /) -> Any:
-        """Returns the state that all stored states merge to."""
+        """Decodes one or more concatenated states and returns their merged state."""
         return self.merge(_decode(data), [])
 
 
 def folder_of(aggregate: Any, codec: ValueCodec) -> Folder | None:
-    """Returns native code that folds whole groups as an aggregate does; None if there is none."""
-    if (make := getattr(aggregate, "folder", None)) is not None:
-        made: Folder = make(codec)
-        return made
+    """Returns the native implementation of an aggregate's whole-group fold, or None if it has none."""
+    if (create_folder := getattr(aggregate, "folder", None)) is not None:
+        folder: Folder = create_folder(codec)
+        return folder
     from mrcore.kernels.python.fold import Folder
 
     return Folder(aggregate.native, codec) if aggregate.native else None
 
 
-def check_aggregate(found: object) -> None:
-    """Checks that an object is an aggregate.
+def check_aggregate(aggregate: object) -> None:
+    """Checks that an object is an aggregate that can be applied to pairs.
 
     Raises:
-        UsageError: it is not one; the error names the object and the likely remedy.
+        UsageError: it is not; the message names the object and the likely remedy.
     """
-    if isinstance(found, type) and hasattr(found, "fold"):
-        raise UsageError(f"expected an aggregate, got its class: {found.__name__}: write mr.{found.__name__}()")
-    if getattr(found, "column", None) is not None:
-        raise UsageError(f"an aggregate of pairs takes no column: {found!r}: remove the column")
-    if not all(hasattr(found, name) for name in ("native", "ones", "fold", "result")):
+    if isinstance(aggregate, type) and hasattr(aggregate, "fold"):
+        raise UsageError(f"expected an aggregate, got its class: {aggregate.__name__}: write mr.{aggregate.__name__}()")
+    if getattr(aggregate, "column", None) is not None:
+        raise UsageError(f"an aggregate of pairs takes no column: {aggregate!r}: remove the column")
+    if not all(hasattr(aggregate, name) for name in ("native", "ones", "fold", "result")):
         raise UsageError(
-            f"not an aggregate: {found!r}: use a built-in one such as mr.Sum(), or mr.Aggregate(zero, add, merge)"
+            f"not an aggregate: {aggregate!r}: use a built-in one such as mr.Sum(), or mr.Aggregate(zero, add, merge)"
         )

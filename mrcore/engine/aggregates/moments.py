@@ -1,8 +1,8 @@
-"""Variance, deviation and correlation, computed in whole numbers and rounded once.
+"""Variance, standard deviation and correlation, computed exactly in integers and rounded once.
 
-A float or decimal is a whole number divided by another, and numbers of a column have few such divisors. So their sums,
-and those of their products, are kept as whole numbers, too. The results do not depend on order or grouping, and values
-that are large and close to each other lose no digits.
+Every float or decimal is a ratio of two integers, and the values of a column have few distinct denominators. The sums
+of the values and of their products are therefore kept as integer numerators over a common denominator. The results do
+not depend on order or grouping, and large values that are close to each other lose no digits.
 """
 
 from __future__ import annotations
@@ -23,40 +23,42 @@ if TYPE_CHECKING:
 
     State = tuple[int, int, tuple[int, ...], tuple[int, ...], bool]
 
-_AT_ONCE = 4096  # values that are held as ints
-_ROOT_BITS = 128  # of a square root before it is rounded
+_AT_ONCE = 4096  # values converted to integers per batch
+_ROOT_BITS = 128  # precision of a square root before it is rounded to a float
 
 
-def nearest(top: int, bottom: int) -> float:
-    """Returns the float nearest to ``top / bottom``, which is an infinity beyond the largest float."""
+def nearest(numerator: int, denominator: int) -> float:
+    """Returns the float nearest to ``numerator / denominator``, or an infinity on overflow."""
     try:
-        return top / bottom
+        return numerator / denominator
     except OverflowError:
-        return math.inf if top > 0 else -math.inf
+        return math.inf if numerator > 0 else -math.inf
 
 
-def nearest_root(top: int, bottom: int) -> float:
-    """Returns the float nearest to the square root of ``top / bottom``."""
-    shift = max(0, _ROOT_BITS - (top.bit_length() - bottom.bit_length()) // 2)
-    scaled = top << 2 * shift
-    root = math.isqrt(scaled // bottom)
-    # One more bit says whether there is a rest, because the root may lie halfway between two floats.
-    return nearest(2 * root + (root * root * bottom != scaled), 1 << shift + 1)
+def nearest_root(numerator: int, denominator: int) -> float:
+    """Returns the float nearest to the square root of ``numerator / denominator``."""
+    # Scale the radicand so that its integer square root has about _ROOT_BITS bits.
+    shift = max(0, _ROOT_BITS - (numerator.bit_length() - denominator.bit_length()) // 2)
+    scaled = numerator << 2 * shift
+    root = math.isqrt(scaled // denominator)
+    # Append a sticky bit that is set if the root is inexact: the truncated root may lie halfway between two floats.
+    return nearest(2 * root + (root * root * denominator != scaled), 1 << shift + 1)
 
 
 class Moments(Folded, ColumnAggregate):
-    """What the aggregates of this module have in common.
+    """Base class of the aggregates that are computed from exact sums and sums of products.
 
-    The state of n values is n, a unit, their sums, the sums of their products, and whether all are finite. Sums are
-    counted in ``unit``ths, and products in parts of its square.
+    The state is ``(count, denominator, sums, products, is_finite)``. ``sums`` has one numerator per column, over
+    ``denominator``. ``products`` has one per pair of columns (xx, xy, yy), over ``denominator**2``. ``is_finite`` is
+    false if any value was an infinity or NaN.
     """
 
     _title = ""
-    columns = 1  # numbers in a value
+    columns = 1  # numbers per input value
     column: str | None = None
 
     def zero(self) -> State:
-        """Returns the state of no values."""
+        """Returns the empty state."""
         return (0, 1, (0,) * self.columns, (0,) * (self.columns * (self.columns + 1) // 2), True)
 
     def add(self, state: State, value: Any, /) -> State:
@@ -64,33 +66,38 @@ class Moments(Folded, ColumnAggregate):
         return self.merge(state, self._state_of([value]))
 
     def merge(self, state: State, later: State, /) -> State:
-        """Returns the state of both."""
-        unit = math.lcm(state[1], later[1])
-        a = unit // state[1]
-        b = unit // later[1]
+        """Returns the sum of two states, rescaled to their least common denominator."""
+        denominator = math.lcm(state[1], later[1])
+        a = denominator // state[1]
+        b = denominator // later[1]
         sums = tuple([x * a + y * b for x, y in zip(state[2], later[2], strict=True)])
         products = tuple([x * a * a + y * b * b for x, y in zip(state[3], later[3], strict=True)])
-        return (state[0] + later[0], unit, sums, products, state[4] and later[4])
+        return (state[0] + later[0], denominator, sums, products, state[4] and later[4])
 
     def fold(self, values: Iterable[Any], /) -> list[State]:
-        """Returns the state of all values."""
+        """Returns a list with the single state that summarizes ``values``."""
         state = self.zero()
-        left = iter(values)
-        while some := list(itertools.islice(left, _AT_ONCE)):
-            state = self.merge(state, self._state_of(some))
+        remaining = iter(values)
+        while batch := list(itertools.islice(remaining, _AT_ONCE)):
+            state = self.merge(state, self._state_of(batch))
         return [state]
 
     def _state_of(self, values: Sequence[Any]) -> State:
+        """Returns the state of a batch of values, after scaling them to integers over a common denominator."""
         columns = [values] if self.columns == 1 else list(zip(*values, strict=True))
         ratios = [[self._ratio(value) for value in column] for column in columns]
-        unit = math.lcm(*dict.fromkeys([abs(bottom) for column in ratios for _, bottom in column]))
-        whole = [[top * (unit // bottom) for top, bottom in column] for column in ratios]
-        products = [sum(map(mul, a, b)) for a, b in itertools.combinations_with_replacement(whole, 2)]
-        is_finite = all(bottom > 0 for column in ratios for _, bottom in column)
-        return (len(values), unit, tuple(map(sum, whole)), tuple(products), is_finite)
+        common_denominator = math.lcm(
+            *dict.fromkeys([abs(denominator) for column in ratios for _, denominator in column])
+        )
+        scaled_columns = [
+            [numerator * (common_denominator // denominator) for numerator, denominator in column] for column in ratios
+        ]
+        products = [sum(map(mul, a, b)) for a, b in itertools.combinations_with_replacement(scaled_columns, 2)]
+        is_finite = all(denominator > 0 for column in ratios for _, denominator in column)
+        return (len(values), common_denominator, tuple(map(sum, scaled_columns)), tuple(products), is_finite)
 
     def _ratio(self, value: Any) -> tuple[int, int]:
-        """Returns a number as the quotient of two whole ones; of an infinity or NaN the second one is -1."""
+        """Returns a number as ``(numerator, denominator)``, or ``(0, -1)`` for an infinity or NaN."""
         try:
             ratio: tuple[int, int] = value.as_integer_ratio()
         except (OverflowError, ValueError):
@@ -124,11 +131,13 @@ class Var(Moments):
         self.column = column
 
     def finish(self, state: State, /) -> float | None:
-        """Returns the result."""
-        count, unit, sums, (squares,), is_finite = state
+        """Returns the variance (for ``Std``, its square root), or None for fewer than two values."""
+        count, denominator, sums, (squares,), is_finite = state
         if count < 2:
             return None
-        return self._rounded(spread(count, sums, squares), count * (count - 1) * unit**2) if is_finite else math.nan
+        return (
+            self._rounded(spread(count, sums, squares), count * (count - 1) * denominator**2) if is_finite else math.nan
+        )
 
     _rounded = staticmethod(nearest)
 
@@ -169,16 +178,16 @@ class Corr(Moments):
         self.other = other
 
     def finish(self, state: State, /) -> float | None:
-        """Returns the result."""
+        """Returns the correlation coefficient, or None if either column is constant."""
         count, _, (x, y), (xx, xy, yy), is_finite = state
         if count >= 2 and not is_finite:
             return math.nan
-        both = spread(count, (x,), xx) * spread(count, (y,), yy)
-        if not both:
+        variance_product = spread(count, (x,), xx) * spread(count, (y,), yy)
+        if not variance_product:
             return None
-        together = spread(count, (x, y), xy)
-        size = nearest_root(together * together, both)
-        return -size if together < 0 else size
+        covariance = spread(count, (x, y), xy)
+        magnitude = nearest_root(covariance * covariance, variance_product)
+        return -magnitude if covariance < 0 else magnitude
 
     def __repr__(self) -> str:
         return f"mr.Corr({'' if self.column is None else f'{self.column!r}, {self.other!r}'})"

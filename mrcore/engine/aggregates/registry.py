@@ -21,9 +21,9 @@ class Argument(NamedTuple):
     """The argument that follows an aggregate's column. Plans store it as text.
 
     Attributes:
-        keyword: its name in the constructor of the class, and as an attribute.
-        parse: converts the text.
-        what, example: for error messages.
+        keyword: the name of the constructor parameter, which is also the name of the attribute.
+        parse: converts the stored text to the argument's value.
+        what, example: a description of the argument and a sample value, for error messages.
     """
 
     keyword: str
@@ -63,10 +63,11 @@ class Definition(NamedTuple):
             ``list`` of its values.
         native: the layout in the kernels.
         untyped: how streams encode values of undeclared types; see :mod:`mrcore.engine.functions.untyped_columns`.
-        argument: what follows the column, if anything.
+        argument: the argument that follows the column, if there is one.
         options: the constructor arguments that select this entry among those of the same class.
-        fallback: a class of :mod:`mrcore.engine.aggregates.column_fallbacks` that wraps the public one in the Python
-            tier, where that would treat a column differently than the kernels do.
+        fallback: the name of a class in :mod:`mrcore.engine.aggregates.column_fallbacks` that wraps the public
+            aggregate in the Python tier. It is set if the public aggregate would treat a column differently than the
+            kernels do.
         is_order_sensitive: the result depends on the order of the rows.
         usage: the call for error messages, if it is not ``mr.NAME('column')``.
     """
@@ -94,9 +95,9 @@ class Definition(NamedTuple):
         return self.argument is SECOND_COLUMN
 
     def build(self, column: str | None, argument: str = "") -> Any:
-        """Returns the public object."""
-        given = {self.argument.keyword: self.argument.parse(argument)} if self.argument else {}
-        return self.cls(column, **self.options, **given)
+        """Returns an instance of the public aggregate class, given the column and the argument as text."""
+        keyword_arguments = {self.argument.keyword: self.argument.parse(argument)} if self.argument else {}
+        return self.cls(column, **self.options, **keyword_arguments)
 
     def in_python(self, argument: str) -> Any:
         """Returns the object that aggregates a column's non-null values, or pairs of them, in the Python tier."""
@@ -217,16 +218,16 @@ AGGREGATES: dict[str, Definition] = {
 
 
 def identify(aggregate: object) -> tuple[str, str] | None:
-    """Returns the name and the argument of a public object; None if it is not a column aggregate.
+    """Returns the registry name and the argument text of an aggregate, or None if it is not a column aggregate.
 
     Among the entries of its class, the one with the most matching options wins.
     """
     class_name = f"{type(aggregate).__module__}.{type(aggregate).__qualname__}"
     matches = [
         name
-        for name, one in AGGREGATES.items()
-        if class_name == one.class_name
-        and all(type(value)(getattr(aggregate, option)) == value for option, value in one.options.items())
+        for name, definition in AGGREGATES.items()
+        if class_name == definition.class_name
+        and all(type(value)(getattr(aggregate, option)) == value for option, value in definition.options.items())
     ]
     if not matches:
         return None

@@ -1,6 +1,7 @@
-"""Aggregates of all values of a key: quantiles, and how many different values there are.
+"""Holistic aggregates, which need all values of a key: quantiles and distinct counts.
 
-In rows of files, native code sorts the values of each group on disk. Here, functions hold those of a key in memory.
+For rows read from files, the kernels sort the values of each group on disk. The Python implementations in this module
+hold the values of a key in memory.
 """
 
 from __future__ import annotations
@@ -29,15 +30,15 @@ _MASK = (1 << 64) - 1
 
 
 def fraction_of(quantile: float | str) -> Fraction:
-    """Returns a quantile as the fraction that its decimal digits say, of which 18 behind the point count."""
+    """Returns the exact fraction of a quantile's decimal notation, rounded to 18 decimal places."""
     from fractions import Fraction
 
-    whole = 10**QUANTILE_DIGITS
-    return Fraction(round(Fraction(str(quantile)) * whole), whole)
+    denominator = 10**QUANTILE_DIGITS
+    return Fraction(round(Fraction(str(quantile)) * denominator), denominator)
 
 
 def rank(value: Any) -> tuple[bool, Any]:
-    """Returns what compares as the value does in a column: NaN equals itself, and is larger than all others."""
+    """Returns a sort key that orders values as a column does: NaN equals itself and sorts last."""
     if isinstance(value, tuple | list):
         from mrcore.kernels.python.fold import holds_nan
 
@@ -47,7 +48,7 @@ def rank(value: Any) -> tuple[bool, Any]:
 
 
 def plain(value: Any) -> Any:
-    """Returns the value, but 0.0 for -0.0, because equal values are one."""
+    """Returns the value with -0.0 replaced by 0.0, so that equal values have one representation."""
     return value + 0.0 if type(value) is float else value
 
 
@@ -64,7 +65,8 @@ class Quantile(Several, ColumnAggregate):
             only a histogram: values are rounded to seven significant bits and counted, as in DDSketch (Masson, Rim and
             Lee, VLDB 2019), so the relative error is the same at every quantile. Ints up to 128 and numbers beyond
             1e290 are exact.
-        nearest: instead of interpolating between two numbers, take the nearer one as a float; of equals, the larger.
+        nearest: instead of interpolating between two numbers, return the nearer one as a float. A tie goes to the
+            larger.
 
     Raises:
         UsageError: ``quantile`` is out of range, or both ``approx`` and ``interpolate`` are set.
@@ -97,7 +99,7 @@ class Quantile(Several, ColumnAggregate):
             raise UsageError("Quantile(interpolate=True, approx=True): an estimate cannot be interpolated: remove one")
         if nearest and (interpolate or approx):
             raise UsageError("Quantile(nearest=True) cannot be combined with interpolate or approx: remove one")
-        if nearest:  # other objects pickle as they always did, by which a stream knows its steps
+        if nearest:  # set only if true, to keep other pickles unchanged: a stream identifies its steps by their pickles
             self.nearest = True
         self.column = column
         self.quantile = quantile
@@ -105,73 +107,73 @@ class Quantile(Several, ColumnAggregate):
         self.approx = approx
 
     def fold(self, values: Iterable[Any], /) -> list[Any]:
-        """Returns all values, or each bucket with the number of its values."""
+        """Returns all values or, with ``approx``, a histogram of ``(bucket, count)`` pairs."""
         return _counted((bucket_of(value), 1) for value in values) if self.approx else list(values)
 
     def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
-        """Returns the state of both."""
+        """Returns the two states merged: their values concatenated, or their histograms added."""
         return _counted([*state, *later]) if self.approx else [*state, *later]
 
     def result(self, stored: Iterable[Any], /) -> Any:
-        """Returns the result of all stored values; None if there is none."""
-        part = fraction_of(self.quantile)
+        """Returns the quantile of the stored values, or None if there are none."""
+        fraction = fraction_of(self.quantile)
         if self.approx:
-            return _value_at(part, _counted(stored))
+            return _value_at(fraction, _counted(stored))
         values = sorted(stored, key=rank)
         if not values:
             return None
         if self.nearest:
-            return float(values[(2 * part * (len(values) - 1) + 1) // 2])
+            return float(values[(2 * fraction * (len(values) - 1) + 1) // 2])
         if not self.interpolate:
-            return plain(values[max(0, math.ceil(part * len(values)) - 1)])
-        place = part * (len(values) - 1)
-        before = math.floor(place)
-        return between(values[before], values[min(before + 1, len(values) - 1)], place - before)
+            return plain(values[max(0, math.ceil(fraction * len(values)) - 1)])
+        position = fraction * (len(values) - 1)
+        lower_index = math.floor(position)
+        return between(values[lower_index], values[min(lower_index + 1, len(values) - 1)], position - lower_index)
 
     def __repr__(self) -> str:
         column = "" if self.column is None else f"{self.column!r}, "
-        how = (
+        options = (
             (", interpolate=True" if self.interpolate else "")
             + (", approx=True" if self.approx else "")
             + (", nearest=True" if self.nearest else "")
         )
-        return f"mr.Quantile({column}{self.quantile}{how})"
+        return f"mr.Quantile({column}{self.quantile}{options})"
 
 
-def between(a: Any, b: Any, part: Fraction) -> float:
-    """Returns the float nearest to ``a + (b - a) * part``.
+def between(a: Any, b: Any, fraction: Fraction) -> float:
+    """Returns the float nearest to ``a + (b - a) * fraction``.
 
-    If one of them is no finite number, it is their sum, in which an infinity outweighs any number.
+    If ``a`` or ``b`` is not finite, the result is their sum, so an infinity dominates any finite number.
     """
-    if not part:
+    if not fraction:
         b = a
+    # x - x is non-zero only for infinities and NaN.
     if a - a != 0 or b - b != 0:
-        return float(a) + float(b) if part else float(a)
+        return float(a) + float(b) if fraction else float(a)
     from fractions import Fraction
 
-    exact = Fraction(a) * (1 - part) + Fraction(b) * part
+    exact = Fraction(a) * (1 - fraction) + Fraction(b) * fraction
     return nearest(exact.numerator, exact.denominator)
 
 
-# ---- buckets of numbers, in which an approximate quantile counts values ----
+# ---- histogram buckets for approximate quantiles ----
 
-BUCKET_FACTOR = float((1 << 46) + 1)  # leaves 53 - 46 = 7 binary digits of a float
-BUCKETS_END = 1e290  # the factor would make infinities of numbers that are much larger
+BUCKET_FACTOR = float((1 << 46) + 1)  # Veltkamp splitting factor: keeps 53 - 46 = 7 significant bits
+BUCKETS_END = 1e290  # multiplying much larger numbers by the factor would overflow
 
 
 def bucket_of(value: Any) -> float:
-    """Returns the number that stands for a value: the nearest one with 7 binary digits.
+    """Returns the histogram bucket of a value: the nearest number with 7 significant bits.
 
-    So it differs from the value by at most 1/128 of it. The numbers from 1 to 2 have 64 buckets, and so have those from
-    2 to 4. As in DDSketch (Masson, Rim, Lee, VLDB 2019, section 2), the values alone decide the buckets and their
-    counts, whichever came first or were counted together. Here a bucket is found without a logarithm, whose last digit
-    differs between machines: by Veltkamp's way to split a float (Dekker 1971). Rounding keeps the order of values, so
-    the quantile of the buckets is the bucket of the quantile.
+    The relative error is at most 1/128, and there are 64 buckets between consecutive powers of two. As in DDSketch
+    (Masson, Rim, Lee, VLDB 2019, section 2), the histogram depends only on the values, not on their order or grouping.
+    The bucket is computed by Veltkamp splitting (Dekker 1971) rather than with a logarithm, whose last digit differs
+    between machines. Rounding is monotonic, so the quantile of the buckets is the bucket of the quantile.
 
-    Zeros, infinities, NaN, and numbers beyond 1e290 on both sides stand for themselves.
+    Zeros, infinities, NaN and numbers of magnitude 1e290 or more are their own buckets.
 
     Raises:
-        YieldError: it is no number.
+        YieldError: the value is not a number.
     """
     if not hasattr(value, "as_integer_ratio"):
         raise YieldError(f"Quantile(approx=True) needs numbers, got {type(value).__name__}")
@@ -181,23 +183,23 @@ def bucket_of(value: Any) -> float:
         number = math.inf if value > 0 else -math.inf
     if not abs(number) < BUCKETS_END:
         return number
-    larger = number * BUCKET_FACTOR
-    return larger - (larger - number) + 0.0  # there is one zero
+    scaled = number * BUCKET_FACTOR
+    return scaled - (scaled - number) + 0.0  # adding 0.0 turns -0.0 into 0.0
 
 
 def _counted(buckets: Iterable[tuple[float, int]]) -> list[tuple[float, int]]:
-    """Returns each bucket once with the sum of its counts, in their order."""
+    """Returns a sorted histogram in which the counts of equal buckets are summed."""
     counts: dict[float, int] = {}
     for bucket, count in buckets:
-        one = bucket if bucket == bucket else math.nan  # the one object that a dict finds again
-        counts[one] = counts.get(one, 0) + count
+        key = bucket if bucket == bucket else math.nan  # a dict finds a NaN key only by identity
+        counts[key] = counts.get(key, 0) + count
     return [(bucket, counts[bucket]) for bucket in sorted(counts, key=rank)]
 
 
-def _value_at(part: Fraction, buckets: list[tuple[float, int]]) -> float | None:
-    """Returns the first bucket with a given part of all values in it or before it; None if there are no values."""
-    ends = list(itertools.accumulate([count for _, count in buckets]))
-    return buckets[bisect.bisect_left(ends, part * ends[-1])][0] if buckets else None
+def _value_at(fraction: Fraction, buckets: list[tuple[float, int]]) -> float | None:
+    """Returns the first bucket whose cumulative count reaches ``fraction`` of the total, or None if there is none."""
+    cumulative_counts = list(itertools.accumulate([count for _, count in buckets]))
+    return buckets[bisect.bisect_left(cumulative_counts, fraction * cumulative_counts[-1])][0] if buckets else None
 
 
 class Distinct(Several, ColumnAggregate):
@@ -219,19 +221,19 @@ class Distinct(Several, ColumnAggregate):
         self.approx = approx
 
     def fold(self, values: Iterable[Any], /) -> list[Any]:
-        """Returns each value once, or the registers of a sketch."""
+        """Returns the distinct values or, with ``approx``, a list with one packed HyperLogLog sketch."""
         if self.approx:
             return [_packed(_ranks_of(values))]
         return list(dict.fromkeys([value if value == value else math.nan for value in values]))
 
     def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
-        """Returns the state of both."""
+        """Returns the union of two states."""
         if self.approx:
             return [_packed(_merged([*state, *later]))] if state or later else []
         return self.fold([*state, *later])
 
     def result(self, stored: Iterable[Any], /) -> int:
-        """Returns the number."""
+        """Returns the exact or estimated number of distinct values."""
         return _estimate(_merged(stored)) if self.approx else len(self.fold(stored))
 
     def __repr__(self) -> str:
@@ -239,11 +241,14 @@ class Distinct(Several, ColumnAggregate):
         return f"mr.Distinct({', '.join(arguments + (['approx=True'] if self.approx else []))})"
 
 
-# ---- the sketch of csrc/aggregates/mr_hyperloglog.h, of which a key keeps only the registers that are not 0 ----
+# ---- a sparse form of the sketch in csrc/aggregates/mr_hyperloglog.h: only non-zero registers are stored ----
 
 
 def _ranks_of(values: Iterable[Any]) -> dict[int, int]:
-    """Returns the largest rank of each register. Values of columns have the same bytes as in native code."""
+    """Returns the sparse HyperLogLog sketch of the values, as a map from register index to maximum rank.
+
+    Values of column types are hashed from the same bytes as in native code.
+    """
     from mrcore.engine.text.sketch import PRECISION
     from mrcore.engine.value_pickles import dumps
     from mrcore.kernels.python.codec import encode_values
@@ -256,33 +261,37 @@ def _ranks_of(values: Iterable[Any]) -> dict[int, int]:
         except (TypeError, OverflowError, ValueError):
             data = encode_values([value], dumps)
         digest = xxh3_64_intdigest(data)
-        place = digest >> 64 - PRECISION
-        found = 65 - (digest << PRECISION & _MASK | 1 << PRECISION - 1).bit_length()
-        if found > ranks.get(place, 0):
-            ranks[place] = found
+        # The top bits select the register. The rank is the number of leading zeros in the remaining bits, plus one.
+        register = digest >> 64 - PRECISION
+        hash_rank = 65 - (digest << PRECISION & _MASK | 1 << PRECISION - 1).bit_length()
+        if hash_rank > ranks.get(register, 0):
+            ranks[register] = hash_rank
     return ranks
 
 
 def _packed(ranks: dict[int, int]) -> bytes:
-    return b"".join([place.to_bytes(2, "big") + bytes((ranks[place],)) for place in sorted(ranks)])
+    """Serializes a sparse sketch. Each register takes 3 bytes: its big-endian index, then its rank."""
+    return b"".join([register.to_bytes(2, "big") + bytes((ranks[register],)) for register in sorted(ranks)])
 
 
 def _merged(stored: Iterable[bytes]) -> dict[int, int]:
+    """Returns the union of packed HyperLogLog sketches: the maximum rank of each register."""
     ranks: dict[int, int] = {}
     for state in stored:
-        for at in range(0, len(state), 3):
-            place = int.from_bytes(state[at : at + 2], "big")
-            ranks[place] = max(ranks.get(place, 0), state[at + 2])
+        for offset in range(0, len(state), 3):
+            register = int.from_bytes(state[offset : offset + 2], "big")
+            ranks[register] = max(ranks.get(register, 0), state[offset + 2])
     return ranks
 
 
 def _estimate(ranks: dict[int, int]) -> int:
+    """Returns the distinct count that a sparse HyperLogLog sketch estimates."""
     from mrcore.engine.text.sketch import PRECISION
     from mrcore.kernels.aggregates.hyperloglog import HyperLogLog
 
     registers = bytearray(1 << PRECISION)
     sketch = HyperLogLog(PRECISION)
-    for place, found in ranks.items():
-        registers[place] = found
+    for register, hash_rank in ranks.items():
+        registers[register] = hash_rank
     sketch.merge(bytes(registers))
     return round(sketch.estimate())

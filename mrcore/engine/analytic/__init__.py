@@ -1,16 +1,22 @@
-"""Window functions and joins that give each row one partner. Both keep the rows in their order, and add columns.
+"""Window functions, and joins that match each row at most once. Both preserve row order and append columns.
 
-One plan node, ``Over``, stands for either window functions that share their keys, or such a *single join*. An as-of
-join is one. So is an aggregate over a group: it is computed by ``group_by().agg()`` and joined back, so that it has
-exactly that result, and its map tasks combine. ``tasks`` describes the phases, and ``tests/sharing/over_reference.py``
-defines the results.
+The plan node ``Over`` represents either window functions with the same partition keys, or such a *single join*. An
+as-of join is a single join. So is an aggregate over a group: it is computed by ``group_by().agg()`` and joined back,
+which gives exactly the same result and lets the map tasks use a combiner.
 
-- Only operands and results are shuffled. Sorting whole rows by key and back by position would move each other column
+Start with ``steps``, which describes both as plain data. ``python_values`` encodes Python-only values for the kernels
+in :mod:`mrcore.kernels.analytic`. ``tests/sharing/over_reference.py`` defines the expected results.
+
+Design decisions:
+
+- Only operands and results are shuffled. Sorting whole rows by key and back by position would move every other column
   twice, which takes longer than most functions do.
-- Arrays beyond the memory budget are mapped temporary files. So one code path serves any size, also for a single key.
-- One task computes a whole key, without a parallel prefix sum. A float sum must add in the order of the rows to have
-  the same bits for any splits, and the scan is a small part of the job.
-- A float sum of up to 10,000 rows adds its frame from left to right, which gives the bits that released programs get.
-  Other frames keep an exact sum. A running float sum that also subtracts would drift, and would never lose an infinity.
+- Arrays that exceed the memory budget are memory-mapped temporary files, so one code path serves any size, even for a
+  single key.
+- One task computes a whole key, without a parallel prefix sum. A float sum must add in row order to be bit-identical
+  however the input is split, and the scan is a small part of the job.
+- A float sum over a frame of up to 10,000 rows adds from left to right, to stay bit-identical with released versions.
+  Other frames keep an exact sum. A running float sum that also subtracts would drift, and would never recover from an
+  infinity.
 - An as-of join sorts only its right side, so the left rows keep their order at no cost.
 """

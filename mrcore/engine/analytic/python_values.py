@@ -1,7 +1,8 @@
-"""Turns the values that only Python has into bytes, with which the kernels of windows can work, and back.
+"""Encodes Python-only values as bytes for the window function kernels, and decodes the results.
 
-The encodings are those of :mod:`mrcore.plan.rewrite.over_encodings`, and ``pickle`` for a value that is only moved. An
-``ordered`` value is its key and its pickle, and a ``wide`` one its cell (``csrc/values/mr_wide.h``).
+The encodings are those of :mod:`mrcore.plan.rewrite.over_encodings`, plus ``pickle`` for values that are only passed
+through. An ``ordered`` value is a normalized key followed by a pickle. A ``wide`` value has the binary format of
+``csrc/values/mr_wide.h``.
 """
 
 from __future__ import annotations
@@ -19,15 +20,17 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 Encoding = tuple[str, str, str, str]
-"""The name of a column that is made, that of its source, and the type and the encoding of their values."""
+"""The output column, the source column, the type of the values, and the name of their encoding."""
 
-SIZE_BYTES = 4  # behind an ordered value: the size of its key
+SIZE_BYTES = 4  # width of the key length that ends an ordered value
 
 
 class _ChangeValues:
+    """Base class of row functions that convert the non-null values of some columns."""
+
     def __init__(self, encodings: tuple[Encoding, ...]) -> None:
         self.encodings = encodings
-        self._changes = [(name, source, self._change_for(kind, use)) for name, source, kind, use in encodings]
+        self._changes = [(name, source, self._change_for(kind, encoding)) for name, source, kind, encoding in encodings]
 
     def __reduce__(self) -> tuple[type[_ChangeValues], tuple[tuple[Encoding, ...]]]:
         return type(self), (self.encodings,)
@@ -39,6 +42,7 @@ class _ChangeValues:
         return changed
 
     def _change_for(self, kind: str, encoding: str) -> Callable[[Any], Any]:
+        """Returns the function that converts one value of type ``kind`` to or from ``encoding``."""
         raise NotImplementedError
 
 
@@ -64,21 +68,23 @@ class DecodeValues(_ChangeValues):
 
 
 def _ordered(key: bytes, value: Any) -> bytes:
+    """Returns the ``ordered`` encoding of a value: its normalized key, its pickle, and the key's length."""
     return key + pickle.dumps(value) + len(key).to_bytes(SIZE_BYTES)
 
 
 def _key_of_scalar(value: Any) -> bytes:
-    """Returns a key that is the beginning of no other one."""
-    return wide_values.key_of([value, None])  # the null ends a text
+    """Returns a normalized key that is not a prefix of any other key."""
+    return wide_values.key_of([value, None])  # the null terminates a string
 
 
 def _key_of_json(value: Any) -> bytes:
+    """Returns a normalized key (bytes that sort as the values do) for a possibly nested value."""
     if isinstance(value, dict):
         return b"\3" + _key_of_json(sorted(value.items(), key=lambda item: item[0]))
-    if isinstance(value, list | tuple):  # a list is less than its extensions
+    if isinstance(value, list | tuple):  # a list sorts before longer lists that start with it
         return b"\2" + b"".join([b"\1" + _key_of_json(element) for element in value]) + b"\0"
     if isinstance(value, bool | int | float | str):
-        value = json_values.key_of(value)  # in which 1 equals 1.0
+        value = json_values.key_of(value)  # gives 1 and 1.0 the same key
     elif isinstance(value, datetime.timedelta):
         value //= datetime.timedelta(microseconds=1)
     elif isinstance(value, datetime.time | datetime.datetime):

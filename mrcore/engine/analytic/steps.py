@@ -1,4 +1,4 @@
-"""What a stage of window functions or of a single join computes, as plain data. Plans and task specs hold it."""
+"""Plain-data descriptions of window function stages and single joins, as stored in plans and task specs."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ class SortKey(msgspec.Struct, frozen=True, array_like=True):
 
 
 class WindowFunction(msgspec.Struct, frozen=True, array_like=True):
-    """A window function. ``csrc/analytic/mr_over.h`` says what the options mean.
+    """A window function. The options are documented in ``csrc/analytic/mr_over.h``.
 
     Attributes:
-        name: of the column that it makes.
+        name: the name of the result column.
         function: one of :data:`mrcore.kernels.analytic.over_functions.FUNCTIONS`.
-        argument: the column that it reads; empty if it counts rows.
-        order: in which it takes the rows of a partition. Their position in the input breaks ties.
-        size: the rows of a shift or a frame, or the length of a frame of time.
-        times: the column of a frame of time, which is also its only sort key.
-        frame_starts: the column with the time at which each frame begins, if frames differ in length.
+        argument: the input column; empty if the function counts rows.
+        order: the sort order of the rows within a partition. Input position breaks ties.
+        size: the number of rows of a shift or a frame, or the duration of a time-based frame.
+        times: the time column of a time-based frame, which is also the only sort key.
+        frame_starts: the column with the start time of each frame, if frames differ in length.
     """
 
     name: str
@@ -46,7 +46,7 @@ class WindowFunction(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def inputs(self) -> tuple[str, ...]:
-        """The columns that it needs in its order."""
+        """The columns that the function reads, and so needs sorted by ``order``."""
         return tuple(dict.fromkeys(filter(None, (self.argument, self.times, self.frame_starts))))
 
     @property
@@ -63,10 +63,10 @@ class WindowFunction(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Over(msgspec.Struct, frozen=True, array_like=True, tag="over"):
-    """Window functions that have the same partitions. Rows with equal keys share one, and null equals null.
+    """Window functions with the same partitioning. Rows with equal keys form a partition, and null equals null.
 
     Attributes:
-        kept: the columns of the input that come out, before those of the functions.
+        kept: the input columns that are passed to the output, before the result columns.
     """
 
     kept: tuple[str, ...]
@@ -76,7 +76,7 @@ class Over(msgspec.Struct, frozen=True, array_like=True, tag="over"):
 
     @property
     def operands(self) -> tuple[str, ...]:
-        """The columns of the input at whose values it looks."""
+        """The input columns that the step reads: partition keys, sort keys and function inputs."""
         names = list(self.partition_by)
         for function in self.functions:
             names += [*[key.column for key in function.order], *function.inputs]
@@ -84,11 +84,11 @@ class Over(msgspec.Struct, frozen=True, array_like=True, tag="over"):
 
     @property
     def method(self) -> str:
-        """The method of the API that it stands for."""
+        """The name of the API method that this step implements."""
         return "over"
 
     def results(self, columns: Sequence[Column], right_columns: Sequence[Column] = ()) -> tuple[Column, ...]:
-        """Returns the columns that it adds to rows of these."""
+        """Returns the columns that the step appends to an input with the given columns."""
         types = {column.name: column.type for column in columns}
         return tuple(
             [
@@ -102,11 +102,11 @@ class Over(msgspec.Struct, frozen=True, array_like=True, tag="over"):
 
 
 class Asof(msgspec.Struct, frozen=True, array_like=True):
-    """Which of the right rows with a left row's key is its partner; see ``csrc/analytic/mr_asof.h``.
+    """The rule by which an as-of join picks among the right rows with a matching key; see ``csrc/analytic/mr_asof.h``.
 
     Attributes:
-        left_on, right_on: the columns of the times, which have one type. No right time is null.
-        tolerance: the largest distance, in the units of that type; None: any.
+        left_on, right_on: the time columns, which have the same type. The right one has no nulls.
+        tolerance: the maximum distance, in the units of that type; None for no limit.
     """
 
     left_on: str
@@ -117,13 +117,13 @@ class Asof(msgspec.Struct, frozen=True, array_like=True):
 
 
 class SingleJoin(msgspec.Struct, frozen=True, array_like=True, tag="single join"):
-    """A left join in which each left row gets one partner at most, and null equals null.
+    """A left join in which each left row matches at most one right row, and null equals null.
 
     Attributes:
-        kept: the left columns that come out, before the right ones.
+        kept: the left columns that are passed to the output, before the right columns.
         partition_by, right_by: the key columns of the left and the right rows. They have the same types.
-        taken: the new and the old name of each right column that comes out.
-        asof: None: the right rows have each key once, as the groups of an aggregation do.
+        taken: ``(output name, input name)`` for each right column in the output.
+        asof: the as-of rule, or None if the right keys are unique, as in the result of an aggregation.
     """
 
     kept: tuple[str, ...]
@@ -134,24 +134,24 @@ class SingleJoin(msgspec.Struct, frozen=True, array_like=True, tag="single join"
 
     @property
     def operands(self) -> tuple[str, ...]:
-        """The left columns at whose values it looks."""
+        """The left columns that the join reads: the keys and the as-of time."""
         times = () if self.asof is None else (self.asof.left_on,)
         return tuple(dict.fromkeys((*self.partition_by, *times)))
 
     @property
     def joins_groups(self) -> bool:
-        """Whether the key alone decides the partner."""
+        """Whether the key alone determines the matching right row."""
         return self.asof is None
 
     @property
     def right_operands(self) -> tuple[str, ...]:
-        """The right columns at whose values it looks."""
+        """The right columns that the join compares: the keys and the as-of time."""
         times = () if self.asof is None else (self.asof.right_on,)
         return tuple(dict.fromkeys((*self.right_by, *times)))
 
     @property
     def method(self) -> str:
-        """The method of the API that it stands for."""
+        """The name of the API method that this step implements."""
         return "over" if self.asof is None else "join_asof"
 
     def results(self, columns: Sequence[Column], right_columns: Sequence[Column] = ()) -> tuple[Column, ...]:

@@ -1,4 +1,4 @@
-"""Conversions that give null for some values: what the user is told of these, by native code and by functions alike."""
+"""Warnings about values that a conversion turns into null, shared by the native and the Python evaluator."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _FAILURES = {
         ("parse_date", "parse_timestamp"), (_NOT_CONVERTED, _NO_TIMES + " in the format {} became null", "")
     ),
     "math.narrow": (_NOT_CONVERTED, "are not in the range {} to {} became null", "cast to a wider type"),
-    # A cast that uses this one takes the original value in place of the null.
+    # A cast that uses this check substitutes the original value for the null.
     "math.in_range": (
         "values_out_of_range",
         "are not in the range {} to {} are kept as 64-bit ints",
@@ -38,18 +38,18 @@ CONVERSIONS = frozenset(_FAILURES)
 """The operations that give null for some values of their first argument."""
 
 
-def failures_of(operation: str, shown: Sequence[str]) -> Kind:
-    """Returns the kind of finding for the values that one of the :data:`CONVERSIONS` makes null.
+def failures_of(operation: str, argument_texts: Sequence[str]) -> Kind:
+    """Returns the warning category for values that one of the :data:`CONVERSIONS` turns into null.
 
     Args:
-        shown: its arguments, as a user may have written them.
+        argument_texts: the arguments of the conversion, formatted for the user.
     """
-    counter, what, advice = _FAILURES[operation]
-    return Kind(counter, f"values of {shown[0]} that {what.format(*shown[1:])}", advice)
+    counter, template, advice = _FAILURES[operation]
+    return Kind(counter, f"values of {argument_texts[0]} that {template.format(*argument_texts[1:])}", advice)
 
 
 def failures_of_group(name: str, kind: str) -> Kind:
-    """Returns the kind of finding for the texts of a group of ``extract()`` that are not of its type."""
+    """Returns the warning category for ``extract()`` captures that do not parse as their group's type."""
     if kind.startswith(("date", "timestamp")):
         advice = f"give their format, as in types={{{name!r}: '{kind.partition('(')[0]}(%d/%m/%Y)'}}"
         return Kind(_NOT_CONVERTED, f"values of {name} that {_NO_TIMES} became null", advice)
@@ -57,12 +57,12 @@ def failures_of_group(name: str, kind: str) -> Kind:
 
 
 def unmatched_lines(step: str) -> Kind:
-    """Returns the kind of finding for the lines that a step of ``extract()`` leaves out."""
+    """Returns the warning category for lines that an ``extract()`` step drops because they do not match."""
     return Kind("lines_not_matched", f"lines that do not match {step} are dropped")
 
 
 def is_of_times(kind: Kind, name: str) -> bool:
-    """Whether findings are values of a column that are no times."""
+    """Whether a warning category is about values of column ``name`` that do not parse as dates or times."""
     return kind.what.startswith(f"values of {name if name.isidentifier() else repr(name)} that {_NO_TIMES}")
 
 
@@ -76,18 +76,21 @@ def may_fail_on(operation: str, kind: str) -> bool:
 
 
 def report_failures(kind: Kind, count: int, first: object, row: object = None) -> None:
-    """Reports so many values and the first of them; ``row`` as of :func:`mrcore.base.findings.report`."""
+    """Reports ``count`` failed conversions, with the first value as the example.
+
+    For ``row``, see :func:`mrcore.base.findings.report`.
+    """
     report(kind, count, lambda: example_of(first), row)
 
 
 def parser_of(kind: str) -> Callable[[Any, str], Any]:
-    """Returns the function that reads a ``date`` or ``timestamp`` from a value in a format."""
-    wanted = "day" if kind == "date" else kind
+    """Returns a function ``(value, format)`` that parses a ``date`` or a ``timestamp``."""
+    read_type = "day" if kind == "date" else kind
 
     def parse(value: Any, form: str) -> Any:
-        if isinstance(value, datetime.date):  # in rows whose types nobody knows
+        if isinstance(value, datetime.date):  # possible in untyped rows
             value = value.isoformat()
             form = ""
-        return read_time(wanted, str(value).encode(errors="replace"), form.encode())
+        return read_time(read_type, str(value).encode(errors="replace"), form.encode())
 
     return parse
