@@ -170,7 +170,10 @@ def _list_kernel(call: Call, types: Sequence[str]) -> Function | None:
         return list_functions.bind(name, types, options)
     layout = layout_in(types[0])
     key = _option(call, 1)
-    if layout.kind != "list" if name != "field" else key not in layout.names:
+    if name == "field":
+        if key not in layout.names:
+            return None
+    elif layout.kind != "list":
         return None
     field = layout.names.index(key) if name == "field" else 0
     element = layout.children[field]
