@@ -124,7 +124,7 @@ cdef class TopPacker:
             count = 0
             while row < stop:
                 needed = mr_flat_put_keys(&self.order.layout, columns.column, row, stop, out,
-                                        <uint8_t *>self.scratch.address + self.scratch.size - out, batch)
+                                          <uint8_t *>self.scratch.address + self.scratch.size - out, batch)
                 if needed:
                     break
                 row += batch.count
