@@ -1,8 +1,9 @@
-/* The operations on lists, and those that split text. mrcore/engine/expr/list_operations.py says what they mean.
+/* List functions, and the functions that split text into lists. mrcore/engine/expr/list_operations.py defines their
+ * semantics.
  *
- * Of a cell they make cells, whose elements have the plain width of their type (mr_cell.h). Other lists that they make
- * are JSON without blanks, whose values are written as mr_lines.h writes them, except that floats may be NaN, Infinity
- * and -Infinity.
+ * A list is either a cell (the binary encoding of mr_cell.h) or JSON text. A list computed from a cell is a cell whose
+ * elements have the default width of their type. Any other result list is JSON without whitespace, with values
+ * formatted as in mr_lines.h, except that floats may be NaN, Infinity or -Infinity.
  */
 #ifndef MR_LIST_FUNCTIONS_H
 #define MR_LIST_FUNCTIONS_H
@@ -10,20 +11,21 @@
 #include "expr/mr_convert.h"
 #include "expr/mr_elements.h"
 
+/* a, b and c are the operand columns. `first` and `second` are the option flags in mr_list_call. */
 typedef enum {
-    MR_SPLIT,     /* text a at each b; first: parts end with b */
-    MR_SPLIT_LEN, /* the same, and then MR_LEN */
-    MR_SPLIT_GET, /* the same, and then MR_GET of index c */
+    MR_SPLIT,     /* splits the text a at each b; first: the parts keep their trailing separator */
+    MR_SPLIT_LEN, /* MR_SPLIT fused with MR_LEN */
+    MR_SPLIT_GET, /* MR_SPLIT fused with MR_GET at index c */
     MR_FIELD,     /* the value of key b in object a */
     MR_LEN,
-    MR_GET,  /* second: null if index b is out of bounds */
-    MR_HAS,  /* first: null equals null; second: elements may have other types */
-    MR_JOIN, /* first: nulls are left out */
+    MR_GET,  /* the element at index b; second: an index out of bounds gives null instead of an error */
+    MR_HAS,  /* whether a contains b; first: null equals null; second: skip elements of other types */
+    MR_JOIN, /* joins strings with the separator b; first: skip nulls */
     MR_SUM,
     MR_MEAN,
     MR_MIN,
     MR_MAX,
-    MR_SLICE, /* from b on, c elements, or all if c is negative */
+    MR_SLICE, /* c elements starting at index b, or all the rest if c is negative; first: pad with nulls */
     MR_CAST,
     MR_REVERSE,
     MR_SORT, /* first: descending; second: nulls come last */
@@ -33,28 +35,29 @@ typedef enum {
 
 typedef struct {
     mr_list_operation operation;
-    mr_type type;      /* as which the elements are read */
-    int converts;      /* as of mr_element_read() */
-    int first, second; /* options */
+    mr_type type;      /* the type that elements are decoded to */
+    int converts;      /* the `allow_casts` argument of mr_element_read() */
+    int first, second; /* option flags; see mr_list_operation */
     mr_list_fault fault;
-    const mr_layout *layout; /* of the cells of the first argument; NULL: it has JSON */
-    uint32_t field;          /* for MR_FIELD of cells, its number in the struct */
+    const mr_layout *layout; /* the type of the first operand's cells, or NULL if it is JSON */
+    uint32_t field;          /* for MR_FIELD on cells: the index of the field in the struct */
 } mr_list_call;
 
-/* Has the contract of mr_convert(). With MR_CORRUPT, call->fault says why. */
+/* Computes a list operation into `out`. Arguments and statuses are as for mr_convert(). On MR_CORRUPT, call->fault
+ * describes the error. */
 mr_status mr_list_compute(mr_list_call *call, mr_column *out, const mr_column *a, const mr_column *b,
                           const mr_column *c, size_t rows, mr_arena *arena);
 
-/* Does so for the operations on text. */
+/* The part of mr_list_compute() that implements the MR_SPLIT* operations. */
 mr_status mr_split_compute(mr_list_call *call, mr_column *out, const mr_column *a, const mr_column *b,
                            const mr_column *c, size_t rows, mr_arena *arena);
 
-/* Whether so many more bytes fit; else the arena says what it needs. */
-static inline int mr_list_has_room(mr_arena *arena, size_t more)
+/* Returns whether the arena has `size` free bytes. If not, sets arena->used to the capacity needed. */
+static inline int mr_list_has_room(mr_arena *arena, size_t size)
 {
-    if (more <= arena->room - arena->used)
+    if (size <= arena->room - arena->used)
         return 1;
-    arena->used += more;
+    arena->used += size;
     return 0;
 }
 

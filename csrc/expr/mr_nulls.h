@@ -1,4 +1,4 @@
-/* Which rows of a computed column are null. */
+/* Helpers for the null flags of a computed column. */
 #ifndef MR_NULLS_H
 #define MR_NULLS_H
 
@@ -11,7 +11,7 @@ static inline int mr_is_null(const mr_column *column, size_t row)
     return column->nulls && column->null[row];
 }
 
-/* Makes those rows null that are null in a or b. */
+/* Sets the null flags of `out` to the union of the null flags of `a` and `b`. */
 static inline void mr_nulls_join(mr_column *out, const mr_column *a, const mr_column *b, size_t rows)
 {
     out->nulls = 0;
@@ -25,7 +25,7 @@ static inline void mr_nulls_join(mr_column *out, const mr_column *a, const mr_co
     out->nulls = nulls;
 }
 
-/* Makes one more row null. */
+/* Marks one row as null. If it is the column's first null, initializes all `rows` flags first. */
 static inline void mr_nulls_add(mr_column *out, size_t row, size_t rows)
 {
     if (!out->nulls)
@@ -34,7 +34,7 @@ static inline void mr_nulls_add(mr_column *out, size_t row, size_t rows)
     out->null[row] = 1;
 }
 
-/* Gives all nulls the value that a null has. */
+/* Sets the value of every null row to 0 or the empty string. The null flags are unchanged. */
 static inline void mr_nulls_clear(mr_column *out, size_t rows)
 {
     const uint8_t *null = out->null;

@@ -4,69 +4,74 @@
 
 #include "values/mr_decimal.h"
 
-typedef unsigned __int128 wide;
+typedef unsigned __int128 uint128;
 
-static int64_t limited(int64_t places)
+static int64_t clamp_places(int64_t places)
 {
     return places > MR_ROUND_MAX ? MR_ROUND_MAX : places < -MR_ROUND_MAX ? -MR_ROUND_MAX : places;
 }
 
-/* Returns 10^places, which a wide has exactly. */
-static wide power(int64_t places)
+/* Returns 10^places exactly. */
+static uint128 power_of_ten(int64_t places)
 {
-    wide made = 1;
+    uint128 result = 1;
     for (; places > 0; places--)
-        made *= 10;
-    return made;
+        result *= 10;
+    return result;
 }
 
-/* Returns whether a quotient must be one more. `rest` is what the division left, and `more` says that it is larger. */
-static int goes_up(wide quotient, wide rest, wide divisor, int more)
+/* Returns whether a quotient with the remainder `residue` rounds up, with ties to even. `sticky` means that the true
+ * remainder is slightly larger. */
+static int should_round_up(uint128 quotient, uint128 residue, uint128 divisor, int sticky)
 {
-    wide other = divisor - rest;
-    return rest > other || (rest == other && (more || (quotient & 1)));
+    uint128 distance_up = divisor - residue;
+    return residue > distance_up || (residue == distance_up && (sticky || (quotient & 1)));
 }
 
+/* Rounds a double to `places` decimal places, with ties to even. The direction is decided exactly, in 128-bit integers.
+ */
 double mr_round_float(double value, int64_t places)
 {
-    places = limited(places);
-    wide unit = power(places < 0 ? -places : places), quotient, rest;
-    double size = fabs(value), exact = (double)unit;
+    places = clamp_places(places);
+    uint128 unit = power_of_ten(places < 0 ? -places : places), quotient, residue;
+    double magnitude = fabs(value), float_unit = (double)unit;
     int exponent;
-    /* A double has 53 bits. If the last of them stands for more than a unit of the result, rounding changes nothing. */
-    if (!(places < 0 ? size < 0x1p53 * exact : size * exact < 0x1p54) || !size)
+    /* If the last of the double's 53 bits is worth more than the last decimal place, rounding changes nothing. */
+    if (!(places < 0 ? magnitude < 0x1p53 * float_unit : magnitude * float_unit < 0x1p54) || !magnitude)
         return value;
-    wide digits = (wide)ldexp(frexp(size, &exponent), 53); /* size = digits * 2^exponent */
+    uint128 significand = (uint128)ldexp(frexp(magnitude, &exponent), 53); /* magnitude = significand * 2^exponent */
     exponent -= 53;
     if (places < 0) {
-        wide whole = exponent >= 0 ? digits << exponent : exponent > -64 ? digits >> -exponent : 0;
-        int more = exponent < 0 && (exponent <= -64 || (whole << -exponent) != digits);
-        quotient = whole / unit;
-        rest = whole % unit;
-        quotient += (wide)goes_up(quotient, rest, unit, more);
-        return copysign((double)quotient * exact, value);
+        uint128 integer_part = exponent >= 0 ? significand << exponent : exponent > -64 ? significand >> -exponent : 0;
+        int sticky = exponent < 0 && (exponent <= -64 || (integer_part << -exponent) != significand);
+        quotient = integer_part / unit;
+        residue = integer_part % unit;
+        quotient += (uint128)should_round_up(quotient, residue, unit, sticky);
+        return copysign((double)quotient * float_unit, value);
     }
     if (exponent >= 0)
         return value;
-    digits *= unit;
+    /* Scale by 10^places, round to an integer, and scale back. */
+    significand *= unit;
     if (exponent <= -128) /* less than half a unit */
         return copysign(0, value);
-    quotient = digits >> -exponent;
-    rest = digits - (quotient << -exponent);
-    quotient += (wide)goes_up(quotient, rest, (wide)1 << -exponent, 0);
-    return quotient > (wide)1 << 53 ? value : copysign((double)quotient / exact, value);
+    quotient = significand >> -exponent;
+    residue = significand - (quotient << -exponent);
+    quotient += (uint128)should_round_up(quotient, residue, (uint128)1 << -exponent, 0);
+    return quotient > (uint128)1 << 53 ? value : copysign((double)quotient / float_unit, value);
 }
 
 mr_status mr_round_int(int64_t value, unsigned scale, int64_t places, int64_t *rounded)
 {
-    int64_t dropped = (int64_t)scale - limited(places);
-    *rounded = dropped > 0 ? 0 : value;
-    if (dropped <= 0 || dropped > MR_SCALE_MAX + 1) /* 10^20 is more than twice any int64 */
+    int64_t dropped_digits = (int64_t)scale - clamp_places(places);
+    *rounded = dropped_digits > 0 ? 0 : value;
+    if (dropped_digits <= 0 || dropped_digits > MR_SCALE_MAX + 1) /* 10^20 is more than twice any int64 */
         return MR_OK;
-    wide unit = power(dropped), size = value < 0 ? -(wide)value : (wide)value, quotient = size / unit;
-    wide made = (quotient + (wide)goes_up(quotient, size % unit, unit, 0)) * unit;
-    if (made > (wide)INT64_MAX + (value < 0))
+    uint128 unit = power_of_ten(dropped_digits), magnitude = value < 0 ? -(uint128)value : (uint128)value,
+            quotient = magnitude / unit;
+    uint128 result = (quotient + (uint128)should_round_up(quotient, magnitude % unit, unit, 0)) * unit;
+    if (result > (uint128)INT64_MAX + (value < 0))
         return MR_OVERFLOW;
-    *rounded = value < 0 ? (int64_t)(0 - (uint64_t)made) : (int64_t)made;
+    *rounded = value < 0 ? (int64_t)(0 - (uint64_t)result) : (int64_t)result;
     return MR_OK;
 }
