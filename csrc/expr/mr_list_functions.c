@@ -7,484 +7,546 @@
 #include "values/mr_number.h"
 #include "values/mr_value.h"
 
-#define NUMBER_ROOM (MR_FLOAT64_CHARS + MR_VALUE_CHARS) /* more than a number or a time takes with its separator */
-#define FEW_ITEMS 24                                    /* that are compared one with each */
+#define NUMBER_BYTES_MAX (MR_FLOAT64_CHARS + MR_VALUE_CHARS) /* enough for a formatted number or time and a separator \
+                                                              */
+/* Lists up to this length use insertion sort and pairwise deduplication. */
+#define SMALL_LIST_MAX 24
 
-/* The work on one list. What is made grows at the beginning of the arena, and its end is lent as scratch memory. */
+/* The state of an operation on one list. Results grow from the start of the arena, and scratch memory is taken from its
+ * end. */
 typedef struct {
     mr_list_call *call;
     mr_string list;
-    mr_elements left;   /* of JSON */
-    mr_members members; /* of a cell */
-    size_t count;       /* of the elements that were put into a new list */
+    mr_elements elements; /* the iterator for JSON */
+    mr_members members;   /* the iterator for a cell */
+    size_t count;         /* elements appended to the result cell */
     mr_arena *arena;
-    uint8_t *spare;
-    size_t lent;
+    uint8_t *scratch;
+    size_t scratch_bytes;
     mr_status status;
-} walk;
+} list_context;
 
-static int fail(walk *w, mr_list_fault_kind kind, mr_string text)
+/* Records an error about `text` (a list or an element), and returns 0. */
+static int fail(list_context *context, mr_list_fault_kind kind, mr_string text)
 {
-    w->call->fault = (mr_list_fault){kind, text, 0};
-    w->status = MR_CORRUPT;
+    context->call->fault = (mr_list_fault){kind, text, 0};
+    context->status = MR_CORRUPT;
     return 0;
 }
 
-static inline int has_room(walk *w, size_t more)
+/* Returns whether the arena has `size` free bytes in addition to the scratch memory. If not, sets the status to
+ * MR_NEED_ROOM. */
+static inline int ensure_space(list_context *context, size_t size)
 {
-    if (mr_list_has_room(w->arena, w->lent + more))
+    if (mr_list_has_room(context->arena, context->scratch_bytes + size))
         return 1;
-    w->status = MR_NEED_ROOM;
+    context->status = MR_NEED_ROOM;
     return 0;
 }
 
-static inline uint8_t *lend(walk *w, size_t size)
+/* Allocates scratch memory for the current row from the end of the arena. Returns NULL if the arena is full. */
+static inline uint8_t *allocate_scratch(list_context *context, size_t size)
 {
-    if (!has_room(w, size))
+    if (!ensure_space(context, size))
         return NULL;
-    w->lent += size;
-    return w->arena->at + w->arena->room - w->lent;
+    context->scratch_bytes += size;
+    return context->arena->at + context->arena->room - context->scratch_bytes;
 }
 
-/* These return 0 at the end of the list, and after a fault. */
-static inline int take(walk *w, mr_element *element)
+/* Reads the next element of the list without decoding it. Returns 0 at the end of the list, or after recording an
+ * error. */
+static inline int next_element(list_context *context, mr_element *element)
 {
-    if (w->call->layout) {
+    if (context->call->layout) {
         element->is_plain = 0;
-        return w->members.count &&
-               (mr_members_take(&w->members, w->call->layout + 1, &element->text) || fail(w, MR_NO_LIST, w->list));
+        return context->members.count &&
+               (mr_members_take(&context->members, context->call->layout + 1, &element->text) ||
+                fail(context, MR_NO_LIST, context->list));
     }
-    return w->left.at < w->left.end && (mr_elements_take(&w->left, element, ',') || fail(w, MR_NO_LIST, w->list));
+    return context->elements.at < context->elements.end &&
+           (mr_elements_take(&context->elements, element, ',') || fail(context, MR_NO_LIST, context->list));
 }
 
-static inline int fits(walk *w, mr_element element, mr_item *item)
+/* Decodes an element. Returns 0, without recording an error, if it has the wrong type. */
+static inline int try_decode(list_context *context, mr_element element, mr_item *item)
 {
-    if (w->call->layout)
-        return mr_member_read(w->call->layout + 1, element.text, w->call->type, item);
-    return mr_element_read(element, w->call->type, w->call->converts, &w->spare, item);
+    if (context->call->layout)
+        return mr_member_read(context->call->layout + 1, element.text, context->call->type, item);
+    return mr_element_read(element, context->call->type, context->call->converts, &context->scratch, item);
 }
 
-static inline int read_item(walk *w, mr_element element, mr_item *item)
+/* Decodes an element. Records an error and returns 0 if it has the wrong type. */
+static inline int read_item(list_context *context, mr_element element, mr_item *item)
 {
-    return fits(w, element, item) || fail(w, MR_OTHER_ELEMENT, element.text);
+    return try_decode(context, element, item) || fail(context, MR_OTHER_ELEMENT, element.text);
 }
 
-static inline int next_item(walk *w, mr_item *item)
+/* Reads and decodes the next element. Returns 0 at the end of the list, or after recording an error. */
+static inline int next_item(list_context *context, mr_item *item)
 {
     mr_element element;
-    return take(w, &element) && read_item(w, element, item);
+    return next_element(context, &element) && read_item(context, element, item);
 }
 
-static inline int64_t skip(walk *w, int64_t most)
+/* Skips up to `max_count` elements, in constant time if they have a fixed width. Returns the number skipped. */
+static inline int64_t skip_elements(list_context *context, int64_t max_count)
 {
     int64_t count = 0;
-    if (w->members.width && most > 0) {
-        count = most < w->members.count ? most : w->members.count;
-        w->members.at += (size_t)count * w->members.width;
-        w->members.count -= (uint32_t)count;
+    if (context->members.width && max_count > 0) {
+        count = max_count < context->members.count ? max_count : context->members.count;
+        context->members.at += (size_t)count * context->members.width;
+        context->members.count -= (uint32_t)count;
     }
-    for (mr_element element; count < most && take(w, &element);)
+    for (mr_element element; count < max_count && next_element(context, &element);)
         count++;
     return count;
 }
 
-static inline int64_t length_of(walk *w)
+/* Returns the number of unread elements without consuming them. */
+static inline int64_t remaining_length(list_context *context)
 {
-    if (w->call->layout)
-        return w->members.count;
-    const mr_elements all = w->left;
-    const int64_t count = skip(w, INT64_MAX);
-    w->left = all;
+    if (context->call->layout)
+        return context->members.count;
+    const mr_elements saved = context->elements;
+    const int64_t count = skip_elements(context, INT64_MAX);
+    context->elements = saved;
     return count;
 }
 
-static inline double real_of(mr_item item)
+static inline double float_of_item(mr_item item)
 {
-    double real;
-    memcpy(&real, &item.number, sizeof real);
-    return real;
+    double value;
+    memcpy(&value, &item.number, sizeof value);
+    return value;
 }
 
-static inline mr_item item_of_real(double real)
+static inline mr_item item_of_float(double value)
 {
     mr_item item = {.number = 0};
-    memcpy(&item.number, &real, sizeof real);
+    memcpy(&item.number, &value, sizeof value);
     return item;
 }
 
-static const mr_item NO_ITEM = {.is_null = 1};
+static const mr_item NULL_ITEM = {.is_null = 1};
 
-/* Compares values that are not null. NaN is the largest float. */
-static inline int compare(mr_type type, mr_item a, mr_item b)
+/* Compares two non-null values, with the sign convention of memcmp(). NaN is the largest float. */
+static inline int compare_items(mr_type type, mr_item a, mr_item b)
 {
     if (type == MR_TYPE_FLOAT) {
-        const double x = real_of(a), y = real_of(b);
+        const double x = float_of_item(a), y = float_of_item(b);
         return isnan(x) || isnan(y) ? !!isnan(x) - !!isnan(y) : (x > y) - (x < y);
     }
     if (!mr_type_is_text(type))
         return ((int64_t)a.number > (int64_t)b.number) - ((int64_t)a.number < (int64_t)b.number);
     const size_t size = a.size < b.size ? a.size : b.size;
-    const int found = !size ? 0 : *a.at != *b.at ? *a.at - *b.at : memcmp(a.at, b.at, size);
-    return found ? found : (a.size > b.size) - (a.size < b.size);
+    int comparison = 0;
+    if (size)
+        comparison = *a.at != *b.at ? *a.at - *b.at : memcmp(a.at, b.at, size);
+    return comparison ? comparison : (a.size > b.size) - (a.size < b.size);
 }
 
+/* Returns whether two elements are equal. Null equals null, and NaN equals NaN. */
 static inline int are_equal(mr_type type, mr_item a, mr_item b)
 {
     if (a.is_null || b.is_null)
         return a.is_null && b.is_null;
-    return mr_type_is_text(type) ? a.size == b.size && mr_bytes_same(a.at, b.at, a.size) : !compare(type, a, b);
+    return mr_type_is_text(type) ? a.size == b.size && mr_bytes_same(a.at, b.at, a.size) : !compare_items(type, a, b);
 }
 
 /* ---- results */
 
-static inline int put_text(walk *w, const void *text, size_t size)
+/* Appends bytes to the result. Returns 0 if the arena is full. */
+static inline int put_text(list_context *context, const void *text, size_t size)
 {
-    if (!has_room(w, size))
+    if (!ensure_space(context, size))
         return 0;
-    mr_bytes_copy(w->arena->at + w->arena->used, text, size);
-    w->arena->used += size;
+    mr_bytes_copy(context->arena->at + context->arena->used, text, size);
+    context->arena->used += size;
     return 1;
 }
 
-static inline mr_room_left room_of(const walk *w)
+/* Returns the part of the arena between the results and the scratch memory. */
+static inline mr_room_left free_space(const list_context *context)
 {
-    return (mr_room_left){w->arena->at + w->arena->used, w->arena->at + w->arena->room - w->lent};
+    return (mr_room_left){context->arena->at + context->arena->used,
+                          context->arena->at + context->arena->room - context->scratch_bytes};
 }
 
-static inline int put_member(walk *w, mr_item item)
+/* Appends an element to a binary-encoded result list. Returns 0 if the arena is full. */
+static inline int put_member(list_context *context, mr_item item)
 {
-    if (!has_room(w, MR_MEMBER_NUMBER_ROOM + (size_t)item.size))
+    if (!ensure_space(context, MR_MEMBER_NUMBER_ROOM + (size_t)item.size))
         return 0;
-    mr_room_left room = room_of(w);
-    if (item.is_null || mr_type_is_text(w->call->type))
-        mr_member_put(&room, (mr_string){item.is_null ? NULL : item.at, item.size});
+    mr_room_left space = free_space(context);
+    if (item.is_null || mr_type_is_text(context->call->type))
+        mr_member_put(&space, (mr_string){item.is_null ? NULL : item.at, item.size});
     else
-        mr_member_put_number(&room, w->call->type, item.number);
-    w->arena->used = (size_t)(room.at - w->arena->at);
-    w->count++;
+        mr_member_put_number(&space, context->call->type, item.number);
+    context->arena->used = (size_t)(space.at - context->arena->at);
+    context->count++;
     return 1;
 }
 
-static inline int begin_list(walk *w)
+/* Starts a result list with "[" or a placeholder for the binary header. Returns 0 on error. */
+static inline int begin_list(list_context *context)
 {
-    return !w->status && (w->call->layout ? put_text(w, "\0\0\0", MR_CELL_HEADER) : put_text(w, "[", 1));
+    return !context->status &&
+           (context->call->layout ? put_text(context, "\0\0\0", MR_CELL_HEADER) : put_text(context, "[", 1));
 }
 
-/* Appends an element; in JSON, with a comma. */
-static inline int put_item(walk *w, mr_item item)
+/* Appends an element to the result list, followed by a comma in JSON. Returns 0 if the arena is full. */
+static inline int put_item(list_context *context, mr_item item)
 {
-    const mr_type type = w->call->type;
-    if (w->call->layout)
-        return put_member(w, item);
-    if (!has_room(w, NUMBER_ROOM + (item.is_plain || type == MR_TYPE_JSON ? 1 : 6) * (size_t)item.size))
+    const mr_type type = context->call->type;
+    if (context->call->layout)
+        return put_member(context, item);
+    /* JSON escaping expands a byte to at most six. */
+    if (!ensure_space(context, NUMBER_BYTES_MAX + (item.is_plain || type == MR_TYPE_JSON ? 1 : 6) * (size_t)item.size))
         return 0;
-    uint8_t *at = w->arena->at + w->arena->used;
-    const double real = real_of(item);
-    if (item.is_null || (type == MR_TYPE_FLOAT && !isfinite(real))) {
-        const char *word = item.is_null ? "null" : isnan(real) ? "NaN" : real > 0 ? "Infinity" : "-Infinity";
-        at = (uint8_t *)memcpy(at, word, strlen(word)) + strlen(word);
+    uint8_t *out = context->arena->at + context->arena->used;
+    const double float_value = float_of_item(item);
+    if (item.is_null || (type == MR_TYPE_FLOAT && !isfinite(float_value))) {
+        const char *keyword;
+        if (item.is_null)
+            keyword = "null";
+        else if (isnan(float_value))
+            keyword = "NaN";
+        else
+            keyword = float_value > 0 ? "Infinity" : "-Infinity";
+        out = (uint8_t *)memcpy(out, keyword, strlen(keyword)) + strlen(keyword);
     } else if (item.is_plain || type == MR_TYPE_JSON) {
-        const size_t size = item.is_plain ? item.size + 2u : item.size; /* a plain string is copied with its quotes */
-        mr_bytes_copy(at, item.at - item.is_plain, size);
-        at += size;
+        const size_t size = item.is_plain ? item.size + 2u : item.size; /* copy an unescaped string with its quotes */
+        mr_bytes_copy(out, item.at - item.is_plain, size);
+        out += size;
     } else if (mr_type_is_text(type)) {
-        at = mr_lines_put_json(at, type, (mr_string){item.at, item.size});
+        out = mr_lines_put_json(out, type, (mr_string){item.at, item.size});
     } else if (type <= MR_TYPE_FLOAT) {
-        at += type == MR_TYPE_INT ? mr_int64_format((int64_t)item.number, at) : mr_float64_format(real, at);
+        out += type == MR_TYPE_INT ? mr_int64_format((int64_t)item.number, out) : mr_float64_format(float_value, out);
     } else {
-        at = mr_lines_put_value(at, type, (int64_t)item.number, 1);
+        out = mr_lines_put_value(out, type, (int64_t)item.number, 1);
     }
-    *at++ = ',';
-    w->arena->used = (size_t)(at - w->arena->at);
+    *out++ = ',';
+    context->arena->used = (size_t)(out - context->arena->at);
     return 1;
 }
 
-/* Returns the text that was made since the arena had this size. */
-static inline mr_item made_since(const walk *w, size_t start)
+/* Returns the bytes written to the arena since offset `start` as a string item, or a null item after an error. */
+static inline mr_item output_since(const list_context *context, size_t start)
 {
-    return w->status ? NO_ITEM : (mr_item){.at = w->arena->at + start, .size = (uint32_t)(w->arena->used - start)};
+    return context->status
+               ? NULL_ITEM
+               : (mr_item){.at = context->arena->at + start, .size = (uint32_t)(context->arena->used - start)};
 }
 
-static inline mr_item end_list(walk *w, size_t start)
+/* Finishes the result list that begins at arena offset `start`, and returns it. */
+static inline mr_item end_list(list_context *context, size_t start)
 {
-    if (!w->status && w->call->layout) {
-        const mr_type type = w->call->type;
-        mr_room_left room = room_of(w);
-        const uint32_t width = type == MR_TYPE_JSON ? w->call->layout[1].width : mr_plain_width(type);
-        mr_list_cell_end(&room, w->arena->at + start, w->count, width);
-        w->arena->used = (size_t)(room.at - w->arena->at);
-    } else if (!w->status) {
-        w->arena->used -= w->arena->used > start + 1; /* the last comma */
-        put_text(w, "]", 1);
+    if (!context->status && context->call->layout) {
+        const mr_type type = context->call->type;
+        mr_room_left space = free_space(context);
+        const uint32_t width = type == MR_TYPE_JSON ? context->call->layout[1].width : mr_plain_width(type);
+        mr_list_cell_end(&space, context->arena->at + start, context->count, width);
+        context->arena->used = (size_t)(space.at - context->arena->at);
+    } else if (!context->status) {
+        context->arena->used -= context->arena->used > start + 1; /* drop the trailing comma */
+        put_text(context, "]", 1);
     }
-    return made_since(w, start);
+    return output_since(context, start);
 }
 
-/* Returns an element as a result, whose text must not stay in the spare memory. */
-static inline mr_item kept(walk *w, mr_item item)
+/* Returns an element that stays valid after this row: a string that was decoded into scratch memory is copied to the
+ * results. */
+static inline mr_item persist_item(list_context *context, mr_item item)
 {
-    const size_t start = w->arena->used;
-    const int is_in_place = w->call->layout || item.is_plain || w->call->type == MR_TYPE_JSON;
-    if (w->status || item.is_null || is_in_place || !mr_type_is_text(w->call->type))
+    const size_t start = context->arena->used;
+    const int is_in_place = context->call->layout || item.is_plain || context->call->type == MR_TYPE_JSON;
+    if (context->status || item.is_null || is_in_place || !mr_type_is_text(context->call->type))
         return item;
-    put_text(w, item.at, item.size);
-    return made_since(w, start);
+    put_text(context, item.at, item.size);
+    return output_since(context, start);
 }
 
-/* ---- operations that look at one element after the other */
+/* ---- operations that stream over the elements */
 
-static mr_item field(walk *w, mr_string name)
+/* Returns the value of the key `name` in a JSON object, or a null item if the key is absent. */
+static mr_item field_of_json(list_context *context, mr_string name)
 {
-    const mr_item wanted = {.at = name.at, .size = (uint32_t)name.size};
-    mr_element key, value, found = {{0, 0}, 0};
-    mr_item item = NO_ITEM;
-    while (w->left.at < w->left.end) { /* the last of equal keys counts */
-        uint8_t *spare = w->spare;
-        if (!mr_elements_take(&w->left, &key, ':') || !mr_elements_take(&w->left, &value, ',') ||
-            !mr_element_read(key, MR_TYPE_STRING, 0, &spare, &item)) {
-            fail(w, MR_OTHER_ELEMENT, w->list);
-            return NO_ITEM;
+    const mr_item wanted_key = {.at = name.at, .size = (uint32_t)name.size};
+    mr_element key, value, match = {{0, 0}, 0};
+    mr_item item = NULL_ITEM;
+    while (context->elements.at < context->elements.end) { /* if a key is repeated, the last value wins */
+        uint8_t *scratch = context->scratch;
+        if (!mr_elements_take(&context->elements, &key, ':') || !mr_elements_take(&context->elements, &value, ',') ||
+            !mr_element_read(key, MR_TYPE_STRING, 0, &scratch, &item)) {
+            fail(context, MR_OTHER_ELEMENT, context->list);
+            return NULL_ITEM;
         }
-        if (are_equal(MR_TYPE_STRING, item, wanted))
-            found = value;
+        if (are_equal(MR_TYPE_STRING, item, wanted_key))
+            match = value;
     }
-    return found.text.size && read_item(w, found, &item) ? kept(w, item) : NO_ITEM;
+    return match.text.size && read_item(context, match, &item) ? persist_item(context, item) : NULL_ITEM;
 }
 
-static mr_item field_of_cell(walk *w)
+/* Returns field number call->field of a binary-encoded struct. */
+static mr_item field_of_cell(list_context *context)
 {
-    const mr_layout *layout = w->call->layout + 1;
+    const mr_layout *layout = context->call->layout + 1;
     mr_string member;
-    mr_item item = NO_ITEM;
-    for (uint32_t number = 0;; number++, layout += layout->nodes) {
-        if (!mr_members_take(&w->members, layout, &member)) {
-            fail(w, MR_NO_LIST, w->list);
-            return NO_ITEM;
+    mr_item item = NULL_ITEM;
+    for (uint32_t index = 0;; index++, layout += layout->nodes) {
+        if (!mr_members_take(&context->members, layout, &member)) {
+            fail(context, MR_NO_LIST, context->list);
+            return NULL_ITEM;
         }
-        if (number == w->call->field)
+        if (index == context->call->field)
             break;
     }
-    if (!mr_member_read(layout, member, w->call->type, &item))
-        fail(w, MR_OTHER_ELEMENT, member);
+    if (!mr_member_read(layout, member, context->call->type, &item))
+        fail(context, MR_OTHER_ELEMENT, member);
     return item;
 }
 
-static mr_item get(walk *w, int64_t index)
+/* Returns the element at `index`, which counts from the end if negative. An index out of bounds gives null if
+ * call->second is set, and is otherwise an error. */
+static mr_item get_element(list_context *context, int64_t index)
 {
-    const int64_t at = index < 0 ? index + length_of(w) : index;
+    const int64_t position = index < 0 ? index + remaining_length(context) : index;
     mr_item item;
-    if (at >= 0 && !w->status && skip(w, at) == at && next_item(w, &item))
-        return kept(w, item);
-    if (!w->status && !w->call->second) {
-        fail(w, MR_NO_ELEMENT, w->list);
-        w->call->fault.number = index;
+    if (position >= 0 && !context->status && skip_elements(context, position) == position && next_item(context, &item))
+        return persist_item(context, item);
+    if (!context->status && !context->call->second) {
+        fail(context, MR_NO_ELEMENT, context->list);
+        context->call->fault.number = index;
     }
-    return NO_ITEM;
+    return NULL_ITEM;
 }
 
-static mr_item has(walk *w, const mr_column *b, size_t row)
+/* Returns a boolean item: whether the list contains the value of `b` at `row`. An element of another type is skipped if
+ * call->second is set, and is otherwise an error. */
+static mr_item list_contains(list_context *context, const mr_column *b, size_t row)
 {
-    mr_item item, wanted = NO_ITEM;
+    mr_item item, needle = NULL_ITEM;
     if (!mr_is_null(b, row))
-        wanted = mr_type_is_text(b->type) ? (mr_item){.at = b->strings[row].at, .size = (uint32_t)b->strings[row].size}
+        needle = mr_type_is_text(b->type) ? (mr_item){.at = b->strings[row].at, .size = (uint32_t)b->strings[row].size}
                                           : (mr_item){.number = b->numbers[row]};
-    for (mr_element element; take(w, &element);) {
-        if (!fits(w, element, &item)) {
-            if (!w->call->second && !fail(w, MR_OTHER_ELEMENT, element.text))
+    for (mr_element element; next_element(context, &element);) {
+        if (!try_decode(context, element, &item)) {
+            if (!context->call->second && !fail(context, MR_OTHER_ELEMENT, element.text))
                 break;
-        } else if (are_equal(w->call->type, item, wanted)) {
+        } else if (are_equal(context->call->type, item, needle)) {
             return (mr_item){.number = 1};
         }
     }
     return (mr_item){.number = 0};
 }
 
-static mr_item join(walk *w, mr_string separator)
+/* Joins the strings of the list with a separator. A null element is skipped if call->first is set, and otherwise makes
+ * the result null. */
+static mr_item join_strings(list_context *context, mr_string separator)
 {
-    const size_t start = w->arena->used;
+    const size_t start = context->arena->used;
     int is_first = 1, has_null = 0;
-    for (mr_item item; next_item(w, &item);) {
+    for (mr_item item; next_item(context, &item);) {
         has_null |= item.is_null;
         if (item.is_null)
             continue;
-        if (!(is_first || put_text(w, separator.at, separator.size)) || !put_text(w, item.at, item.size))
+        if (!(is_first || put_text(context, separator.at, separator.size)) || !put_text(context, item.at, item.size))
             break;
         is_first = 0;
     }
-    return has_null && !w->call->first ? NO_ITEM : made_since(w, start);
+    return has_null && !context->call->first ? NULL_ITEM : output_since(context, start);
 }
 
-static mr_item add_up(walk *w)
+/* Returns the sum or the mean of the non-null elements. An int sum may wrap temporarily; only a final result out of
+ * range sets MR_OVERFLOW. */
+static mr_item sum_or_mean(list_context *context)
 {
-    const int is_float = w->call->type == MR_TYPE_FLOAT;
-    int64_t whole = 0, carry = 0, count = 0;
-    double real = 0;
-    for (mr_item item; next_item(w, &item); count += !item.is_null) { /* the value of a null is 0 */
+    const int is_float = context->call->type == MR_TYPE_FLOAT;
+    int64_t int_sum = 0, carry = 0, count = 0;
+    double float_sum = 0;
+    for (mr_item item; next_item(context, &item); count += !item.is_null) { /* the value of a null is 0 */
         if (is_float)
-            real += real_of(item);
-        else if (__builtin_add_overflow(whole, (int64_t)item.number, &whole))
+            float_sum += float_of_item(item);
+        else if (__builtin_add_overflow(int_sum, (int64_t)item.number, &int_sum))
             carry += (int64_t)item.number < 0 ? -1 : 1;
     }
-    if (w->call->operation == MR_MEAN)
-        return count ? item_of_real((is_float ? real : (double)whole) / (double)count) : NO_ITEM;
-    if (carry && !w->status)
-        w->status = MR_OVERFLOW;
-    return is_float ? item_of_real(real) : (mr_item){.number = (uint64_t)whole};
+    if (context->call->operation == MR_MEAN)
+        return count ? item_of_float((is_float ? float_sum : (double)int_sum) / (double)count) : NULL_ITEM;
+    if (carry && !context->status)
+        context->status = MR_OVERFLOW;
+    return is_float ? item_of_float(float_sum) : (mr_item){.number = (uint64_t)int_sum};
 }
 
-/* Returns the first of the least or the largest values. NaN counts only if there is nothing else. */
-static mr_item extreme(walk *w, int sign)
+/* Returns the first minimum (`sign` is -1) or maximum (`sign` is 1). Ignores nulls, and ignores NaN unless all values
+ * are NaN. */
+static mr_item min_or_max(list_context *context, int sign)
 {
-    const mr_type type = w->call->type;
-    mr_item best = NO_ITEM;
-    for (mr_item item; next_item(w, &item);) {
-        if (item.is_null || (type == MR_TYPE_FLOAT && isnan(real_of(item)) && !best.is_null))
+    const mr_type type = context->call->type;
+    mr_item best = NULL_ITEM;
+    for (mr_item item; next_item(context, &item);) {
+        if (item.is_null || (type == MR_TYPE_FLOAT && isnan(float_of_item(item)) && !best.is_null))
             continue;
-        if (best.is_null || (type == MR_TYPE_FLOAT && isnan(real_of(best))) || sign * compare(type, item, best) > 0)
+        if (best.is_null || (type == MR_TYPE_FLOAT && isnan(float_of_item(best))) ||
+            sign * compare_items(type, item, best) > 0)
             best = item;
     }
-    return kept(w, best);
+    return persist_item(context, best);
 }
 
-static mr_item slice(walk *w, int64_t offset, int64_t length)
+/* Returns `length` elements starting at `offset`. A negative offset counts from the end, and a negative length means
+ * all the rest. If call->first is set, pads the result with nulls. */
+static mr_item slice(list_context *context, int64_t offset, int64_t length)
 {
-    const size_t start = w->arena->used;
-    offset += offset < 0 ? length_of(w) : 0;
-    length = length < 0 ? INT64_MAX : offset < 0 ? length + offset : length;
-    skip(w, offset);
-    if (begin_list(w))
-        for (mr_item item; length > 0 && next_item(w, &item) && put_item(w, item);)
+    const size_t start = context->arena->used;
+    offset += offset < 0 ? remaining_length(context) : 0;
+    if (length < 0)
+        length = INT64_MAX;
+    else if (offset < 0) /* positions before the start of the list count toward the length */
+        length += offset;
+    skip_elements(context, offset);
+    if (begin_list(context))
+        for (mr_item item; length > 0 && next_item(context, &item) && put_item(context, item);)
             length--;
-    while (w->call->first && length > 0 && !w->status && put_item(w, NO_ITEM)) /* padded_slice */
+    while (context->call->first && length > 0 && !context->status && put_item(context, NULL_ITEM)) /* padded_slice */
         length--;
-    return end_list(w, start);
+    return end_list(context, start);
 }
 
-/* ---- operations that hold all elements */
+/* ---- operations that materialize all elements */
 
-typedef enum { BY_PLACE, BY_VALUE } order;
+typedef enum { BY_POSITION, BY_VALUE } sort_order;
 
-/* Equal values stay in their order. */
-static inline int is_before(const mr_list_call *call, order by, mr_item a, mr_item b)
+/* Returns whether `a` sorts before `b`. call->first means descending, and call->second means nulls last. Ties are
+ * broken by original position, which makes any sort stable. */
+static inline int is_before(const mr_list_call *call, sort_order by, mr_item a, mr_item b)
 {
-    int found = 0;
+    int comparison = 0;
     if (by == BY_VALUE && (a.is_null || b.is_null))
-        found = (b.is_null - a.is_null) * (call->second ? -1 : 1);
+        comparison = (b.is_null - a.is_null) * (call->second ? -1 : 1);
     else if (by == BY_VALUE)
-        found = call->first ? compare(call->type, b, a) : compare(call->type, a, b);
-    return found ? found < 0 : a.place < b.place;
+        comparison = call->first ? compare_items(call->type, b, a) : compare_items(call->type, a, b);
+    return comparison ? comparison < 0 : a.place < b.place;
 }
 
-static void sift(const mr_list_call *call, order by, mr_item *items, size_t at, size_t count)
+/* Restores the max-heap items[0, count) by moving items[parent] down. */
+static void sift_down(const mr_list_call *call, sort_order by, mr_item *items, size_t parent, size_t count)
 {
-    const mr_item item = items[at];
-    for (size_t child; (child = 2 * at + 1) < count; at = child) {
+    const mr_item item = items[parent];
+    for (size_t child; (child = 2 * parent + 1) < count; parent = child) {
         child += child + 1 < count && is_before(call, by, items[child], items[child + 1]);
         if (!is_before(call, by, item, items[child]))
             break;
-        items[at] = items[child];
+        items[parent] = items[child];
     }
-    items[at] = item;
+    items[parent] = item;
 }
 
-/* Sorts in place: a few items by insertion, and more of them in a heap. */
-static void sort(const mr_list_call *call, order by, mr_item *items, size_t count)
+/* Sorts in place, with insertion sort for short lists and heapsort for longer ones. */
+static void sort_items(const mr_list_call *call, sort_order by, mr_item *items, size_t count)
 {
-    if (count <= FEW_ITEMS) {
+    if (count <= SMALL_LIST_MAX) {
         for (size_t i = 1; i < count; i++) {
             const mr_item item = items[i];
-            size_t at = i;
-            for (; at && is_before(call, by, item, items[at - 1]); at--)
-                items[at] = items[at - 1];
-            items[at] = item;
+            size_t position = i;
+            for (; position && is_before(call, by, item, items[position - 1]); position--)
+                items[position] = items[position - 1];
+            items[position] = item;
         }
         return;
     }
-    for (size_t at = count / 2; at--;)
-        sift(call, by, items, at, count);
+    for (size_t position = count / 2; position--;)
+        sift_down(call, by, items, position, count);
     while (--count) {
-        const mr_item last = items[0];
+        const mr_item largest = items[0];
         items[0] = items[count];
-        items[count] = last;
-        sift(call, by, items, 0, count);
+        items[count] = largest;
+        sift_down(call, by, items, 0, count);
     }
 }
 
-/* Keeps the first of equal items, in their order. Returns how many. */
+/* Removes duplicates in place, keeping first occurrences, and returns the new count. For MR_UNIQUE, the original order
+ * is preserved. */
 static size_t keep_unique(const mr_list_call *call, mr_item *items, size_t count)
 {
-    const int are_many = count > FEW_ITEMS;
-    size_t left = 0;
-    if (are_many)
-        sort(call, BY_VALUE, items, count);
+    const int is_long = count > SMALL_LIST_MAX;
+    size_t unique_count = 0;
+    /* Sort a long list, so that each item needs to be compared only with the last unique item. */
+    if (is_long)
+        sort_items(call, BY_VALUE, items, count);
     for (size_t i = 0; i < count; i++) {
-        size_t at = are_many && left ? left - 1 : 0;
-        while (at < left && !are_equal(call->type, items[at], items[i]))
-            at++;
-        if (at == left)
-            items[left++] = items[i];
+        size_t j = is_long && unique_count ? unique_count - 1 : 0;
+        while (j < unique_count && !are_equal(call->type, items[j], items[i]))
+            j++;
+        if (j == unique_count)
+            items[unique_count++] = items[i];
     }
-    if (are_many && call->operation == MR_UNIQUE)
-        sort(call, BY_PLACE, items, left);
-    return left;
+    if (is_long && call->operation == MR_UNIQUE)
+        sort_items(call, BY_POSITION, items, unique_count);
+    return unique_count;
 }
 
-static mr_item rearranged(walk *w)
+/* Decodes the whole list into scratch memory, then sorts, reverses or deduplicates it, or counts its distinct values.
+ */
+static mr_item compute_materialized(list_context *context)
 {
-    const mr_list_operation operation = w->call->operation;
-    const size_t start = w->arena->used;
-    size_t count = 1 + w->members.count;
-    for (size_t i = 0; !w->call->layout && i < w->list.size; i++)
-        count += w->list.at[i] == ','; /* more than there are elements, or as many */
-    uint8_t *room = lend(w, (count + 1) * sizeof(mr_item));
-    if (!room)
-        return NO_ITEM;
-    mr_item *items = (mr_item *)(void *)(room + (0 - (uintptr_t)room) % sizeof(mr_item));
-    for (count = 0; next_item(w, &items[count]); count++)
+    const mr_list_operation operation = context->call->operation;
+    const size_t start = context->arena->used;
+    size_t count = 1 + context->members.count;
+    for (size_t i = 0; !context->call->layout && i < context->list.size; i++)
+        count += context->list.at[i] == ','; /* an upper bound on the number of elements */
+    uint8_t *memory = allocate_scratch(context, (count + 1) * sizeof(mr_item));
+    if (!memory)
+        return NULL_ITEM;
+    /* Align the array; one extra item was allocated for this. */
+    mr_item *items = (mr_item *)(void *)(memory + (0 - (uintptr_t)memory) % sizeof(mr_item));
+    for (count = 0; next_item(context, &items[count]); count++)
         items[count].place = count & 0x3FFFFFFF;
     if (operation == MR_SORT)
-        sort(w->call, BY_VALUE, items, count);
+        sort_items(context->call, BY_VALUE, items, count);
     else if (operation != MR_REVERSE)
-        count = keep_unique(w->call, items, count);
+        count = keep_unique(context->call, items, count);
     if (operation == MR_COUNT_UNIQUE)
         return (mr_item){.number = count};
-    if (begin_list(w))
-        for (size_t i = 0; i < count && put_item(w, items[operation == MR_REVERSE ? count - 1 - i : i]);)
+    if (begin_list(context))
+        for (size_t i = 0; i < count && put_item(context, items[operation == MR_REVERSE ? count - 1 - i : i]);)
             i++;
-    return end_list(w, start);
+    return end_list(context, start);
 }
 
-static mr_item compute(walk *w, const mr_column *b, const mr_column *c, size_t row)
+/* Returns the result of the list operation for one row, whose list is already open. */
+static mr_item compute_row(list_context *context, const mr_column *b, const mr_column *c, size_t row)
 {
-    switch (w->call->operation) {
+    switch (context->call->operation) {
     case MR_FIELD:
-        return w->call->layout ? field_of_cell(w) : field(w, b->strings[row]);
+        return context->call->layout ? field_of_cell(context) : field_of_json(context, b->strings[row]);
     case MR_LEN:
-        return (mr_item){.number = (uint64_t)length_of(w)};
+        return (mr_item){.number = (uint64_t)remaining_length(context)};
     case MR_GET:
-        return get(w, (int64_t)b->numbers[row]);
+        return get_element(context, (int64_t)b->numbers[row]);
     case MR_HAS:
-        return has(w, b, row);
+        return list_contains(context, b, row);
     case MR_JOIN:
-        return join(w, b->strings[row]);
+        return join_strings(context, b->strings[row]);
     case MR_SUM:
     case MR_MEAN:
-        return add_up(w);
+        return sum_or_mean(context);
     case MR_MIN:
-        return extreme(w, -1);
+        return min_or_max(context, -1);
     case MR_MAX:
-        return extreme(w, 1);
+        return min_or_max(context, 1);
     case MR_SLICE:
-        return slice(w, (int64_t)b->numbers[row], (int64_t)c->numbers[row]);
+        return slice(context, (int64_t)b->numbers[row], (int64_t)c->numbers[row]);
     case MR_CAST:
-        return slice(w, 0, -1);
+        return slice(context, 0, -1);
     default:
-        return rearranged(w);
+        return compute_materialized(context);
     }
 }
 
-/* ---- loops for the most common operations on cells. Each stops at a row that is rare or faulty, and returns it. */
+/* ---- fast paths for the most common operations on cells */
 
+/* Writes the length of each binary-encoded list, starting at `row`. Returns the first row that is null or corrupt, or
+ * `rows`. */
 static size_t count_elements(const mr_layout *layout, mr_column *out, const mr_string *cells, size_t row, size_t rows)
 {
     uint64_t *counts = out->numbers;
@@ -493,7 +555,9 @@ static size_t count_elements(const mr_layout *layout, mr_column *out, const mr_s
     return row;
 }
 
-static size_t add_packed_ints(const mr_layout *layout, mr_column *out, const mr_string *cells, size_t row, size_t rows)
+/* Sums lists of packed int64 values, starting at `row`. Returns the first row that is not packed or overflows, or
+ * `rows`. */
+static size_t sum_packed_ints(const mr_layout *layout, mr_column *out, const mr_string *cells, size_t row, size_t rows)
 {
     uint64_t *sums = out->numbers;
     for (mr_members members; row < rows && mr_members_open(&members, layout, cells[row]) && members.width; row++) {
@@ -506,27 +570,28 @@ static size_t add_packed_ints(const mr_layout *layout, mr_column *out, const mr_
     return row;
 }
 
-/* Takes a field, or an element that is counted from the beginning. */
-static size_t take_members(const mr_list_call *call, mr_column *out, const mr_string *cells, const mr_column *indices,
-                           size_t row, size_t rows)
+/* Extracts a struct field, or the list element at a non-negative index, from each binary-encoded value starting at
+ * `row`. Returns the first row that needs the general path, or `rows`. */
+static size_t get_members(const mr_list_call *call, mr_column *out, const mr_string *cells, const mr_column *indices,
+                          size_t row, size_t rows)
 {
     const mr_layout *const layout = call->layout;
     const mr_type type = call->type;
     const int is_field = call->operation == MR_FIELD;
     for (mr_members members; row < rows && mr_members_open(&members, layout, cells[row]); row++) {
-        const mr_layout *inner = layout + 1;
-        uint64_t skipped = is_field ? call->field : indices->numbers[row];
+        const mr_layout *member_layout = layout + 1;
+        uint64_t to_skip = is_field ? call->field : indices->numbers[row];
         mr_string member;
         mr_item item;
-        if (skipped >= members.count || (members.width && skipped))
+        if (to_skip >= members.count || (members.width && to_skip))
             return row;
-        for (;; skipped--, inner += is_field ? inner->nodes : 0) {
-            if (!mr_members_take(&members, inner, &member))
+        for (;; to_skip--, member_layout += is_field ? member_layout->nodes : 0) {
+            if (!mr_members_take(&members, member_layout, &member))
                 return row;
-            if (!skipped)
+            if (!to_skip)
                 break;
         }
-        if (!member.at || mr_is_null(out, row) || !mr_member_read(inner, member, type, &item))
+        if (!member.at || mr_is_null(out, row) || !mr_member_read(member_layout, member, type, &item))
             return row;
         if (mr_type_is_text(type))
             out->strings[row] = member;
@@ -536,8 +601,10 @@ static size_t take_members(const mr_list_call *call, mr_column *out, const mr_st
     return row;
 }
 
-static inline size_t compute_common_rows(const mr_list_call *call, mr_column *out, const mr_column *a,
-                                         const mr_column *b, size_t row, size_t rows)
+/* Computes rows starting at `row` with a specialized loop, if the operation has one. Returns the first row that needs
+ * the general path, or `rows`. */
+static inline size_t compute_fast_path(const mr_list_call *call, mr_column *out, const mr_column *a, const mr_column *b,
+                                       size_t row, size_t rows)
 {
     const mr_layout *element = call->layout + 1;
     switch (call->operation) {
@@ -545,11 +612,11 @@ static inline size_t compute_common_rows(const mr_list_call *call, mr_column *ou
         return count_elements(call->layout, out, a->strings, row, rows);
     case MR_FIELD:
     case MR_GET:
-        return take_members(call, out, a->strings, b, row, rows);
+        return get_members(call, out, a->strings, b, row, rows);
     case MR_SUM:
         if (call->type != MR_TYPE_INT || element->kind != MR_LAYOUT_INT || element->width != sizeof(int64_t))
             return row;
-        return add_packed_ints(call->layout, out, a->strings, row, rows);
+        return sum_packed_ints(call->layout, out, a->strings, row, rows);
     default:
         return row;
     }
@@ -563,31 +630,33 @@ mr_status mr_list_compute(mr_list_call *call, mr_column *out, const mr_column *a
     const int is_object = call->operation == MR_FIELD, is_text = mr_type_is_text(out->type);
     mr_nulls_join(out, a, call->operation == MR_HAS && call->first ? a : b, rows);
     for (size_t row = 0; row < rows; row++) {
+        /* Run the fast path as far as it goes, then handle one row on the general path. */
         if (call->layout)
-            row = compute_common_rows(call, out, a, b, row, rows);
+            row = compute_fast_path(call, out, a, b, row, rows);
         if (row == rows)
             break;
-        walk w = {.call = call, .list = a->strings[row], .arena = arena};
-        mr_item made = NO_ITEM;
+        list_context context = {.call = call, .list = a->strings[row], .arena = arena};
+        mr_item result = NULL_ITEM;
         if (!mr_is_null(out, row) && !mr_is_null(c, row)) {
             if (call->layout) {
-                if (mr_members_open(&w.members, call->layout, w.list) || fail(&w, MR_NO_LIST, w.list))
-                    made = compute(&w, b, c, row);
-            } else if (mr_elements_open(&w.left, w.list, is_object ? '{' : '[')) {
-                if ((w.spare = lend(&w, w.list.size)))
-                    made = compute(&w, b, c, row);
+                if (mr_members_open(&context.members, call->layout, context.list) ||
+                    fail(&context, MR_NO_LIST, context.list))
+                    result = compute_row(&context, b, c, row);
+            } else if (mr_elements_open(&context.elements, context.list, is_object ? '{' : '[')) {
+                if ((context.scratch = allocate_scratch(&context, context.list.size)))
+                    result = compute_row(&context, b, c, row);
             } else if (!is_object) {
-                fail(&w, MR_NO_LIST, w.list);
+                fail(&context, MR_NO_LIST, context.list);
             }
         }
-        if (w.status)
-            return w.status;
-        if (made.is_null)
+        if (context.status)
+            return context.status;
+        if (result.is_null)
             mr_nulls_add(out, row, rows);
         else if (is_text)
-            out->strings[row] = (mr_string){made.at, made.size};
+            out->strings[row] = (mr_string){result.at, result.size};
         else
-            out->numbers[row] = made.number;
+            out->numbers[row] = result.number;
     }
     mr_nulls_clear(out, rows);
     return MR_OK;

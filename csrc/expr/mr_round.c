@@ -8,7 +8,9 @@ typedef unsigned __int128 uint128;
 
 static int64_t clamp_places(int64_t places)
 {
-    return places > MR_ROUND_MAX ? MR_ROUND_MAX : places < -MR_ROUND_MAX ? -MR_ROUND_MAX : places;
+    if (places > MR_ROUND_MAX)
+        return MR_ROUND_MAX;
+    return places < -MR_ROUND_MAX ? -MR_ROUND_MAX : places;
 }
 
 /* Returns 10^places exactly. */
@@ -42,7 +44,12 @@ double mr_round_float(double value, int64_t places)
     uint128 significand = (uint128)ldexp(frexp(magnitude, &exponent), 53); /* magnitude = significand * 2^exponent */
     exponent -= 53;
     if (places < 0) {
-        uint128 integer_part = exponent >= 0 ? significand << exponent : exponent > -64 ? significand >> -exponent : 0;
+        /* Divide the integer part by the unit. The fraction only breaks ties. */
+        uint128 integer_part = 0;
+        if (exponent >= 0)
+            integer_part = significand << exponent;
+        else if (exponent > -64)
+            integer_part = significand >> -exponent;
         int sticky = exponent < 0 && (exponent <= -64 || (integer_part << -exponent) != significand);
         quotient = integer_part / unit;
         residue = integer_part % unit;

@@ -44,9 +44,11 @@ INLINE mr_string head(mr_string text, int64_t count)
 INLINE mr_string tail(mr_string text, int64_t count)
 {
     uint64_t unsigned_count = (uint64_t)count;
-    size_t start = count > 0 ? text.size - suffix_bytes(text, unsigned_count)
-                   : count   ? prefix_bytes(text, 0 - unsigned_count)
-                             : text.size;
+    size_t start = text.size;
+    if (count > 0)
+        start -= suffix_bytes(text, unsigned_count);
+    else if (count)
+        start = prefix_bytes(text, 0 - unsigned_count);
     return byte_range(text, start, text.size);
 }
 
