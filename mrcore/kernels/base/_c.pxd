@@ -2,7 +2,8 @@
 from cpython.object cimport PyObject
 from libc.stdint cimport int32_t, int64_t, uint8_t, uint16_t, uint32_t, uint64_t
 
-# Functions that Cython does not declare, or declares with reference counting that does not suit these callers.
+# Functions that Cython does not declare, or for which its declarations would count a reference that the function gives
+# away.
 cdef extern from "Python.h":
     const char *PyUnicode_AsUTF8AndSize(object text, Py_ssize_t *size) except NULL
     long long PyLong_AsLongLongAndOverflow(object number, int *overflow) except? -1
