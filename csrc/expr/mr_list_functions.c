@@ -7,8 +7,7 @@
 #include "values/mr_number.h"
 #include "values/mr_value.h"
 
-#define NUMBER_BYTES_MAX (MR_FLOAT64_CHARS + MR_VALUE_CHARS) /* enough for a formatted number or time and a separator \
-                                                              */
+#define NUMBER_BYTES_MAX (MR_FLOAT64_CHARS + MR_VALUE_CHARS) /* a formatted value and a separator */
 /* Lists up to this length use insertion sort and pairwise deduplication. */
 #define SMALL_LIST_MAX 24
 
