@@ -1,7 +1,7 @@
-"""The operations of the namespace ``dt``: their types, and what :mod:`mrcore.kernels.expr.dt_functions` computes for
-each.
+"""The ``dt`` namespace: type rules for date and time operations, and their mapping to kernels.
 
-Each has one argument that is a column, and options as the user wrote them. Python functions call the kernel, too.
+Each operation takes one column, followed by options as the user wrote them. The Python evaluator calls the same kernel
+(:mod:`mrcore.kernels.expr.dt_functions`) as the native one.
 """
 
 from __future__ import annotations
@@ -26,7 +26,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-_OUT_OF_RANGE = "is out of range, or its result: times have the years 1 to 9999, and ints 64 bits: filter such rows out"
+_OUT_OF_RANGE = (
+    "is out of range, or its result is: years must be 1 to 9999, and ints must fit in 64 bits: filter such rows out"
+)
 _TYPES: dict[type, str] = {
     datetime.datetime: "timestamp",
     datetime.date: "date",
@@ -38,7 +40,7 @@ _MICROSECOND = datetime.timedelta(microseconds=1)
 _TRUNCATED = Kind("times_cut", "nanoseconds of durations are truncated", "only copies keep them")
 _ISO = {"iso": "%F %T%.6f", "iso:strict": "%FT%T%.6f"}
 _WANTED = {
-    "time": "it takes dates and timestamps: mr.from_epoch() makes them of numbers, and str.to_datetime() of text",
+    "time": "it takes dates and timestamps: convert numbers with mr.from_epoch(), and text with str.to_datetime()",
     "text": "it takes text: convert the value with cast(str)",
     "number": "it takes numbers: convert the value with cast(int)",
     "difference": "it takes the difference of two dates or timestamps: parse texts with str.to_datetime() first",
@@ -46,7 +48,14 @@ _WANTED = {
 
 
 class _Recipe(NamedTuple):
-    """The arguments of a :class:`TimeFunction`, the type of its result, and what an error says of a value."""
+    """The parameters of a :class:`TimeFunction` kernel.
+
+    Attributes:
+        kind: the name of the kernel.
+        gives: the result type.
+        numbers, text: the kernel's numeric and text parameters.
+        problem: the error text that follows a value on which the kernel fails.
+    """
 
     kind: str
     gives: str
@@ -55,27 +64,33 @@ class _Recipe(NamedTuple):
     problem: str = ""
 
 
-def _part(name: str, given: str) -> _Recipe:
+def _part(name: str, input_type: str) -> _Recipe:
+    """Returns the kernel parameters that extract a calendar field from a time."""
     return _Recipe("part", "bool" if name == "is_leap_year" else "int", (PARTS.index(name),))
 
 
-def _truncate(rounds: bool, given: str, every: str) -> _Recipe:
+def _truncate(rounds: bool, input_type: str, every: str) -> _Recipe:
+    """Returns the kernel parameters that truncate or round a time to a multiple of the period ``every``."""
     period = parse_period(every, "every")
-    half = (period.months * 28 * DAY + period.length) // 2  # Polars takes the shortest month, too
+    half = (period.months * 28 * DAY + period.length) // 2  # as in Polars, a month counts as 28 days here
     origin = MONDAY if period.are_weeks else 0
-    return _Recipe("floor_to", given, (period.months, period.length, origin, half if rounds else 0))
+    return _Recipe("floor_to", input_type, (period.months, period.length, origin, half if rounds else 0))
 
 
-def _offset_by(given: str, by: str) -> _Recipe:
+def _offset_by(input_type: str, by: str) -> _Recipe:
+    """Returns the kernel parameters that add the period ``by`` to a time."""
     period = parse_period(by, "by")
-    return _Recipe("move", given, (period.months, 0, period.length))
+    return _Recipe("move", input_type, (period.months, 0, period.length))
 
 
-def _move_in_zone(given: str, zone: str, operation: str, period_text: str) -> _Recipe:
-    """Returns the recipe of another operation, on the clocks of a zone. The period is empty if it takes none."""
+def _move_in_zone(input_type: str, zone: str, operation: str, period_text: str) -> _Recipe:
+    """Returns the kernel parameters that apply another ``dt`` operation in the local time of a zone.
+
+    ``period_text`` is empty if that operation takes no period.
+    """
     method = operation.removeprefix("dt.")
     recipe_of = _RECIPES[method][2]
-    recipe = recipe_of(given, period_text) if period_text else recipe_of(given)
+    recipe = recipe_of(input_type, period_text) if period_text else recipe_of(input_type)
     if method == "offset_by":
         period = parse_period(period_text, "by")
         if not period.months and not period.days:
@@ -85,29 +100,40 @@ def _move_in_zone(given: str, zone: str, operation: str, period_text: str) -> _R
     return recipe._replace(text=zone.encode(), problem=problem)
 
 
-def _scaled(gives: str, old: str, new: str) -> _Recipe:
-    a, b = [1 if unit == "ns" else 1000 * UNITS[unit] for unit in (old, new)]
-    return _Recipe("scale", gives, (max(1, a // b), max(1, b // a)))
+def _scaled(result_type: str, old_unit: str, new_unit: str) -> _Recipe:
+    """Returns the kernel parameters that convert a count from one time unit to another."""
+    old_ns, new_ns = [1 if unit == "ns" else 1000 * UNITS[unit] for unit in (old_unit, new_unit)]
+    return _Recipe("scale", result_type, (max(1, old_ns // new_ns), max(1, new_ns // old_ns)))
 
 
-def _from_epoch(given: str, unit: str) -> _Recipe:
+def _from_epoch(input_type: str, unit: str) -> _Recipe:
+    """Returns the kernel parameters that convert a count since the Unix epoch to a date or timestamp."""
     return _scaled("date", "d", "d") if unit == "d" else _scaled("timestamp", unit, "us")
 
 
-def _total(given: str, unit: str, fractional: bool) -> _Recipe:
+def _total(input_type: str, unit: str, fractional: bool) -> _Recipe:
+    """Returns the kernel parameters that express a duration in ``unit``."""
     return _Recipe("total", "float" if fractional else "int", (UNITS[unit],))
 
 
-def _parse(kind: str, given: str, form: str, strict: bool) -> _Recipe:
-    what = f"in the format {form!r}: correct the format" if form else "in a common spelling: give its format"
-    example = "" if form else ", as in format='%d/%m/%Y %H:%M'"
-    problem = f"is not a {kind} {what}{example}, or write strict=False to make such values null"
-    return _Recipe("parse", kind, (strict,), (form and reading_format(form, kind)).encode(errors="replace"), problem)
+def _parse(kind: str, input_type: str, time_format: str, strict: bool) -> _Recipe:
+    """Returns the kernel parameters that parse text as a date or timestamp. An empty format accepts common ones."""
+    format_hint = (
+        f"in the format {time_format!r}: correct the format" if time_format else "in a common spelling: give its format"
+    )
+    example = "" if time_format else ", as in format='%d/%m/%Y %H:%M'"
+    problem = f"is not a {kind} {format_hint}{example}, or write strict=False to make such values null"
+    return _Recipe(
+        "parse", kind, (strict,), (time_format and reading_format(time_format, kind)).encode(errors="replace"), problem
+    )
 
 
-def _of_digits(given: str, kind: str) -> _Recipe:
-    form = "%Y%m%d" if kind == "date" else "%Y%m%d%H%M%S%.6f"
-    return _parse(kind, given, form, True)._replace(problem=f"is no {kind} of the calendar: filter such rows out first")
+def _of_digits(input_type: str, kind: str) -> _Recipe:
+    """Returns the kernel parameters that strictly parse digits such as 20260131 as a date or timestamp."""
+    time_format = "%Y%m%d" if kind == "date" else "%Y%m%d%H%M%S%.6f"
+    return _parse(kind, input_type, time_format, True)._replace(
+        problem=f"is not a valid {kind}: filter such rows out first"
+    )
 
 
 def _to_string(given: str, form: str) -> _Recipe:
@@ -115,16 +141,19 @@ def _to_string(given: str, form: str) -> _Recipe:
     return _Recipe("format", "string", text=writing_pattern(whole))
 
 
-def _to_utc(given: str, zone: str, twice: str, never: str) -> _Recipe:
+def _to_utc(input_type: str, zone: str, ambiguous: str, non_existent: str) -> _Recipe:
+    """Returns the kernel parameters that convert local time in ``zone`` to UTC."""
     problem = (
         f"is a time that clocks in {zone} show twice or never: for the first, write ambiguous='earliest', 'latest' or "
         "'null'; for the second, replace_time_zone(..., non_existent='null')"
     )
-    return _Recipe("convert", "timestamp", (1, CHOICES.index(twice), CHOICES.index(never)), zone.encode(), problem)
+    return _Recipe(
+        "convert", "timestamp", (1, CHOICES.index(ambiguous), CHOICES.index(non_existent)), zone.encode(), problem
+    )
 
 
 def _converted(takes: str, kind: str) -> str:
-    """Returns the type as which an operation takes values of a type; empty if it does not take them."""
+    """Returns the type to which an operation that ``takes`` a class of types coerces ``kind``, or "" if it cannot."""
     if takes in ("time", "timestamp"):
         return kind if kind in TIMES and takes == "time" else ("timestamp" if kind in (*TIMES, "string") else "")
     if takes == "text":
@@ -133,13 +162,14 @@ def _converted(takes: str, kind: str) -> str:
 
 
 def _operation(name: str, takes: str, options: int, recipe_of: Callable[..., _Recipe]) -> Operation:
-    """Returns an operation.
+    """Builds a ``dt`` operation, with its type rule, Python implementation and kernel binding.
 
     Args:
-        takes: ``timestamp``, or a key of :data:`_WANTED`.
-        recipe_of: gets the type of the values, and the options.
+        takes: the class of input types: ``timestamp``, or a key of :data:`_WANTED`.
+        options: the number of literal options.
+        recipe_of: returns the kernel parameters, given the input type and the options.
     """
-    wanted = _WANTED.get(takes, _WANTED["time"])
+    type_hint = _WANTED.get(takes, _WANTED["time"])
 
     def function(given: str, *values: Any) -> TimeFunction:
         recipe = recipe_of(given, *values)
@@ -150,25 +180,31 @@ def _operation(name: str, takes: str, options: int, recipe_of: Callable[..., _Re
 
         return TimeFunction(recipe.kind, given, recipe.gives, recipe.numbers, recipe.text, explain)
 
-    def typed(call: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
-        (value, kind) = made[0]
+    def typed(call: Call, typed_arguments: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
+        (value, kind) = typed_arguments[0]
         literals = call.arguments[1:]
         is_null = kind == "null"
-        is_read = takes == "text" and kind in TIMES
-        if takes == "difference" and kind == "json":  # a duration of Parquet or Arrow
+        is_already_parsed = takes == "text" and kind in TIMES
+        if takes == "difference" and kind == "json":  # a Parquet or Arrow duration
             value = Call("dt.seconds", (value,))
             kind = "float"
-        given = "timestamp" if is_null or is_read else _converted(takes, kind)
-        if not given:
-            raise mistyped(call, f"not defined for {kind}: {wanted}")
-        gives = recipe_of(given, *_values_of(call)).gives
-        if is_null or is_read:
-            return Lit(None) if is_null else value if kind == gives else Call(f"to_{gives}", (value,)), gives
-        if given != kind:
-            value = to_float(value) if given == "float" else Call(f"to_{given.replace('string', 'text')}", (value,))
-        return Call(call.operation, (value, *literals)), gives
+        input_type = "timestamp" if is_null or is_already_parsed else _converted(takes, kind)
+        if not input_type:
+            raise mistyped(call, f"not defined for {kind}: {type_hint}")
+        result_type = recipe_of(input_type, *_values_of(call)).gives
+        if is_null or is_already_parsed:
+            return Lit(None) if is_null else value if kind == result_type else Call(
+                f"to_{result_type}", (value,)
+            ), result_type
+        if input_type != kind:
+            value = (
+                to_float(value)
+                if input_type == "float"
+                else Call(f"to_{input_type.replace('string', 'text')}", (value,))
+            )
+        return Call(call.operation, (value, *literals)), result_type
 
-    kept = functools.lru_cache(16)(function)
+    cached_kernel = functools.lru_cache(16)(function)
 
     def compute(value: Any, *values: Any) -> Any:
         kind = _TYPES.get(type(value))
@@ -176,11 +212,11 @@ def _operation(name: str, takes: str, options: int, recipe_of: Callable[..., _Re
             kind = _TYPES.get(type(value := _plain(value)), type(value).__name__)
         if takes == "text" and kind in TIMES:
             return expressions.OPERATIONS[f"to_{recipe_of(kind, *values).gives}"].compute(value)
-        if not (given := _converted(takes, kind)):
-            raise UsageError(f"dt.{name}: not defined for {value!r:.{SHOWN_MAX}}: {wanted}")
-        if given != kind:
-            value = str(value) if given == "string" else expressions.OPERATIONS["to_timestamp"].compute(value)
-        return None if value is None else kept(given, *values).of(value)
+        if not (input_type := _converted(takes, kind)):
+            raise UsageError(f"dt.{name}: not defined for {value!r:.{SHOWN_MAX}}: {type_hint}")
+        if input_type != kind:
+            value = str(value) if input_type == "string" else expressions.OPERATIONS["to_timestamp"].compute(value)
+        return None if value is None else cached_kernel(input_type, *values).of(value)
 
     def bind(call: Call, types: Sequence[str]) -> TimeFunction:
         return function(types[0], *_values_of(call))
@@ -190,11 +226,12 @@ def _operation(name: str, takes: str, options: int, recipe_of: Callable[..., _Re
 
 
 def _values_of(call: Call) -> list[Any]:
-    return [one.object for one in call.arguments[1:] if isinstance(one, Lit)]
+    """Returns the values of the literal options that follow a call's first argument."""
+    return [argument.object for argument in call.arguments[1:] if isinstance(argument, Lit)]
 
 
 def _plain(value: Any) -> Any:
-    """Returns a value that a function made as one that columns hold, if there is one."""
+    """Normalizes a value from a user function: a datetime to naive UTC, a timedelta or decimal to a float."""
     if isinstance(value, datetime.datetime):
         value = value.astimezone(datetime.UTC) if value.tzinfo else value
         return datetime.datetime.combine(value.date(), value.time().replace(fold=0))
@@ -205,47 +242,57 @@ def _plain(value: Any) -> Any:
 
 def _seconds(value: Any) -> float:
     if not isinstance(value, datetime.timedelta):
-        raise UsageError(f"not a duration: {value!r:.{SHOWN_MAX}}: dt.total_seconds() and the like take only these")
+        raise UsageError(
+            f"not a duration: {value!r:.{SHOWN_MAX}}: dt.total_seconds() and similar methods need a duration"
+        )
     return value.total_seconds()
 
 
 def _to_microseconds(duration: datetime.timedelta) -> int:
-    if getattr(duration, "nanoseconds", 0):  # only those of pandas have some
+    if getattr(duration, "nanoseconds", 0):  # only pandas timedeltas have nanoseconds
         report(_TRUNCATED, 0, str(duration))
     return duration // _MICROSECOND
 
 
 def _from_microseconds(count: Any) -> Any:
-    """Returns the timedelta of a number, or those of a list that an aggregate has collected."""
+    """Converts microseconds to a timedelta. A list, as collected by an aggregate, is converted element-wise."""
     if isinstance(count, list):
         return list(map(_from_microseconds, count))
-    if not abs(count) <= INT_MAX:  # which also holds for NaN
-        raise OverflowError(f"{count} microseconds are no duration of at most 292,000 years: filter such rows out")
+    if not abs(count) <= INT_MAX:  # also rejects NaN
+        raise OverflowError(
+            f"{count} microseconds is not a valid duration of at most 292,000 years: filter such rows out"
+        )
     return datetime.timedelta(microseconds=count if isinstance(count, int) else float(count))
 
 
-def _typed_in_zone(call: Call, given: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
-    """The zone belongs to the logical type, so only the timestamps are left."""
-    times, kind = given[0]
+def _typed_in_zone(call: Call, typed_arguments: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
+    """Types ``dt.in_zone`` as a conversion to timestamp. The zone is dropped: it is part of the logical type."""
+    times, kind = typed_arguments[0]
     if kind not in ("null", "string", *TIMES):
         raise mistyped(call, f"not defined for {kind}: {_WANTED['time']}")
-    return given[0] if kind == "timestamp" else typed_call(Call("to_timestamp", (times,)), given[:1])
+    return (
+        typed_arguments[0] if kind == "timestamp" else typed_call(Call("to_timestamp", (times,)), typed_arguments[:1])
+    )
 
 
-def _typed_days_as_seconds(call: Call, given: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
-    seconds_a_day = Lit(86_400.0)
-    return typed_call(Call("multiply", (given[0][0], seconds_a_day)), [given[0], (seconds_a_day, "float")])
+def _typed_days_as_seconds(call: Call, typed_arguments: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
+    """Types ``dt.days_as_seconds`` as a multiplication by 86,400."""
+    seconds_per_day = Lit(86_400.0)
+    return typed_call(
+        Call("multiply", (typed_arguments[0][0], seconds_per_day)), [typed_arguments[0], (seconds_per_day, "float")]
+    )
 
 
+# For each operation: the class of its input types, the number of its options, and its recipe function.
 _RECIPES: dict[str, tuple[str, int, Callable[..., _Recipe]]] = {
     **{name: ("time", 0, functools.partial(_part, name)) for name in PARTS},
     "truncate": ("time", 1, functools.partial(_truncate, False)),
     "round": ("time", 1, functools.partial(_truncate, True)),
     "offset_by": ("time", 1, _offset_by),
-    "month_start": ("time", 0, lambda given: _Recipe("move", given, (0, 1, 0))),
-    "month_end": ("time", 0, lambda given: _Recipe("move", given, (0, 31, 0))),
+    "month_start": ("time", 0, lambda input_type: _Recipe("move", input_type, (0, 1, 0))),
+    "month_end": ("time", 0, lambda input_type: _Recipe("move", input_type, (0, 31, 0))),
     "to_string": ("time", 1, _to_string),
-    "epoch": ("time", 1, lambda given, unit: _scaled("int", "d" if given == "date" else "us", unit)),
+    "epoch": ("time", 1, lambda input_type, unit: _scaled("int", "d" if input_type == "date" else "us", unit)),
     "from_epoch": ("number", 1, _from_epoch),
     "total": ("difference", 2, _total),
     "total_of_seconds": ("difference", 2, _total),  # see mrcore.plan.durations
@@ -256,7 +303,7 @@ _RECIPES: dict[str, tuple[str, int, Callable[..., _Recipe]]] = {
     "to_utc": ("timestamp", 3, _to_utc),
     "move_in_zone": ("timestamp", 3, _move_in_zone),
 }
-OPERATIONS = {name: _operation(name, *about) for name, about in _RECIPES.items()}
+OPERATIONS = {name: _operation(name, *definition) for name, definition in _RECIPES.items()}
 OPERATIONS |= {
     # Only Python has timedeltas.
     "seconds": Operation(("any",), "float", _seconds, native=False),
@@ -271,7 +318,9 @@ OPERATIONS |= {
         typed=_typed_in_zone,
     ),
     "days_as_seconds": Operation(("number",), "float", lambda days: days * 86_400.0, typed=_typed_days_as_seconds),
-    "annotate": Operation(("any",) * 5, "any", lambda value, *_: value, options=4, typed=lambda _, given: given[0]),
-    # mrcore.plan.time_zones replaces this one, which is replace_time_zone(None).
+    "annotate": Operation(
+        ("any",) * 5, "any", lambda value, *_: value, options=4, typed=lambda _, typed_arguments: typed_arguments[0]
+    ),
+    # Represents replace_time_zone(None) until mrcore.plan.time_zones rewrites it.
     "local_time": Operation(("any",), "timestamp", lambda time: time),
 }

@@ -1,14 +1,15 @@
-"""Expressions of the columns of a row: what they are, which type they have, and what they mean.
+"""Expression trees over the columns of a row, the table of operations, and the Python evaluator.
 
-:func:`function_of` is the meaning: it makes a Python function of a row. :mod:`mrcore.engine.operators.row_steps` has
-native code compute the same for whole batches. What each operation does with nulls, zeros and NaN is in
-``docs/reference/expressions.md``.
+:func:`function_of` defines the semantics: it compiles an expression to a Python function of a row.
+:mod:`mrcore.engine.operators.row_steps` computes the same results natively for whole batches.
+``docs/reference/expressions.md`` describes how each operation treats nulls, zeros and NaN.
 
-Operations that are not here, such as ``between``, are made of these by :mod:`mrcore.dataflow.expr.expressions`.
+:mod:`mrcore.dataflow.expr.expressions` composes further operations, such as ``between``, from the ones here.
 
-A loop easily makes an expression that is thousands of calls deep, or one whose tree doubles in each round. So plans and
-specs hold only what :func:`compact` returns: a small tree, or a :data:`LET` that lists each call once. Comparing,
-pickling and encoding these takes time in proportion to their calls, and little of the stack. :func:`fold` walks both.
+A loop in user code can easily build an expression that is thousands of calls deep, or whose tree doubles with each
+iteration. Plans and specs therefore hold only the output of :func:`compact`: a small tree, or a flat :data:`LET` that
+lists each call once. Comparing, pickling and encoding these forms takes linear time and little stack. :func:`fold`
+traverses both.
 """
 
 from __future__ import annotations
@@ -45,45 +46,52 @@ T = TypeVar("T")
 
 INT_MAX = (1 << 63) - 1
 TIMES = ("date", "timestamp")
-PLACES_MAX = 22  # that a number is rounded to, behind the point and before it
-_EXACT = Context(prec=60)  # more digits than an operation on two decimals can make before its range is checked
+PLACES_MAX = 22  # limit on the places of round(), on either side of the decimal point
+_EXACT = Context(prec=60)  # more digits than an operation on two decimals can produce before its range check
 _LEADING_ZEROS = r"[-+]?0[0-9]"
-CALLS_MAX = 50_000  # different ones in an expression, which take some seconds to plan
-# the largest expression that stays a tree
+CALLS_MAX = 50_000  # distinct calls in an expression; this many take a few seconds to plan
+# An expression with more calls or more levels is flattened to a LET.
 TREE_CALLS = 256
 TREE_DEPTH = 48
-SHOWN_MAX = 300  # characters of an expression in an error
-SHOWN_WHOLE = 1 << 20  # and in the text by which a stream knows its steps
-SPELLED_MAX = 256  # values of an is_in that is shown as comparisons, which is how the state of a stream knows it
+SHOWN_MAX = 300  # maximum characters of an expression in an error message
+SHOWN_WHOLE = 1 << 20  # maximum characters in the text that identifies a stream's step
+SPELLED_MAX = 256  # an is_in of up to this many values is shown as comparisons: stream state identifies it by that text
 
 LET = "let"
 REF = "ref"
-"""The arguments of ``Call(LET, ...)`` are calls of columns, literals and ``Lit(index, REF)``, which stands for the
-result of an earlier one. The last one gives the value."""
+"""``Call(LET, ...)`` is a flattened expression.
+
+Its arguments are calls on columns, literals and ``Lit(index, REF)``, which refers to the result of an earlier call. The
+last call gives the value of the expression.
+"""
 
 SET = "set"
-"""The kind of a literal with the values of ``is_in``, as a JSON array. An entry is the ``value`` of a literal, or a
-pair with its ``kind``. If all have one type, the kind may be ``set TYPE``, and the entries are the values alone. One
-text is hashed, compared and sent much faster than as many objects."""
+"""The kind of a literal that holds the values of ``is_in`` as a JSON array.
+
+An entry is a literal's ``value``, or a pair ``[value, kind]``. If all entries have one type, the kind may be ``set
+TYPE``, with bare values as entries. A single string is much faster to hash, compare and send than one object per value.
+"""
 
 ANNOTATE = "dt.annotate"
-"""The operation that gives its first argument, whose logical type the others state. Typing removes it."""
+"""An operation that returns its first argument; the other arguments declare its logical type. Typing removes it."""
 
 AT_WIDTH = "math.at_width"
-"""Is shown as its first argument and computed as its second; see :mod:`mrcore.plan.narrow_floats`."""
+"""An operation that is shown as its first argument and computed as its second; see :mod:`mrcore.plan.narrow_floats`."""
 
 SAME_WIDTH = "math.same_width"
-"""Gives its first argument, a cast to Float32 of the second, which is compared as the second would be."""
+"""An operation that returns its first argument, a Float32 cast of the second. Comparisons treat it like the second."""
 
 ON_CELLS = "cells.typed"
-"""The operation that gives its first argument in the type that the second one names, which may be one of cells. The
-kernels compute all calls inside it, also those that are not ``native``; see :mod:`mrcore.plan.rewrite.cells`."""
+"""An operation that returns its first argument in the physical type that the second names, which may be a cell type.
+
+The kernels compute all calls inside it, even those that are not ``native``; see :mod:`mrcore.plan.rewrite.cells`.
+"""
 
 
 class RefusedValue(OverflowError):
-    """An operation that Python computes, such as a strict conversion, does not take a value.
+    """Raised when an operation evaluated in Python, such as a strict conversion, rejects a value.
 
-    The fault is the data's, and the text says all. As with an overflow, a job may be allowed to skip the row.
+    This is a data error, and the message is self-contained. As with an overflow, a job may be allowed to skip the row.
     """
 
 
@@ -94,13 +102,13 @@ class Col(msgspec.Struct, frozen=True, array_like=True, tag="col"):
 
 
 class Lit(msgspec.Struct, frozen=True, array_like=True, tag="lit"):
-    """The same value for each row.
+    """A literal: the same value for every row.
 
     Attributes:
-        value: the value itself, or what a date, timestamp or decimal counts (:mod:`mrcore.kernels.values.value`); of
-            bytes a text with a character for each, because a struct cannot hold both; of NaN and infinities their text,
-            because JSON has none.
-        kind: the type of such a value; else empty.
+        value: the value, or an encoding of it. A date, timestamp or decimal is stored as an integer
+            (:mod:`mrcore.kernels.values.value`). Bytes are stored as a Latin-1 string, because a struct field cannot
+            allow both str and bytes. NaN and infinities are stored as text, because JSON lacks them.
+        kind: the type of an encoded value; otherwise empty.
     """
 
     value: bool | int | float | str | None
@@ -108,7 +116,7 @@ class Lit(msgspec.Struct, frozen=True, array_like=True, tag="lit"):
 
     @property
     def object(self) -> Any:
-        """The value as Python has it."""
+        """The decoded Python value."""
         if self.kind == "float" and isinstance(self.value, str):
             return float(self.value)
         if self.kind == "binary" and isinstance(self.value, str):
@@ -117,15 +125,15 @@ class Lit(msgspec.Struct, frozen=True, array_like=True, tag="lit"):
 
 
 def literal_of(value: Any) -> Lit | None:
-    """Returns the expression of a value; None if it is a decimal that columns cannot hold."""
+    """Returns the literal for a Python value, or None for a decimal that no column type can hold."""
     if isinstance(value, bytes):
         return Lit(value.decode("latin-1"), "binary")
     if type(value) is float and not math.isfinite(value):
         return Lit(repr(value), "float")
     if not isinstance(value, datetime.date | Decimal):
         return Lit(value)
-    found = counted(value)
-    return None if found is None else Lit(found[1], found[0])
+    type_and_units = counted(value)
+    return None if type_and_units is None else Lit(type_and_units[1], type_and_units[0])
 
 
 class Call(msgspec.Struct, frozen=True, array_like=True, tag="call"):
@@ -140,7 +148,7 @@ Expression = Col | Lit | Call
 
 def set_of(entries: Sequence[Any], kind: str = "") -> Lit:
     """Returns a literal of kind :data:`SET`."""
-    import json  # which has NaN and infinities, unlike msgspec
+    import json  # unlike msgspec, it can encode NaN and infinities
 
     return Lit(json.dumps(entries, separators=(",", ":")), f"{SET} {kind}".strip())
 
@@ -158,42 +166,45 @@ def literals_of(values: Expression) -> list[Lit]:
     assert isinstance(values, Lit)
     kind = values.kind[len(SET) + 1 :]
     kind = "" if kind in ("bool", "int", "float", "string") else kind
-    return [Lit(*one) if type(one) is list else Lit(one, kind) for one in entries_of(values)]
+    return [Lit(*entry) if type(entry) is list else Lit(entry, kind) for entry in entries_of(values)]
 
 
 def fold(expression: Expression, of_leaf: Callable[[Col | Lit], T], of_call: Callable[[Call, list[T]], T]) -> T:
-    """Returns what two functions make of an expression, from its leaves up. They never meet a :data:`LET`.
+    """Reduces an expression bottom-up with two callbacks, and returns the result for the root.
+
+    A :data:`LET` is expanded on the way, so the callbacks never see one.
 
     Args:
-        of_call: gets a call and what was made of its arguments. The call may be deep: :func:`show` and :func:`compact`
-            take it, but other functions of this module do not.
+        of_leaf: receives a column or a literal.
+        of_call: receives a call and the results for its arguments. The call may be a very deep tree, which among the
+            functions of this module only :func:`show` and :func:`compact` can handle.
     """
     if not isinstance(expression, Call):
         return of_leaf(expression)
     if expression.operation != LET:
-        return of_call(expression, [fold(one, of_leaf, of_call) for one in expression.arguments])
+        return of_call(expression, [fold(argument, of_leaf, of_call) for argument in expression.arguments])
     calls = list[Call]()
-    made = list[T]()
-    part: Any
-    for part in expression.arguments:
+    call_results = list[T]()
+    flat_call: Any
+    for flat_call in expression.arguments:
         arguments = []
         results = []
-        for one in part.arguments:
-            is_earlier = type(one) is Lit and one.kind == REF
-            arguments.append(calls[one.value] if is_earlier else one)
-            results.append(made[one.value] if is_earlier else of_leaf(one))
-        calls.append(Call(part.operation, tuple(arguments)))
-        made.append(of_call(calls[-1], results))
-    return made[-1]
+        for argument in flat_call.arguments:
+            is_reference = type(argument) is Lit and argument.kind == REF
+            arguments.append(calls[argument.value] if is_reference else argument)
+            results.append(call_results[argument.value] if is_reference else of_leaf(argument))
+        calls.append(Call(flat_call.operation, tuple(arguments)))
+        call_results.append(of_call(calls[-1], results))
+    return call_results[-1]
 
 
 def _expanded(expression: Call) -> Expression:
-    """Returns the last call of a :data:`LET`, with the earlier ones as its arguments."""
+    """Converts a flat :data:`LET` back into nested calls."""
     return fold(expression, lambda leaf: leaf, lambda call, _: call)
 
 
 def compact(expression: Expression) -> Expression:
-    """Returns the same expression in a form that plans can hold, however deep it is, and whatever its calls share.
+    """Returns an expression in the form that plans store: unchanged if small, otherwise flattened to a :data:`LET`.
 
     Raises:
         UsageError: it has more than :data:`CALLS_MAX` calls.
@@ -204,10 +215,11 @@ def compact(expression: Expression) -> Expression:
 
 
 def _is_small(call: Call) -> bool:
+    """Whether a call, counted as a tree, is within :data:`TREE_CALLS` and :data:`TREE_DEPTH`."""
     level = [call]
     count = 1
     for _ in range(TREE_DEPTH):
-        level = [one for above in level for one in above.arguments if type(one) is Call]
+        level = [argument for parent in level for argument in parent.arguments if type(argument) is Call]
         count += len(level)
         if not level or count > TREE_CALLS:
             return not level
@@ -215,59 +227,71 @@ def _is_small(call: Call) -> bool:
 
 
 def _listed(root: Call) -> list[Call]:
-    """Returns the arguments of a :data:`LET`. The deepest argument of a call comes first, so few results wait."""
+    """Returns the calls of an expression in evaluation order, as the arguments of a :data:`LET`.
+
+    A shared call is listed once. The deepest argument of a call comes first, which keeps few intermediate results
+    alive. Both passes use an explicit stack, because the expression may be too deep for recursion.
+    """
+    # Pass 1: expand nested LETs, and compute the depth of each call after its children. Calls are keyed by identity.
     depths = dict[int, int]()
-    below = dict[int, list[Expression]]()
-    left = [root]
-    while left:
-        call = left[-1]
-        if id(call) in below:
-            left.pop()
+    children = dict[int, list[Expression]]()
+    stack = [root]
+    while stack:
+        call = stack[-1]
+        if id(call) in children:
+            stack.pop()
             if id(call) not in depths:
-                depths[id(call)] = 1 + max([depths.get(id(one), 0) for one in below[id(call)]])
+                depths[id(call)] = 1 + max([depths.get(id(argument), 0) for argument in children[id(call)]])
             continue
-        arguments = [_expanded(one) if type(one) is Call and one.operation == LET else one for one in call.arguments]
-        below[id(call)] = arguments
-        left += [one for one in arguments if type(one) is Call]
-        if len(below) > CALLS_MAX:
+        arguments = [
+            _expanded(argument) if type(argument) is Call and argument.operation == LET else argument
+            for argument in call.arguments
+        ]
+        children[id(call)] = arguments
+        stack += [argument for argument in arguments if type(argument) is Call]
+        if len(children) > CALLS_MAX:
             raise UsageError(
                 f"an expression has more than {CALLS_MAX:,} operations: test for many values with is_in(), "
                 "or look values up with join()"
             )
-    parts = list[Call]()
-    places = dict[int, Expression]()
-    left = [root]
-    while left:
-        call = left[-1]
-        arguments = below[id(call)]
-        missing = [one for one in arguments if type(one) is Call and id(one) not in places]
+    # Pass 2: emit each call once all its arguments have been emitted, replacing them with references.
+    flat_calls = list[Call]()
+    references = dict[int, Expression]()
+    stack = [root]
+    while stack:
+        call = stack[-1]
+        arguments = children[id(call)]
+        missing = [argument for argument in arguments if type(argument) is Call and id(argument) not in references]
         if missing:
-            left.append(max(missing, key=lambda one: depths[id(one)]) if len(missing) > 1 else missing[0])
+            stack.append(max(missing, key=lambda argument: depths[id(argument)]) if len(missing) > 1 else missing[0])
             continue
-        places[id(left.pop())] = Lit(len(parts), REF)
-        parts.append(Call(call.operation, tuple([places.get(id(one), one) for one in arguments])))
-    return parts
+        references[id(stack.pop())] = Lit(len(flat_calls), REF)
+        flat_calls.append(
+            Call(call.operation, tuple([references.get(id(argument), argument) for argument in arguments]))
+        )
+    return flat_calls
 
 
 class Operation(NamedTuple):
-    """What there is to know of an operation.
+    """The signature and implementation of an expression operation.
 
     Attributes:
-        takes: the types of its arguments: ``number`` (int or float, all of them floats if one is), ``same`` (all of one
-            type), ``time`` (a date, a timestamp, or text), ``plain`` (a number, a truth value, or text), ``long`` (text
-            or bytes), ``any``, or the name of a type.
-        gives: the type of its result; ``number``: that of its arguments.
-        compute: computes it in Python, of values that are not None.
-        sign: how people write it.
-        native: native code can compute it, too.
-        options: so many of the last arguments are literals, which native code gets once and not as columns. They
-            keep their types, and None among them does not make the result null.
-        takes_nulls: a null argument does not make the result null, so ``compute`` gets it.
-        may_fail: it raises OverflowError for some values; with a message, unless an int leaves its range. The user
-            sees the expression in front of the message.
-        typed: replaces the rules of ``takes`` and ``gives``; see ``typed_call`` of
-            :mod:`mrcore.engine.expr.expression_types`, which also calls it with its own results.
-        bind: replaces ``bind`` of the namespace's kernel (:mod:`mrcore.kernels.expr.function`); it gets the whole call.
+        takes: the type of each argument: ``number`` (int or float; all become floats if any is), ``same`` (all of one
+            type), ``time`` (date, timestamp or string), ``plain`` (number, bool or string), ``long`` (string or bytes),
+            ``any``, or the name of a type.
+        gives: the result type; ``number`` means the common type of the arguments.
+        compute: the Python implementation, for non-null values.
+        sign: the infix operator with which the operation is shown, if any.
+        native: whether the kernels also implement it.
+        options: the number of trailing arguments that are literals, which the kernel receives once rather than as
+            columns. They keep their types, and a None among them does not make the result null.
+        takes_nulls: whether null arguments are passed to ``compute`` instead of making the result null.
+        may_fail: whether it raises OverflowError for some values. The error has a message, except for an int overflow.
+            The user sees the message prefixed with the expression.
+        typed: a custom type rule that replaces ``takes`` and ``gives``. It must accept its own output; see
+            ``typed_call`` in :mod:`mrcore.engine.expr.expression_types`.
+        bind: replaces ``bind`` of the namespace's kernel (:mod:`mrcore.kernels.expr.function`), and receives the whole
+            call.
     """
 
     takes: tuple[str, ...]
@@ -286,41 +310,49 @@ class _Operations(dict[str, Operation]):
     """Loads the operations of a namespace when one is first used: ``str.head`` is ``head`` of ``str_operations``."""
 
     def __missing__(self, name: str) -> Operation:
-        namespace, _, own = name.partition(".")
-        if not own:
+        namespace, _, local_name = name.partition(".")
+        if not local_name:
             raise KeyError(name)
-        found: Operation = importlib.import_module(f"mrcore.engine.expr.{namespace}_operations").OPERATIONS[own]
-        return self.setdefault(name, found)
+        operation: Operation = importlib.import_module(f"mrcore.engine.expr.{namespace}_operations").OPERATIONS[
+            local_name
+        ]
+        return self.setdefault(name, operation)
 
 
 def _whole(value: Any) -> Any:
+    """Returns the value, or raises OverflowError if it is an int or decimal that a column cannot hold."""
     if type(value) is int and not -INT_MAX - 1 <= value <= INT_MAX:
         raise OverflowError
     if type(value) is Decimal:
-        value = value or abs(value)  # there is one zero
+        value = value or abs(value)  # turns -0 into 0
         if counted(value) is None:
             raise OverflowError
     return value
 
 
 def _ranged(compute: Callable[..., Any]) -> Callable[..., Any]:
+    """Wraps an arithmetic function so that it raises OverflowError if a column cannot hold its result."""
     return lambda *values: _whole(compute(*values))
 
 
 def _of_divisor(compute: Callable[[Any, Any], Any]) -> Callable[[Any, Any], Any]:
-    """A division by zero gives null."""
+    """Wraps a division so that a zero divisor gives null, and the range of the result is checked."""
     return lambda a, b: _whole(compute(a, b)) if b else None
 
 
 def _floor(a: Any, b: Any) -> Any:
+    """Returns ``a / b`` rounded down. For decimals, Python's ``//`` would round toward zero."""
     return a // b if Decimal not in (type(a), type(b)) else int((a / b).to_integral_value(ROUND_FLOOR))
 
 
 def _remainder(a: Any, b: Any) -> Any:
+    """Returns the remainder of floor division, also for decimals."""
     return a % b if type(a) is not Decimal else a - b * _floor(a, b)
 
 
 def _time(kind: str) -> Callable[[Any], Any]:
+    """Returns a function that converts a string or time to a ``date`` or ``timestamp``; invalid text gives None."""
+
     def convert(value: Any) -> Any:
         if isinstance(value, str):
             try:
@@ -335,11 +367,12 @@ def _time(kind: str) -> Callable[[Any], Any]:
 
 
 def _part_of_time(name: str) -> Callable[[Any], int | None]:
-    read = _time("timestamp")
+    """Returns a function that extracts a field, such as ``year``, from a date, a timestamp or a string."""
+    to_timestamp = _time("timestamp")
 
     def part(value: Any) -> int | None:
-        found = read(value) if isinstance(value, str) else value
-        return None if found is None else getattr(found, name, 0)  # a date has no hour
+        time = to_timestamp(value) if isinstance(value, str) else value
+        return None if time is None else getattr(time, name, 0)  # a date has no hour
 
     return part
 
@@ -365,26 +398,30 @@ def _less(a: Any, b: Any) -> bool:
 
 
 def _is_like(text: str, pattern: str) -> bool:
+    """Whether the text matches a SQL LIKE pattern."""
     parts = [{"%": ".*", "_": "."}.get(character) or re.escape(character) for character in pattern]
     return re.fullmatch("".join(parts), text, re.DOTALL) is not None
 
 
 def _part(text: str, first: int, count: int) -> str:
+    """Returns up to ``count`` characters, starting at the 1-based position ``first``."""
     return text[max(0, first - 1) :][: max(0, count)]
 
 
 def _split_part(text: str, delimiter: str, number: int) -> str:
+    """Returns the field with the 1-based ``number``, counted from the end if negative, or "" if there is none."""
     parts = text.split(delimiter) if delimiter else [text]
-    at = number - 1 if number > 0 else len(parts) + number
-    return parts[at] if number and 0 <= at < len(parts) else ""
+    index = number - 1 if number > 0 else len(parts) + number
+    return parts[index] if number and 0 <= index < len(parts) else ""
 
 
 def _extract(text: str, pattern: str, group: int) -> str | None:
-    found = re.search(pattern, text)
-    return None if found is None else found[group]
+    match = re.search(pattern, text)
+    return None if match is None else match[group]
 
 
 def _round(value: Any, places: Any) -> Any:
+    """Rounds a number to ``places`` decimal places. A decimal keeps its scale."""
     places = max(-PLACES_MAX, min(PLACES_MAX, int(places)))
     if type(value) is not Decimal:
         return _whole(round(value, places))
@@ -419,11 +456,11 @@ def _to_float(value: Any) -> float | None:
 
 
 def _parsed(expression: Call, value: Any) -> int | float | None:
-    """Computes one of :data:`PARSES`."""
+    """Parses a string or JSON value as a number for one of :data:`PARSES`. A missing-value marker gives None."""
     from mrcore.kernels.formats.csv import is_missing
 
     text = value if isinstance(value, str) else msgspec.json.encode(value).decode()
-    text = repr(value) if type(value) is float else text  # which may be NaN
+    text = repr(value) if type(value) is float else text  # JSON cannot encode NaN
     data = text.encode(errors="replace").strip(b" \t")
     if value is None or is_missing(data):
         return None
@@ -437,27 +474,28 @@ def _parsed(expression: Call, value: Any) -> int | float | None:
 
 @functools.lru_cache(4)
 def _test_of_set(values: Lit) -> Callable[[Any], bool | None]:
-    """Returns a function that gives what ``equal`` with each of the values gives, joined by ``or``."""
-    exact = dict.fromkeys([one.object for one in literals_of(values)])
-    missing = None if None in exact else False
-    floats = {one: None for one in exact if type(one) is float}
+    """Returns the membership test of ``is_in``, equivalent to ``equal`` with each element, joined by ``or``."""
+    elements = dict.fromkeys([element.object for element in literals_of(values)])
+    result_if_absent = None if None in elements else False
+    floats = {element: None for element in elements if type(element) is float}
     has_nan = any(map(math.isnan, floats))
     as_timestamp = _time("timestamp")
-    times = {as_timestamp(one) for one in exact if isinstance(one, datetime.date)}
+    times = {as_timestamp(element) for element in elements if isinstance(element, datetime.date)}
 
     @functools.cache
     def converted(convert: Callable[[Any], Any], *kinds: type) -> set[Any]:
-        return {convert(one) for one in exact if type(one) in kinds}
+        return {convert(element) for element in elements if type(element) in kinds}
 
     def test(value: Any) -> bool | None:
         if value is None:
             return None
         try:
-            is_found = value in exact
+            is_found = value in elements
         except TypeError:  # a list or a dict
-            return missing
+            return result_if_absent
         if is_found:
             return True
+        # No exact match: try the implicit conversions that == would apply.
         if type(value) is float:
             is_found = has_nan if math.isnan(value) else value in converted(float, int, Decimal)
         elif floats and type(value) in (int, Decimal):
@@ -466,7 +504,7 @@ def _test_of_set(values: Lit) -> Callable[[Any], bool | None]:
             is_found = as_timestamp(value) in times or as_timestamp(value) in converted(as_timestamp, str)
         elif times and isinstance(value, str):
             is_found = as_timestamp(value) in times
-        return is_found or missing
+        return is_found or result_if_absent
 
     return test
 
@@ -517,16 +555,18 @@ OPERATIONS = _Operations(
         "to_binary": Operation(("string",), "binary", str.encode),
         "to_int": Operation(("plain",), "int", _to_int),
         "round": Operation(("number", "int"), "number", _round),
-        **{name: Operation(*about, native=False) for name, about in json_values.OPERATIONS.items()},
+        **{name: Operation(*definition, native=False) for name, definition in json_values.OPERATIONS.items()},
         WIDEN: Operation(("any", "string"), "any", widen, native=False),
     }
 )
 
 STRICT_PARSES = {"strict_int": "int", "strict_float": "float"}
 PARSES = {"parse_int": "int", "parse_float": "float", **STRICT_PARSES}
-"""Operations that read a number from text or from a value of JSON, and their types. A marker such as ``NA`` is null.
-Unlike a cast, they fail on all other values, as an int does that leaves its range. The strict ones, whose
-result replaces the text in an output, also fail on leading zeros."""
+"""The operations that parse a number from a string or a JSON value, with their result types.
+
+A marker such as ``NA`` gives null. Unlike a cast, they fail on any other invalid value, in the same way as an int
+overflow. The strict variants, whose result replaces the text in an output, also fail on leading zeros.
+"""
 
 
 IS_IN = "is_in"
@@ -536,7 +576,7 @@ OPERATIONS |= {  # see mrcore.engine.expr.wide_types
 }
 
 
-_UNWRITTEN = (  # operations that nobody has written, and that are shown as their first argument
+_UNWRITTEN = (  # inserted internally, so they are shown as their first argument
     *PARSES,
     ANNOTATE,
     AT_WIDTH,
@@ -552,53 +592,54 @@ _UNWRITTEN = (  # operations that nobody has written, and that are shown as thei
 )
 
 
-def show(expression: Expression, most: int = SHOWN_MAX) -> str:
-    """Returns an expression as a user may have written it. One of more than ``most`` characters is cut."""
+def show(expression: Expression, max_length: int = SHOWN_MAX) -> str:
+    """Formats an expression as a user might write it, truncated if it exceeds ``max_length`` characters."""
     pieces = list[str]()
     size = 0
     for piece in _pieces(expression):
         pieces.append(piece)
         size += len(piece)
-        if size > most:
-            return f"{''.join(pieces)[:SHOWN_MAX]}...{_mark(compact(expression)) if most == SHOWN_WHOLE else ''}"
+        if size > max_length:
+            return f"{''.join(pieces)[:SHOWN_MAX]}...{_mark(compact(expression)) if max_length == SHOWN_WHOLE else ''}"
     return "".join(pieces)
 
 
 def _mark(expression: Expression) -> str:
-    """Returns a digest of what is not shown, because different steps of a stream must have different texts."""
+    """Returns a digest to show in place of omitted text, because different steps of a stream need different texts."""
     return f" #{xxh3_64_hexdigest(repr(expression).encode())}"
 
 
 def _pieces(expression: Expression) -> Iterator[str]:
-    left: list[Expression | str] = [expression]
-    while left:
-        one = left.pop()
-        if isinstance(one, str):
-            yield one
-        elif isinstance(one, Col):
-            yield one.name if one.name.isidentifier() else repr(one.name)
-        elif isinstance(one, Lit):
-            yield str(one.object) if one.kind else repr(one.value)
-        elif one.operation == LET:
-            left.append(_expanded(one))
-        elif one.operation in _UNWRITTEN:
-            left.append(one.arguments[0])
-        elif one.operation == IS_IN:
-            value, values = one.arguments
+    """Yields the text of an expression in fragments, without recursion. Items are pushed in reverse order."""
+    stack: list[Expression | str] = [expression]
+    while stack:
+        item = stack.pop()
+        if isinstance(item, str):
+            yield item
+        elif isinstance(item, Col):
+            yield item.name if item.name.isidentifier() else repr(item.name)
+        elif isinstance(item, Lit):
+            yield str(item.object) if item.kind else repr(item.value)
+        elif item.operation == LET:
+            stack.append(_expanded(item))
+        elif item.operation in _UNWRITTEN:
+            stack.append(item.arguments[0])
+        elif item.operation == IS_IN:
+            value, values = item.arguments
             if 0 < (count := len(entries_of(values))) <= SPELLED_MAX:
-                same = [Call("equal", (value, other)) for other in literals_of(values)]
-                left.append(functools.reduce(lambda a, b: Call("or", (a, b)), same))
+                comparisons = [Call("equal", (value, literal)) for literal in literals_of(values)]
+                stack.append(functools.reduce(lambda a, b: Call("or", (a, b)), comparisons))
             else:
-                left += [f", {count:,} values{_mark(values)})", value, f"{IS_IN}("]
-        elif one.operation == "text.tokens":  # its options may have thousands of stop words
-            text, tokenizer, *options = one.arguments
-            left += [f",{_mark(Call(one.operation, tuple(options)))})", tokenizer, ", ", text, "words("]
+                stack += [f", {count:,} values{_mark(values)})", value, f"{IS_IN}("]
+        elif item.operation == "text.tokens":  # its options may have thousands of stop words
+            text, tokenizer, *options = item.arguments
+            stack += [f",{_mark(Call(item.operation, tuple(options)))})", tokenizer, ", ", text, "words("]
         else:
-            sign = OPERATIONS[one.operation].sign
-            left.append(")")
-            for argument in reversed(one.arguments):
-                left += [argument, f" {sign} " if sign else ", "]
-            left[-1] = "(" if sign else f"{one.operation}("
+            sign = OPERATIONS[item.operation].sign
+            stack.append(")")
+            for argument in reversed(item.arguments):
+                stack += [argument, f" {sign} " if sign else ", "]
+            stack[-1] = "(" if sign else f"{item.operation}("
 
 
 def mistyped(call: Expression, reason: str) -> UsageError:
@@ -607,7 +648,7 @@ def mistyped(call: Expression, reason: str) -> UsageError:
 
 
 def out_of_range(expression: Expression, reason: str = "", *, is_decimal: bool = False) -> str:
-    """Returns what an error says of an expression whose result no column can hold, or that fails for a reason."""
+    """Returns the error message for an expression that overflowed, or that failed with the given ``reason``."""
     if reason:
         return f"{show(expression)}: {reason}"
     if isinstance(expression, Call) and expression.operation == "days_after":
@@ -627,7 +668,7 @@ def out_of_range(expression: Expression, reason: str = "", *, is_decimal: bool =
 
 
 def not_a_number(expression: Call, text: str) -> str:
-    """Returns what an error says of a value that one of :data:`PARSES` cannot read."""
+    """Returns the error message for a value that one of :data:`PARSES` cannot parse."""
     kind = PARSES[expression.operation]
     (value,) = expression.arguments
     text = text[:SHOWN_MAX]
@@ -637,48 +678,48 @@ def not_a_number(expression: Call, text: str) -> str:
             f"not a number of type {kind}: column {name}: {text!r}: its leading zeros would be lost: to keep the text, "
             f"write --type {name}=string, or types={{{name!r}: 'string'}}"
         )
-    what = f"not a number of type {kind}: column {name}: {text!r}"
+    problem = f"not a number of type {kind}: column {name}: {text!r}"
     if kind == "int" and _to_float(text.strip()) is not None:
-        return f"{what}: write --type {name}=float, or types={{{name!r}: 'float'}}, and name any markers with --null"
+        return f"{problem}: write --type {name}=float, or types={{{name!r}: 'float'}}, and name any markers with --null"
     return (
-        f"{what}: if it stands for a missing value, write --null {text!r}, or nulls=[{text!r}]; "
+        f"{problem}: if it stands for a missing value, write --null {text!r}, or nulls=[{text!r}]; "
         f"else write --type {name}=string, or types={{{name!r}: 'string'}}"
     )
 
 
 def kind_of_failures(call: Expression) -> Kind:
-    """Returns what the user is told of the values that a conversion makes null."""
+    """Returns the warning category for values that a conversion call turns into null."""
     assert isinstance(call, Call)
-    return failures_of(call.operation, [show(one) for one in call.arguments])
+    return failures_of(call.operation, [show(argument) for argument in call.arguments])
 
 
 def is_native(expression: Expression) -> bool:
-    """Whether native code can compute an expression; otherwise functions do."""
+    """Whether the kernels can evaluate an expression. Otherwise it falls back to Python."""
     if not isinstance(expression, Call) or expression.operation == ON_CELLS:
         return True
-    is_known = expression.operation in (LET, IS_IN, *PARSES) or OPERATIONS[expression.operation].native
+    has_kernel = expression.operation in (LET, IS_IN, *PARSES) or OPERATIONS[expression.operation].native
     if expression.operation == "extract" and type(pattern := expression.arguments[1]) is Lit:
         from mrcore.engine.regex.syntax import python_pattern
 
-        is_known = python_pattern(str(pattern.value)) is not None
-    return is_known and all(map(is_native, expression.arguments))
+        has_kernel = python_pattern(str(pattern.value)) is not None
+    return has_kernel and all(map(is_native, expression.arguments))
 
 
 def columns_in(expression: Expression) -> dict[str, None]:
     """Returns the names of the columns that an expression reads."""
-    found: dict[str, None] = {}
-    left = [expression]
-    while left:
-        one = left.pop()
-        if type(one) is Col:
-            found[one.name] = None
-        elif type(one) is Call:
-            left += one.arguments[::-1]
-    return found
+    names: dict[str, None] = {}
+    stack = [expression]
+    while stack:
+        node = stack.pop()
+        if type(node) is Col:
+            names[node.name] = None
+        elif type(node) is Call:
+            stack += node.arguments[::-1]
+    return names
 
 
 def function_of(expression: Expression, value_of: Callable[[Any, str], Any]) -> Callable[[Any], Any]:
-    """Returns a function that computes an expression of a row.
+    """Compiles an expression to a Python function that evaluates it for one row.
 
     Args:
         value_of: returns the value of a row's column, by name; None is null.
@@ -690,8 +731,8 @@ def function_of(expression: Expression, value_of: Callable[[Any, str], Any]) -> 
         value = expression.object
         return lambda row: value
     if expression.operation != LET:
-        return function_of_call(expression, [function_of(one, value_of) for one in expression.arguments])
-    steps: list[Callable[[Any], Any]] = []  # each takes a list: the row, and the results of the steps before
+        return function_of_call(expression, [function_of(argument, value_of) for argument in expression.arguments])
+    steps: list[Callable[[Any], Any]] = []  # each step takes a list: the row, then the results of the earlier steps
 
     def of_leaf(leaf: Col | Lit) -> Callable[[Any], Any]:
         function = function_of(leaf, value_of)
@@ -712,49 +753,55 @@ def function_of(expression: Expression, value_of: Callable[[Any, str], Any]) -> 
 
 
 def function_of_call(expression: Call, functions: Sequence[Callable[[Any], Any]]) -> Callable[[Any], Any]:
-    """Returns the function of a call, given those of its arguments."""
+    """Returns a function that evaluates a call for one row, given the functions that evaluate its arguments."""
     if expression.operation == IS_IN:
         first = functions[0]
         test = _test_of_set(expression.arguments[1])
         return lambda row: test(first(row))
     if expression.operation in PARSES:
         return lambda row: _parsed(expression, functions[0](row))
-    known = OPERATIONS[expression.operation]
-    special: dict[str, Callable[..., Any]] = {"and": _and, "or": _or, "is_null": known.compute, "choose": _choose}
-    if expression.operation in special:
-        chosen = special[expression.operation]
-        return lambda row: chosen(*[function(row) for function in functions])
-    are_alike = "number" in known.takes or "same" in known.takes
-    may_mix = expression.operation in ("add", "subtract", "less", "equal")
+    operation = OPERATIONS[expression.operation]
+    null_aware: dict[str, Callable[..., Any]] = {
+        "and": _and,
+        "or": _or,
+        "is_null": operation.compute,
+        "choose": _choose,
+    }
+    if expression.operation in null_aware:
+        implementation = null_aware[expression.operation]
+        return lambda row: implementation(*[function(row) for function in functions])
+    unifies_types = "number" in operation.takes or "same" in operation.takes
+    accepts_times = expression.operation in ("add", "subtract", "less", "equal")
     failures = kind_of_failures(expression) if expression.operation in CONVERSIONS else None
-    count = len(functions) - known.options
-    takes_floats = "float" in known.takes
-    functions, options = functions[:count], [function(None) for function in functions[count:]]
+    operand_count = len(functions) - operation.options
+    takes_floats = "float" in operation.takes
+    functions, options = functions[:operand_count], [function(None) for function in functions[operand_count:]]
 
     def compute(row: Any) -> Any:
         values = [function(row) for function in functions]
-        if None in values and not known.takes_nulls:
+        if None in values and not operation.takes_nulls:
             return None
-        if may_mix and any(isinstance(value, datetime.date) for value in values):
+        # Apply the implicit conversions per value, because the expression may not have been typed.
+        if accepts_times and any(isinstance(value, datetime.date) for value in values):
             return _of_times(expression.operation, *values)
-        if takes_floats or (are_alike and float in map(type, values)):
+        if takes_floats or (unifies_types and float in map(type, values)):
             values = [float(value) if type(value) in (int, Decimal) else value for value in values]
         try:
             if Decimal not in map(type, values):
-                made = known.compute(*values, *options)
-                if made is None and failures is not None:  # in a LET, the row is the first of a list
+                result = operation.compute(*values, *options)
+                if result is None and failures is not None:  # in a LET, ``row`` is a list that starts with the row
                     report_failures(failures, 1, values[0], row[0] if type(row) is list else row)
-                return made
+                return result
             with localcontext(_EXACT):
-                return known.compute(*values, *options)
+                return operation.compute(*values, *options)
         except OverflowError as error:
-            if known.may_fail and error.args:
+            if operation.may_fail and error.args:
                 raise RefusedValue(out_of_range(expression, error.args[0])) from None
             is_decimal = Decimal in map(type, values) and expression.operation not in ("floor", "to_int")
             if is_decimal or expression.operation.startswith(("wide_", WIDEN)):
                 raise RefusedValue(out_of_range(expression, is_decimal=is_decimal)) from None
             raise OverflowError(out_of_range(expression)) from None
-        except (TypeError, AttributeError):  # in rows whose types nobody knows
+        except (TypeError, AttributeError):  # possible in untyped rows
             if "." not in expression.operation:
                 raise
             kinds = " and ".join([type(value).__name__ for value in values])
@@ -765,11 +812,11 @@ def function_of_call(expression: Call, functions: Sequence[Callable[[Any], Any]]
 
 
 def _of_times(operation: str, a: Any, b: Any) -> Any:
-    """Computes an operation on a time and something else, as native code does that knows the types of columns."""
+    """Compares, adds or subtracts values of which at least one is a time, with the same conversions as the kernels."""
     if operation in ("less", "equal"):
         if type(a) is not type(b) and all(isinstance(value, str | datetime.date) for value in (a, b)):
-            made = _time("timestamp")(a), _time("timestamp")(b)
-            a, b = made if None not in made else (a, b)
+            timestamps = _time("timestamp")(a), _time("timestamp")(b)
+            a, b = timestamps if None not in timestamps else (a, b)
         return OPERATIONS[operation].compute(a, b)
     if {type(a), type(b)} == {datetime.date, datetime.datetime}:
         a, b = map(_time("timestamp"), (a, b))
@@ -788,12 +835,14 @@ _OF_TIMES = {
 
 
 def _and(a: bool | None, b: bool | None) -> bool | None:
+    """Returns ``a AND b`` in three-valued logic, where None is unknown."""
     if a is False or b is False:
         return False
     return None if a is None or b is None else True
 
 
 def _or(a: bool | None, b: bool | None) -> bool | None:
+    """Returns ``a OR b`` in three-valued logic, where None is unknown."""
     if a or b:
         return True
     return None if a is None or b is None else False

@@ -1,7 +1,7 @@
-"""Compares ints and decimals with a float that is written in an expression, without making floats of them.
+"""Rewrites a comparison of ints or decimals with a float literal, so that the column need not be converted.
 
-The nearest float of a larger number is never smaller. So the numbers whose floats are less than a given one are those
-below a certain number, which is found once.
+Rounding to the nearest float is monotonic. The numbers that round to less than the literal are therefore exactly those
+below some bound, which is found once by binary search.
 """
 
 from __future__ import annotations
@@ -15,36 +15,39 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-_END = 1 << 63  # of the units, as which decimals and ints are kept
+_END = 1 << 63  # exclusive limit of the int64 in which ints and decimals are stored
 
 
-def compared_exactly(operation: str, arguments: Sequence[Expression], given: Sequence[str]) -> Expression | None:
-    """Returns a comparison of a number with a float in which both are ints or decimals; None: there is none.
+def compared_exactly(
+    operation: str, arguments: Sequence[Expression], argument_types: Sequence[str]
+) -> Expression | None:
+    """Returns an equivalent comparison with an int or decimal in place of the float literal, or None if impossible.
 
     Args:
         operation: ``less`` or ``equal``.
-        given: types of the two arguments.
+        argument_types: the types of the two arguments.
     """
-    numbers = [index for index, kind in enumerate(given) if kind != "float"]
-    floats = [index for index, kind in enumerate(given) if kind == "float"]
-    if len(numbers) != 1 or given[numbers[0]] not in ("int", *DECIMALS):
+    exact_indices = [index for index, kind in enumerate(argument_types) if kind != "float"]
+    float_indices = [index for index, kind in enumerate(argument_types) if kind == "float"]
+    if len(exact_indices) != 1 or argument_types[exact_indices[0]] not in ("int", *DECIMALS):
         return None
-    literal = arguments[floats[0]]
-    kind = given[numbers[0]]
+    literal = arguments[float_indices[0]]
+    kind = argument_types[exact_indices[0]]
     if not isinstance(literal, Lit) or not isinstance(literal.value, float) or literal.value != literal.value:
         return None
-    least, above = _range_of(literal.value, kind)
-    bound = above - 1 if operation == "less" and numbers == [1] else least
-    if not -_END < bound < _END - 1 or (operation == "equal" and above != least + 1):
+    first_not_less, first_greater = _range_of(literal.value, kind)
+    bound = first_greater - 1 if operation == "less" and exact_indices == [1] else first_not_less
+    # The bound must fit in int64, and for equality exactly one number must round to the literal.
+    if not -_END < bound < _END - 1 or (operation == "equal" and first_greater != first_not_less + 1):
         return None
-    made = list(arguments)
-    made[floats[0]] = Lit(bound) if kind == "int" else Lit(bound, kind)
-    return Call(operation, tuple(made))
+    new_arguments = list(arguments)
+    new_arguments[float_indices[0]] = Lit(bound) if kind == "int" else Lit(bound, kind)
+    return Call(operation, tuple(new_arguments))
 
 
 @functools.cache
 def _range_of(value: float, kind: str) -> tuple[int, int]:
-    """Returns the first number whose float is not less than a value, and the first whose float is larger."""
+    """Returns the half-open range of ints, or of unscaled decimals, that round to the float ``value``."""
 
     def float_of(units: int) -> float:
         return float(units if kind == "int" else f"{units}e-{DECIMALS.index(kind)}")
@@ -53,7 +56,7 @@ def _range_of(value: float, kind: str) -> tuple[int, int]:
 
 
 def _first(is_reached: Callable[[int], bool]) -> int:
-    """Returns the first int64 for which a condition is true that stays true from there on; else one more than all."""
+    """Returns the smallest int64 that satisfies a monotonic predicate, or 2**63 if none does."""
     low = -_END
     high = _END
     while low < high:

@@ -1,6 +1,7 @@
-"""The operations of expressions on values of type ``json``, which may each have another type.
+"""Expression operations on ``json`` columns, whose values may differ in type from row to row.
 
-Only Python computes them. Users do not name them: :mod:`mrcore.plan.rewrite.json_columns` puts them into plans.
+They are implemented only in Python. Users do not call them: :mod:`mrcore.plan.rewrite.json_columns` inserts them into
+plans.
 """
 
 from __future__ import annotations
@@ -16,13 +17,13 @@ _INVERTED = str.maketrans("0123456789", "9876543210")
 
 
 def key_of(value: Any) -> str:
-    """Returns a string that is equal for equal values of JSON, and sorts as they do.
+    """Returns a string key that compares and sorts as the JSON value does.
 
     Booleans come first, then numbers, strings, and last arrays and objects. ``1`` and ``1.0`` are equal, but neither
     equals ``true`` or ``"1"``. The order of an object's keys does not matter.
 
     Raises:
-        TypeError: JSON has no such value.
+        TypeError: the value cannot be represented in JSON.
     """
     if type(value) is str:
         return f"s{value}"
@@ -38,7 +39,11 @@ def key_of(value: Any) -> str:
 
 
 def _ordered(number: Decimal) -> str:
-    """Returns digits that sort as numbers do; NaN is the largest."""
+    """Returns a string that sorts in numeric order, with NaN last.
+
+    The first digit is the class: -infinity, negative, zero, positive, +infinity or NaN. The biased exponent and the
+    significant digits follow. For a negative number they are inverted and end in ``~``, which reverses their order.
+    """
     if not number or not number.is_finite():
         return "5" if number.is_nan() else "2" if not number else "4" if number > 0 else "0"
     digits = f"{number.adjusted() + 50_000:05}{''.join(map(str, number.as_tuple().digits)).rstrip('0')}"
@@ -46,7 +51,7 @@ def _ordered(number: Decimal) -> str:
 
 
 def value_of_key(key: str) -> Any:
-    """Returns the value that :func:`key_of` has made a string of."""
+    """Decodes a key from :func:`key_of` back to its JSON value."""
     import json
 
     return key[1:] if key[0] == "s" else json.loads(key.partition(" ")[2])
@@ -60,7 +65,7 @@ def text_of(value: Any) -> str:
 
 
 def _if_of(kind: type) -> Callable[[Any], Any]:
-    """Returns a function that gives the equal value of a type, or None if there is none."""
+    """Returns a function that converts a JSON value to the equal value of type ``kind``, or else to None."""
 
     def find(value: Any) -> Any:
         if {kind, type(value)} == {int, float} and abs(value) < 1 << 63 and kind(value) == value:
@@ -80,4 +85,4 @@ OPERATIONS: dict[str, tuple[tuple[str, ...], str, Callable[..., Any]]] = {
         for name, kind in (("int", int), ("float", float), ("string", str), ("bool", bool))
     },
 }
-"""By name, what they take and give, and their functions; see :class:`mrcore.engine.expr.expressions.Operation`."""
+"""The argument types, result type and function of each :class:`mrcore.engine.expr.expressions.Operation`."""
