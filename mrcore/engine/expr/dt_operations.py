@@ -136,9 +136,11 @@ def _of_digits(input_type: str, kind: str) -> _Recipe:
     )
 
 
-def _to_string(given: str, form: str) -> _Recipe:
-    whole = form if form not in _ISO else "%F" if given == "date" else _ISO[form]
-    return _Recipe("format", "string", text=writing_pattern(whole))
+def _to_string(input_type: str, time_format: str) -> _Recipe:
+    """Returns the kernel parameters that format a time as text."""
+    if time_format in _ISO:
+        time_format = "%F" if input_type == "date" else _ISO[time_format]
+    return _Recipe("format", "string", text=writing_pattern(time_format))
 
 
 def _to_utc(input_type: str, zone: str, ambiguous: str, non_existent: str) -> _Recipe:
@@ -154,11 +156,15 @@ def _to_utc(input_type: str, zone: str, ambiguous: str, non_existent: str) -> _R
 
 def _converted(takes: str, kind: str) -> str:
     """Returns the type to which an operation that ``takes`` a class of types coerces ``kind``, or "" if it cannot."""
+    if takes == "time" and kind in TIMES:
+        return kind
     if takes in ("time", "timestamp"):
-        return kind if kind in TIMES and takes == "time" else ("timestamp" if kind in (*TIMES, "string") else "")
+        return "timestamp" if kind in (*TIMES, "string") else ""
     if takes == "text":
-        return "string" if kind in ("string", "int") else ""  # such as 20260131
-    return kind if kind in ("int", "float") else ("float" if kind in DECIMALS and takes == "number" else "")
+        return "string" if kind in ("string", "int") else ""  # an int such as 20260131
+    if kind in ("int", "float"):
+        return kind
+    return "float" if kind in DECIMALS and takes == "number" else ""
 
 
 def _operation(name: str, takes: str, options: int, recipe_of: Callable[..., _Recipe]) -> Operation:
@@ -171,14 +177,19 @@ def _operation(name: str, takes: str, options: int, recipe_of: Callable[..., _Re
     """
     type_hint = _WANTED.get(takes, _WANTED["time"])
 
-    def function(given: str, *values: Any) -> TimeFunction:
-        recipe = recipe_of(given, *values)
+    def function(input_type: str, *values: Any) -> TimeFunction:
+        recipe = recipe_of(input_type, *values)
 
         def explain(value: Any, is_range: bool) -> str:
-            shown = "a time" if value is None else repr(value[:SHOWN_MAX]) if isinstance(value, str) else str(value)
-            return f"{shown} {_OUT_OF_RANGE if is_range else recipe.problem}"
+            if value is None:
+                value_text = "a time"
+            elif isinstance(value, str):
+                value_text = repr(value[:SHOWN_MAX])
+            else:
+                value_text = str(value)
+            return f"{value_text} {_OUT_OF_RANGE if is_range else recipe.problem}"
 
-        return TimeFunction(recipe.kind, given, recipe.gives, recipe.numbers, recipe.text, explain)
+        return TimeFunction(recipe.kind, input_type, recipe.gives, recipe.numbers, recipe.text, explain)
 
     def typed(call: Call, typed_arguments: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
         (value, kind) = typed_arguments[0]
@@ -192,10 +203,10 @@ def _operation(name: str, takes: str, options: int, recipe_of: Callable[..., _Re
         if not input_type:
             raise mistyped(call, f"not defined for {kind}: {type_hint}")
         result_type = recipe_of(input_type, *_values_of(call)).gives
-        if is_null or is_already_parsed:
-            return Lit(None) if is_null else value if kind == result_type else Call(
-                f"to_{result_type}", (value,)
-            ), result_type
+        if is_null:
+            return Lit(None), result_type
+        if is_already_parsed:
+            return value if kind == result_type else Call(f"to_{result_type}", (value,)), result_type
         if input_type != kind:
             value = (
                 to_float(value)

@@ -392,7 +392,12 @@ def _folded(operation: str, arguments: tuple[Expression, ...]) -> Expression:
     if "." in operation:
         definition = OPERATIONS[operation]
         nulls = [] if definition.takes_nulls else nulls[: len(nulls) - definition.options]
-    is_null = all(nulls) if operation in ("and", "or") else all(nulls[1:]) if operation == "choose" else any(nulls)
+    if operation in ("and", "or"):
+        is_null = all(nulls)
+    elif operation == "choose":
+        is_null = all(nulls[1:])
+    else:
+        is_null = any(nulls)
     return Lit(None) if is_null else Call(operation, arguments)
 
 
@@ -409,10 +414,10 @@ def _fits(actual: str, expected: str) -> bool:
         return True
     if expected == "same":
         return actual != "json"
-    if expected in ("time", "plain"):
-        return actual == "string" or (
-            actual in TIMES if expected == "time" else actual not in (*TIMES, "json", "binary")
-        )
+    if expected == "time":
+        return actual == "string" or actual in TIMES
+    if expected == "plain":
+        return actual not in (*TIMES, "json", "binary")
     if expected == "long":
         return actual in ("string", "binary")
     return actual == expected or (expected in ("number", "float") and actual in ("int", "float", *DECIMALS))

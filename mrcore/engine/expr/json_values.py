@@ -44,8 +44,12 @@ def _ordered(number: Decimal) -> str:
     The first digit is the class: -infinity, negative, zero, positive, +infinity or NaN. The biased exponent and the
     significant digits follow. For a negative number they are inverted and end in ``~``, which reverses their order.
     """
-    if not number or not number.is_finite():
-        return "5" if number.is_nan() else "2" if not number else "4" if number > 0 else "0"
+    if number.is_nan():
+        return "5"
+    if not number:
+        return "2"
+    if not number.is_finite():
+        return "4" if number > 0 else "0"
     digits = f"{number.adjusted() + 50_000:05}{''.join(map(str, number.as_tuple().digits)).rstrip('0')}"
     return f"3{digits}" if number > 0 else f"1{digits.translate(_INVERTED)}~"
 
