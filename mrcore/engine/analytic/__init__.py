@@ -5,7 +5,8 @@ as-of join is a single join. So is an aggregate over a group: it is computed by 
 which gives exactly the same result and lets the map tasks use a combiner.
 
 Start with ``steps``, which describes both as plain data. ``python_values`` encodes Python-only values for the kernels
-in :mod:`mrcore.kernels.analytic`. ``tests/sharing/over_reference.py`` defines the expected results.
+in :mod:`mrcore.kernels.analytic`. :mod:`mrcore.stages.analytic.tasks` describes the phases of execution, and
+``tests/sharing/over_reference.py`` defines the expected results.
 
 Design decisions:
 
