@@ -1,8 +1,9 @@
-"""The operations ``list.*``: their types, and what they mean. :mod:`mrcore.kernels.expr.list_functions` computes the
-same.
+"""The ``list`` namespace: type rules and Python implementations.
 
-A list is a value of type ``json``. The last option of each operation is the type of the elements. It is empty until
-:func:`mrcore.plan.lists.fit_lists` has found it, and stays so in rows whose columns are not known.
+The native implementations are in :mod:`mrcore.kernels.expr.list_functions`.
+
+A list is a value of type ``json``. The last option of each operation is the element type. It is empty until
+:func:`mrcore.plan.lists.fit_lists` has inferred it, and stays empty for rows without a known schema.
 """
 
 from __future__ import annotations
@@ -31,22 +32,22 @@ if TYPE_CHECKING:
 KEEP_ELEMENTS = tuple(
     [f"list.{name}" for name in ("slice", "padded_slice", "reverse", "sort", "unique", "decoded", "with_nulls")]
 )
-"""The operations that make a list of elements of their argument."""
+"""The operations that return a list with the same element type as their argument."""
 
 GIVE_FIELD = ("list.field", "list.struct_field")
-"""Those that give a field of an object: that a dotted name stands for, and ``struct.field()``."""
+"""The operations that return a field of an object: one for dotted column names, and one for ``struct.field()``."""
 
 GIVE_ELEMENT = ("list.get", "list.min", "list.max")
-"""Those that give one of them."""
+"""The operations that return one element of a list."""
 
 _NUMBERS = ("int", "float", "bool", "uint64", *DECIMALS, *WIDE_DECIMALS)
 _STATE_IT = "state it, as with cast(list[str]) or cast(list[float])"
 
-_EXACT = Context(prec=60)  # that of the thread is the user's, and may have too few digits
+_EXACT = Context(prec=60)  # the thread's context belongs to the user and may have too few digits
 
 
 def type_of_elements(expression: Expression) -> str:
-    """Returns the type of the elements of the lists that a call makes; empty if it makes none, or does not say."""
+    """Returns the element type of the list that an expression returns, or "" if unknown or if it is not a list."""
     if isinstance(expression, Call) and expression.operation == LET:
         expression = expression.arguments[-1]
     if not isinstance(expression, Call) or expression.operation == "list.decoded":
@@ -57,69 +58,93 @@ def type_of_elements(expression: Expression) -> str:
     return str(last.value) if expression.operation in (*KEEP_ELEMENTS, "list.cast") and isinstance(last, Lit) else ""
 
 
-def _typed(expression: Call, made: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
+def _typed(expression: Call, typed_arguments: Sequence[tuple[Expression, str]]) -> tuple[Expression, str]:
+    """Type-checks a ``list.*`` call, and returns the call with its element type filled in, and its result type."""
     name = expression.operation.partition(".")[2]
-    known = OPERATIONS[expression.operation.partition(".")[2]]
-    arguments = [one for one, _ in made]
-    given = [kind for _, kind in made][: len(made) - known.options]
-    if "null" in given[: 1 if known.takes_nulls else None]:
+    operation = OPERATIONS[expression.operation.partition(".")[2]]
+    arguments = [argument for argument, _ in typed_arguments]
+    argument_types = [element_type for _, element_type in typed_arguments][: len(typed_arguments) - operation.options]
+    if "null" in argument_types[: 1 if operation.takes_nulls else None]:
         return Lit(None), "null"
-    for at, (wanted, found) in enumerate(zip(known.takes, given, strict=False)):
-        if wanted not in (found, "any"):
-            is_text = wanted == "json" and found == "string" and expression.operation not in GIVE_FIELD
+    for position, (expected, actual) in enumerate(zip(operation.takes, argument_types, strict=False)):
+        if expected not in (actual, "any"):
+            is_text = expected == "json" and actual == "string" and expression.operation not in GIVE_FIELD
             remedy = ": split text with str.split(',') first" if is_text else ""
-            if wanted == "string":
+            if expected == "string":
                 remedy = ": convert it with cast(str)"
-            what = f"not defined for {found}" if not at else f"got {found} for an argument of type {wanted}"
-            raise mistyped(expression, f"{what}{remedy}")
+            problem = (
+                f"not defined for {actual}" if not position else f"got {actual} for an argument of type {expected}"
+            )
+            raise mistyped(expression, f"{problem}{remedy}")
+    # Determine the element type, and check that the operation supports it.
     assert isinstance(arguments[-1], Lit)
-    known_elements = "" if expression.operation in GIVE_FIELD else type_of_elements(arguments[0])
-    kind = str(arguments[-1].value or known_elements or "json")
+    inferred_type = "" if expression.operation in GIVE_FIELD else type_of_elements(arguments[0])
+    element_type = str(arguments[-1].value or inferred_type or "json")
     if name in ("join", "sum", "mean"):
-        fitting = ("string",) if name == "join" else _NUMBERS
-        if kind not in (*fitting, "json"):
+        accepted_types = ("string",) if name == "join" else _NUMBERS
+        if element_type not in (*accepted_types, "json"):
             remedy = f"convert them with cast(list[{'str' if name == 'join' else 'float'}])"
-            raise mistyped(expression, f"not defined for elements of type {kind}: {remedy}")
-        kind = kind if kind != "json" else "string" if name == "join" else "float"
-    elif kind == "json" and name in ("min", "max", "sort", "unique", "n_unique"):
+            raise mistyped(expression, f"not defined for elements of type {element_type}: {remedy}")
+        element_type = element_type if element_type != "json" else "string" if name == "join" else "float"
+    elif element_type == "json" and name in ("min", "max", "sort", "unique", "n_unique"):
         raise mistyped(expression, f"its elements are not known to have one scalar type: {_STATE_IT}")
-    elif name == "len" and kind in WIDE_TYPES:  # the kernels count these without reading them
-        kind = "json"
+    elif name == "len" and element_type in WIDE_TYPES:  # the kernels count these without reading them
+        element_type = "json"
     elif name == "contains":
-        kind, arguments[1] = _searched(expression, kind, *made[1])
-    arguments[-1], first = Lit(kind), arguments[0]
-    if name in ("get", "len") and isinstance(first, Call) and first.operation == "list.split":  # needs no list
+        element_type, arguments[1] = _searched(expression, element_type, *typed_arguments[1])
+    arguments[-1], first = Lit(element_type), arguments[0]
+    # Fuse split() with a following get() or len(), so that the list is never built.
+    if name in ("get", "len") and isinstance(first, Call) and first.operation == "list.split":
         arguments = [*first.arguments[:2], *(arguments[1:2] if name == "get" else [])]
         name = f"split_{name}"
-        arguments += [first.arguments[2], *[one for one, _ in made[2:-1]], Lit(kind)]
+        arguments += [first.arguments[2], *[argument for argument, _ in typed_arguments[2:-1]], Lit(element_type)]
         name = "split_any" if name == "split_get" and arguments[-2] == Lit(True) else name
-    gives = known.gives if known.gives != "any" else "int" if (name, kind) == ("sum", "bool") else kind
+    gives = (
+        operation.gives
+        if operation.gives != "any"
+        else "int"
+        if (name, element_type) == ("sum", "bool")
+        else element_type
+    )
     return Call(f"list.{name}", tuple(arguments)), gives
 
 
-def _searched(expression: Call, kind: str, item: Expression, found: str) -> tuple[str, Expression]:
-    """Returns the type as which elements are compared with an item, and the item as such a value."""
-    if kind in WIDE_TYPES and found == "string" and isinstance(item, Lit):  # how literals beyond 64 bits are written
-        return kind, converted(item, found, kind)
-    alike = common([kind, found]) if kind != "json" else found if found in ("null", "string", *_NUMBERS[:3]) else None
-    if alike is None or (kind != "json" and alike not in (kind, "float")) or (alike == "float" and kind in DECIMALS):
-        raise mistyped(expression, f"cannot look for {found} among elements of type {kind}: {_STATE_IT}")
-    if kind == "json":  # 1 equals 1.0
-        return kind, converted(item, found, "float") if found == "int" and not _is_long(item) else item
-    return alike, converted(item, found, alike)
+def _searched(expression: Call, element_type: str, item: Expression, item_type: str) -> tuple[str, Expression]:
+    """Returns the type in which ``list.contains`` compares elements with an item, and the converted item."""
+    # Literals beyond 64 bits are stored as strings.
+    if element_type in WIDE_TYPES and item_type == "string" and isinstance(item, Lit):
+        return element_type, converted(item, item_type, element_type)
+    common_type = (
+        common([element_type, item_type])
+        if element_type != "json"
+        else item_type
+        if item_type in ("null", "string", *_NUMBERS[:3])
+        else None
+    )
+    if (
+        common_type is None
+        or (element_type != "json" and common_type not in (element_type, "float"))
+        or (common_type == "float" and element_type in DECIMALS)
+    ):
+        raise mistyped(expression, f"cannot look for {item_type} among elements of type {element_type}: {_STATE_IT}")
+    if element_type == "json":  # 1 equals 1.0
+        return element_type, converted(item, item_type, "float") if item_type == "int" and not _is_long(item) else item
+    return common_type, converted(item, item_type, common_type)
 
 
 def _is_long(item: Expression) -> bool:
-    """Whether a float may not have an int."""
+    """Whether an int expression may have a value that a float cannot represent exactly."""
     return not isinstance(item, Lit) or not isinstance(item.value, int) or abs(item.value) >= 1 << 53
 
 
 def _split(text: str, by: str, inclusive: bool, _: str = "") -> list[str]:
+    """Splits text at ``by``, or into characters if it is empty. With ``inclusive``, parts keep their separator."""
     parts = str.split(text, by) if by else [*str.__iter__(text)]
     return [part + by for part in parts[:-1]] + [last for last in parts[-1:] if last] if inclusive else parts
 
 
 def _get(values: Any, index: int, null_on_oob: bool, kind: str) -> Any:
+    """Returns the list element at ``index``. Out of bounds, it returns None if ``null_on_oob``, or else raises."""
     if -len(checked(values)) <= index < len(values):
         return element(values[index], kind)
     if null_on_oob:
@@ -132,20 +157,23 @@ def _split_get(text: str, by: str, index: int, inclusive: bool, null_on_oob: boo
 
 
 def _field(value: Any, key: str, converts: bool, kind: str) -> Any:
+    """Returns a field of an object as type ``kind``, or None if it is missing or the value is not an object."""
     if type(value) is tuple and len(value) == 2:  # an entry of a map
         value = {"key": value[0], "value": value[1]}
     return element(value.get(key), kind, converts=converts, of="field") if isinstance(value, dict) else None
 
 
 def _key(value: Any) -> tuple[bool, Any]:
-    """Returns what a value that is not null sorts by. NaN is the largest float."""
+    """Returns the sort key of a non-null value. NaN equals itself and sorts last."""
     return (True, 0) if type(value) is float and math.isnan(value) else (False, value)
 
 
 def _contains(values: Any, item: Any, nulls_equal: bool, kind: str) -> bool | None:
+    """Whether a list contains an item. Returns None for a null list, and for a null item unless ``nulls_equal``."""
     if values is None or (item is None and not nulls_equal):
         return None
     for value in checked(values):
+        # Unlike in Python, True does not equal 1.
         if kind in ANY and (type(value) is bool) != (type(item) is bool):
             continue
         if kind == "json" and type(value) in (int, float) and type(item) in (int, float):
@@ -158,51 +186,56 @@ def _contains(values: Any, item: Any, nulls_equal: bool, kind: str) -> bool | No
 
 
 def _join(values: Any, separator: str, ignore_nulls: bool, _: str) -> str | None:
-    found = elements(values, "string")
-    return separator.join([one for one in found if one is not None]) if ignore_nulls or None not in found else None
+    strings = elements(values, "string")
+    return (
+        separator.join([text for text in strings if text is not None]) if ignore_nulls or None not in strings else None
+    )
 
 
 def _present(values: Any, kind: str) -> list[Any]:
-    return [one for one in elements(values, kind) if one is not None]
+    return [value for value in elements(values, kind) if value is not None]
 
 
 def _sum(values: Any, kind: str) -> Any:
+    """Returns the sum of a list's non-null elements, or raises OverflowError if type ``kind`` cannot hold it."""
     if kind in WIDE_TYPES:
         return widen(functools.reduce(_EXACT.add, _present(values, kind), Decimal(0)), kind)
     zero = Decimal(f"0e-{DECIMALS.index(kind)}") if kind in DECIMALS else 0.0 if kind == "float" else 0
     add: Callable[[Any, Any], Any] = _EXACT.add if kind in DECIMALS else operator.add
-    total = functools.reduce(add, _present(values, kind), zero)  # sum() rounds floats otherwise
+    total = functools.reduce(add, _present(values, kind), zero)  # sum() would round floats differently
     if (type(total) is int and not -INT_MAX - 1 <= total <= INT_MAX) or (type(total) is Decimal and not counted(total)):
         raise OverflowError
     return total
 
 
 def _mean(values: Any, kind: str) -> float | None:
-    found = _present(values, kind if kind in ("", "bool") else "float")
-    return functools.reduce(operator.add, found, 0.0) / len(found) if found else None
+    numbers = _present(values, kind if kind in ("", "bool") else "float")
+    return functools.reduce(operator.add, numbers, 0.0) / len(numbers) if numbers else None
 
 
 def _extreme(choose: Callable[..., Any], values: Any, kind: str) -> Any:
-    found = _present(values, kind)
-    return choose([one for one in found if not _key(one)[0]] or found[:1], default=None)
+    """Applies ``min`` or ``max`` to a list's non-null elements, ignoring NaN unless all of them are NaN."""
+    non_null = _present(values, kind)
+    return choose([value for value in non_null if not _key(value)[0]] or non_null[:1], default=None)
 
 
 def _slice(values: Any, offset: int, length: int, kind: str) -> list[Any]:
+    """Returns a slice of a list. A negative offset counts from the end, and a negative length means no limit."""
     if offset < 0:
         offset += len(checked(values))
     return elements(values[max(0, offset) : None if length < 0 else max(0, offset + length)], kind)
 
 
 def _padded_slice(values: Any, offset: int, length: int, kind: str) -> list[Any]:
-    """Returns a slice that nulls fill up to its length. Neither number is negative."""
-    taken = _slice(values, offset, length, kind)
-    return taken + [None] * (length - len(taken))
+    """Returns a slice of a list, padded with nulls to ``length``. Offset and length must not be negative."""
+    sliced = _slice(values, offset, length, kind)
+    return sliced + [None] * (length - len(sliced))
 
 
 def _with_nulls(values: list[Any], flags: list[int]) -> list[Any]:
-    """Returns a list with a null at each place whose flag is set: ``mr.collect`` alone leaves nulls out.
+    """Returns the list with a null at each position whose flag is set, since ``mr.collect`` omits nulls.
 
-    The values have a stand-in at each of these places, unless they are nested, and so have none.
+    Scalar ``values`` have a placeholder at each such position. Nested values have none, so the nulls are inserted.
     """
     if len(values) < len(flags):
         present = iter(values)
@@ -215,9 +248,9 @@ def _cast(values: Any, kind: str) -> list[Any]:
 
 
 def _sort(values: Any, descending: bool, nulls_last: bool, kind: str) -> list[Any]:
-    found = sorted(_present(values, kind), key=_key, reverse=descending)
-    nulls = [None] * (len(values) - len(found))
-    return [*found, *nulls] if nulls_last else [*nulls, *found]
+    ordered = sorted(_present(values, kind), key=_key, reverse=descending)
+    nulls = [None] * (len(values) - len(ordered))
+    return [*ordered, *nulls] if nulls_last else [*nulls, *ordered]
 
 
 def _unique(values: Any, kind: str) -> list[Any]:
@@ -227,16 +260,22 @@ def _unique(values: Any, kind: str) -> list[Any]:
     return list(firsts.values())
 
 
-def _operation(takes: str, gives: str, compute: Callable[..., Any], flags: int = 0, **more: bool) -> Operation:
-    """Returns an operation on columns of these types, with so many truth values as options. ``any``: an element."""
+def _operation(takes: str, gives: str, compute: Callable[..., Any], flags: int = 0, **overrides: bool) -> Operation:
+    """Builds a ``list.*`` operation.
+
+    Args:
+        takes: the types of the column arguments, separated by spaces.
+        gives: the result type; ``any`` means the element type.
+        flags: the number of boolean options, which precede the element type option.
+    """
     kinds = (*takes.split(), *["bool"] * flags, "string")
-    made = Operation(kinds, gives, compute, options=flags + 1, may_fail=kinds[0] == "json", typed=_typed)
-    return made._replace(**more)  # type: ignore[arg-type]
+    operation = Operation(kinds, gives, compute, options=flags + 1, may_fail=kinds[0] == "json", typed=_typed)
+    return operation._replace(**overrides)  # type: ignore[arg-type]
 
 
 OPERATIONS = {
     "split": _operation("string string", "json", _split, 1),
-    "split_len": _operation("string string", "int", lambda *given: len(_split(*given)), 1),
+    "split_len": _operation("string string", "int", lambda *arguments: len(_split(*arguments)), 1),
     "split_get": _operation("string string int", "string", _split_get, 2, may_fail=True),
     "split_any": _operation("string string int", "string", _split_get, 2),  # with null_on_oob, so it cannot fail
     "field": _operation("json string", "any", _field, 1),
@@ -257,7 +296,8 @@ OPERATIONS = {
     "unique": _operation("json", "json", _unique),
     "n_unique": _operation("json", "int", lambda values, kind: len(_unique(values, kind))),
     "with_nulls": Operation(("json", "json"), "json", _with_nulls, native=False),
-    "if_present": Operation(("json", "int"), "json", lambda values, _: values, native=False),  # a null makes a null
-    # Only Python replaces what nulls= of a reader names inside of lists, so native code must not get such a list.
+    # Null if either argument is null.
+    "if_present": Operation(("json", "int"), "json", lambda values, _: values, native=False),
+    # Only Python replaces a reader's nulls= markers inside lists, so such a list must not reach the kernels.
     "decoded": _operation("json", "json", lambda values, _: values, native=False, may_fail=False),
 }

@@ -1,4 +1,4 @@
-"""The elements of lists as values of a column's type, in Python. ``csrc/expr/mr_elements.h`` has the same rules."""
+"""Converts list elements to column types in Python, by the same rules as ``csrc/expr/mr_elements.h``."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from mrcore.kernels.expr.list_functions import NO_LIST, OTHER_ELEMENT, OTHER_LEN
 from mrcore.kernels.values.number import parse_float, parse_int
 
 ANY = ("", "json")
-"""Types of elements that may be anything: of rows whose columns are not known, and of a column."""
+"""The element types that allow any value: "" in rows without a known schema, and ``json`` in a typed column."""
 
 _CLASSES: dict[str, type] = {"string": str, "bool": bool, "date": datetime.date, "binary": bytes}
 
 
 def shown(value: Any) -> str:
-    """Returns a value as an error has it."""
+    """Formats a value for an error message, as JSON if possible."""
     try:
         return text_of([value])[1:-1]
     except (TypeError, ValueError):
@@ -28,10 +28,10 @@ def shown(value: Any) -> str:
 
 
 def checked(values: Any) -> list[Any] | tuple[Any, ...]:
-    """Returns a list as it is.
+    """Returns its argument after checking that it is a list or a tuple.
 
     Raises:
-        OverflowError: it is none.
+        OverflowError: the value is not a list.
     """
     if not isinstance(values, list | tuple):
         raise list_error(NO_LIST, shown(values))
@@ -39,31 +39,35 @@ def checked(values: Any) -> list[Any] | tuple[Any, ...]:
 
 
 def element(value: Any, kind: str, *, converts: bool = False, of: str = "") -> Any:
-    """Returns an element as a value of a type.
+    """Converts a list element to the column type ``kind``.
 
     Args:
-        converts: a string may have a number, and an int may become a string.
-        of: the operation that takes it, which decides what an error advises.
+        converts: also parse strings as numbers, and format ints as strings.
+        of: the calling operation, which selects the advice in the error message.
 
     Raises:
-        OverflowError: it does not fit.
+        OverflowError: the element cannot be converted.
     """
-    found = type(value)
-    if value is None or kind in ANY or found is _CLASSES.get(kind):
+    value_type = type(value)
+    if value is None or kind in ANY or value_type is _CLASSES.get(kind):
         return value
     with contextlib.suppress(ValueError, OverflowError):
-        if found is int and (kind == "int" or (converts and kind == "string")) and -INT_MAX - 1 <= value <= INT_MAX:
+        if (
+            value_type is int
+            and (kind == "int" or (converts and kind == "string"))
+            and -INT_MAX - 1 <= value <= INT_MAX
+        ):
             return value if kind == "int" else str(value)
-        if kind == "float" and found in (float, int, Decimal):
+        if kind == "float" and value_type in (float, int, Decimal):
             return float(value)
-        if converts and found is str and kind in ("int", "float"):
+        if converts and value_type is str and kind in ("int", "float"):
             return (parse_int if kind == "int" else parse_float)(value.encode())
-    if kind == "timestamp" and isinstance(value, datetime.datetime):  # a column has it in UTC, without nanoseconds
-        if getattr(value, "nanosecond", 0):  # of pandas
+    if kind == "timestamp" and isinstance(value, datetime.datetime):  # columns store UTC, without nanoseconds
+        if getattr(value, "nanosecond", 0):  # a pandas Timestamp
             report(Kind("times_cut", "nanoseconds of times in lists and structs are truncated"), 0, str(value))
         value = value if value.tzinfo is None else value.astimezone(datetime.UTC)
         return datetime.datetime.combine(value.date(), value.time())
-    if (kind.startswith("decimal") and found is Decimal) or kind in ("uint64", "uuid"):
+    if (kind.startswith("decimal") and value_type is Decimal) or kind in ("uint64", "uuid"):
         return value
     raise list_error(OTHER_ELEMENT, shown(value), kind, of=of)
 
@@ -74,8 +78,11 @@ def elements(values: Any, kind: str) -> list[Any]:
 
 
 def exploded(values: Any, kind: str, length: int | None) -> list[Any]:
-    """Returns the elements of a list, or none of a null. Another list of the row may have set their number."""
-    found = [] if values is None else elements(values, kind)
-    if length not in (None, len(found)):
+    """Returns the elements of a list for ``explode()``; a null list has none.
+
+    If another list of the same row was already exploded, ``length`` is its length, which this list must match.
+    """
+    items = [] if values is None else elements(values, kind)
+    if length not in (None, len(items)):
         raise list_error(OTHER_LENGTH, shown(values))
-    return found
+    return items

@@ -1,6 +1,6 @@
-"""The operations ``math.*`` of expressions: their types, and what they mean. ``csrc/expr/mr_math.h`` computes the same.
+"""The ``math`` namespace: type rules and Python implementations. The native ones are in ``csrc/expr/mr_math.h``.
 
-Functions of floats follow IEEE 754: where Python raises, they give NaN or an infinity.
+Float functions follow IEEE 754: where Python would raise, they return NaN or an infinity.
 """
 
 from __future__ import annotations
@@ -45,6 +45,7 @@ def _exp(x: float) -> float:
 
 
 def _logarithm(function: Callable[[float], float], pole: float) -> Callable[[float], float]:
+    """Wraps a logarithm so that it returns -infinity at ``pole`` and NaN below it, instead of raising."""
     return lambda x: function(x) if x > pole else -math.inf if x == pole else math.nan
 
 
@@ -56,13 +57,14 @@ def _log(x: float, base: float) -> float:
 
 
 def _pow(x: Any, y: Any) -> Any:
+    """Returns ``x ** y``: exact and range-checked for ints, and by IEEE 754 for floats."""
     if type(x) is int and type(y) is int:
         if y < 0:
             raise negative_exponent(y)
         if (abs(x) > 1 and y > 63) or not -INT_MAX - 1 <= x**y <= INT_MAX:
             raise OverflowError
         return x**y
-    # float() would read text
+    # Convert with ldexp(), because float() would also accept strings.
     x = math.ldexp(x, 0)
     y = math.ldexp(y, 0)
     if y == 0.5 or y in range(2, 10):  # faster than pow(), and rounded as Polars does
@@ -74,6 +76,8 @@ def _pow(x: Any, y: Any) -> Any:
 
 
 def _rounded(function: Callable[[Any], int]) -> Callable[[Any], Any]:
+    """Wraps ``math.floor`` or ``math.ceil`` so that the result keeps the type of the argument."""
+
     def rounded(x: Any) -> Any:
         if type(x) is float:
             return math.copysign(function(x), x) if math.isfinite(x) else x
@@ -83,22 +87,27 @@ def _rounded(function: Callable[[Any], int]) -> Callable[[Any], Any]:
 
 
 def _sign(x: Any) -> Any:
+    """Returns -1 or 1 in the type of ``x``. Zero and NaN are returned unchanged."""
     sign = (x > 0) - (x < 0)
     return x if not sign else Decimal(sign).quantize(x) if type(x) is Decimal else type(x)(sign)
 
 
-def _clip(x: Any, least: Any, most: Any) -> Any:
-    if x is not None and least is not None and x < least:
-        return least
-    return most if x is not None and most is not None and most < x else x
+def _clip(x: Any, lower: Any, upper: Any) -> Any:
+    if x is not None and lower is not None and x < lower:
+        return lower
+    return upper if x is not None and upper is not None and upper < x else x
 
 
 def _extreme(is_better: Callable[[Any, Any], bool]) -> Callable[[Any, Any], Any]:
+    """Returns a two-argument minimum or maximum that prefers any number to NaN, and NaN to null."""
     return lambda a, b: b if b is not None and (a is None or a != a or is_better(b, a)) else a
 
 
 def _hash(value: Any, seed: int) -> int:
-    """Returns 63 bits of XXH3 of text and bytes, and of SplitMix64 of numbers and times. Equal numbers agree."""
+    """Returns a 63-bit hash: XXH3 for strings and bytes, SplitMix64 for numbers and times.
+
+    Equal numbers have the same hash, whatever their types.
+    """
     if isinstance(value, datetime.date):
         value = (counted(value) or ("", 0))[1]
     elif type(value) is Decimal:
@@ -117,49 +126,54 @@ def _hash(value: Any, seed: int) -> int:
 
 
 def _mixed(word: int) -> int:
+    """Returns the SplitMix64 finalizer of a 64-bit word."""
     word &= _WORD
     word = (word ^ word >> 30) * 0xBF58476D1CE4E5B9 & _WORD
     word = (word ^ word >> 27) * 0x94D049BB133111EB & _WORD
     return word ^ word >> 31
 
 
-def _required(made: Any, given: Any) -> Any:
-    if made is None and given is not None:
-        raise not_converted(given)
-    return made
+def _required(result: Any, original: Any) -> Any:
+    """Returns the result of a strict conversion, or raises if it turned a non-null value into null."""
+    if result is None and original is not None:
+        raise not_converted(original)
+    return result
 
 
-def _narrow(value: int, least: int, most: int) -> int | None:
-    return value if least <= value <= most else None
+def _narrow(value: int, lower: int, upper: int) -> int | None:
+    return value if lower <= value <= upper else None
 
 
-def _check_range(value: int, least: int, most: int) -> int:
-    if not least <= value <= most:
+def _check_range(value: int, lower: int, upper: int) -> int:
+    if not lower <= value <= upper:
         raise not_in_range(value)
     return value
 
 
 def _of(operation: str, *arguments: Typed) -> Typed:
-    return typed_call(Call(operation, tuple([one for one, _ in arguments])), arguments)
+    """Builds and types a call from ``(expression, type)`` arguments."""
+    return typed_call(Call(operation, tuple([argument for argument, _ in arguments])), arguments)
 
 
-def _typed_pow(call: Call, given: Sequence[Typed]) -> Typed:
-    """Only ints have exact powers."""
+def _typed_pow(call: Call, arguments: Sequence[Typed]) -> Typed:
+    """Types ``pow``. Decimals and uint64 are converted to float, because only ints have exact powers."""
     inexact = (*_DECIMALS, "uint64")
-    return typed_by_table(call, [_of("to_float", one) if one[1] in inexact else one for one in given])
+    return typed_by_table(
+        call, [_of("to_float", argument) if argument[1] in inexact else argument for argument in arguments]
+    )
 
 
-def _typed_rounding(call: Call, given: Sequence[Typed]) -> Typed:
-    """Ints stay, and decimals are divided by 1."""
-    (value,) = given
+def _typed_rounding(call: Call, arguments: Sequence[Typed]) -> Typed:
+    """Types ``floor`` and ``ceil``. Ints are unchanged, and a decimal becomes ``x // 1`` or ``-(x // -1)``."""
+    (value,) = arguments
     if value[1] not in _DECIMALS:
-        return value if value[1] in ("int", "uint64") else typed_by_table(call, given)
+        return value if value[1] in ("int", "uint64") else typed_by_table(call, arguments)
     sign = Lit(1 if call.operation == "math.floor" else -1), "int"
     return converted(*_of("multiply", _of("floor", value, sign), sign), value[1]), value[1]
 
 
-def _typed_hash(call: Call, given: Sequence[Typed]) -> Typed:
-    (value, kind), (seed, _) = given
+def _typed_hash(call: Call, arguments: Sequence[Typed]) -> Typed:
+    (value, kind), (seed, _) = arguments
     if kind in WIDE_TYPES:
         return Call(call.operation, (widened(value, kind), seed)), "int"
     if kind == "json":
@@ -167,21 +181,24 @@ def _typed_hash(call: Call, given: Sequence[Typed]) -> Typed:
     return Call(call.operation, (value, seed)), "int"
 
 
-def _typed_required(call: Call, given: Sequence[Typed]) -> Typed:
-    (made, kind), (value, found) = given
-    return given[0] if made is value or found == "null" else (Call(call.operation, (made, value)), kind)
+def _typed_required(call: Call, arguments: Sequence[Typed]) -> Typed:
+    """Types the check of a strict conversion, dropping it if nothing was converted or the input is null."""
+    (result, kind), (value, original_type) = arguments
+    return arguments[0] if result is value or original_type == "null" else (Call(call.operation, (result, value)), kind)
 
 
-def _typed_to_bool(call: Call, given: Sequence[Typed]) -> Typed:
-    if given[0][1] == "string":
+def _typed_to_bool(call: Call, arguments: Sequence[Typed]) -> Typed:
+    """Types a cast to bool: a number becomes ``x != 0``, and a string is rejected."""
+    if arguments[0][1] == "string":
         raise mistyped(call, "not defined for string: compare it with a text, as in == 'true'")
-    return given[0] if given[0][1] == "bool" else _of("not", _of("equal", given[0], (Lit(0), "int")))
+    return arguments[0] if arguments[0][1] == "bool" else _of("not", _of("equal", arguments[0], (Lit(0), "int")))
 
 
-def _typed_addend(call: Call, given: Sequence[Typed]) -> Typed:
-    if given[0][1] not in WIDE_TYPES and given[0][1] != "bool":
-        typed_by_table(call, given)
-    return _of("to_int", *given) if given[0][1] == "bool" else given[0]
+def _typed_addend(call: Call, arguments: Sequence[Typed]) -> Typed:
+    """Types an operand of a sum: a bool becomes an int, and any other value must be a number."""
+    if arguments[0][1] not in WIDE_TYPES and arguments[0][1] != "bool":
+        typed_by_table(call, arguments)
+    return _of("to_int", *arguments) if arguments[0][1] == "bool" else arguments[0]
 
 
 _NUMBER = ("number",)
@@ -207,11 +224,11 @@ OPERATIONS = {
     "required": Operation(("any", "any"), "any", _required, takes_nulls=True, may_fail=True, typed=_typed_required),
     "float32": Operation(_FLOAT, "float", lambda x: array.array("f", [x])[0]),
     "at_width": Operation(
-        ("any", "any"), "any", lambda _, fitted: fitted, takes_nulls=True, typed=lambda _, given: given[1]
+        ("any", "any"), "any", lambda _, fitted: fitted, takes_nulls=True, typed=lambda _, arguments: arguments[1]
     ),
-    "same_width": Operation(("any", "any"), "any", lambda cast, _: cast, typed=lambda _, given: given[0]),
+    "same_width": Operation(("any", "any"), "any", lambda cast, _: cast, typed=lambda _, arguments: arguments[0]),
     "check_range": Operation(("int",) * 3, "int", _check_range, may_fail=True),
-    # These two differ only in the note on the values that they make null; see mrcore.engine.expr.conversions.
+    # These two differ only in their warning about values that become null; see mrcore.engine.expr.conversions.
     "narrow": Operation(("int",) * 3, "int", _narrow),
     "in_range": Operation(("int",) * 3, "int", _narrow),
     # With known types, these two become other operations.

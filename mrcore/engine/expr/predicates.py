@@ -33,8 +33,8 @@ def disjunction(terms: Iterable[Expression]) -> Expression:
 
 
 def factored(predicate: Expression) -> list[Expression]:
-    """Returns the conjuncts of a predicate without common factors: ``(c & a) | (c & b)`` gives ``c`` and ``a | b``."""
-    # Terms are compared as text, because Python finds the literals 1, 1.0 and True equal.
+    """Factors out the terms common to all branches: ``(c & a) | (c & b)`` gives the conjuncts ``c`` and ``a | b``."""
+    # Terms are compared by repr, because the literals 1, 1.0 and True are equal in Python.
     branches = [{repr(term): term for term in conjuncts(branch)} for branch in _operands("or", predicate)]
     common = {text: term for text, term in branches[0].items() if all(text in branch for branch in branches)}
     if not common:
@@ -46,9 +46,10 @@ def factored(predicate: Expression) -> list[Expression]:
 
 
 def implied(predicate: Expression, translate: Callable[[Expression], Expression | None]) -> Expression | None:
-    """Returns a predicate that is true wherever this one is, made only of the terms that can be translated.
+    """Returns a weaker predicate built only from the terms that ``translate`` accepts, or None if there is none.
 
-    If only ``a1`` and ``a2`` can, ``(a1 & b1) | (a2 & b2)`` gives ``a1 | a2``. None: nothing follows.
+    The result is true wherever ``predicate`` is. If only ``a1`` and ``a2`` can be translated, ``(a1 & b1) | (a2 & b2)``
+    gives ``a1 | a2``.
     """
 
     def of_call(call: Call, results: list[Expression | None]) -> Expression | None:
@@ -68,7 +69,7 @@ def implied(predicate: Expression, translate: Callable[[Expression], Expression 
 
 
 def only_compares(predicate: Expression, names: Container[str]) -> bool:
-    """Whether a predicate computes nothing from some columns, and so cannot tell 0.0 from -0.0 in them."""
+    """Whether a predicate only compares the named columns, and so cannot distinguish 0.0 from -0.0 in them."""
 
     def of_call(call: Call, results: list[bool]) -> bool:
         reads_column = any(isinstance(argument, Col) and argument.name in names for argument in call.arguments)
@@ -87,6 +88,7 @@ def _is_connective(expression: Expression) -> bool:
 
 
 def _operands(operation: str, expression: Expression) -> list[Expression]:
+    """Flattens nested calls of one operation, such as ``and``, into the list of their operands."""
     if not isinstance(expression, Call) or expression.operation != operation:
         return [expression]
     return [operand for argument in expression.arguments for operand in _operands(operation, argument)]

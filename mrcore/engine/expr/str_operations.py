@@ -1,7 +1,4 @@
-"""The operations ``str.*`` of expressions: their types, and what they mean.
-
-``csrc/expr/mr_str.h`` computes the same.
-"""
+"""The ``str`` namespace: type rules and Python implementations. The native ones are in ``csrc/expr/mr_str.h``."""
 
 from __future__ import annotations
 
@@ -25,6 +22,8 @@ _DIGITS = "0123456789abcdefghijklmnopqrstuvwxyz"
 
 
 def _stripping(strip: Callable[[str, str], str]) -> Operation:
+    """Builds the operation for ``str.strip``, ``lstrip`` or ``rstrip``. It strips whitespace by default."""
+
     def compute(text: str, characters: str | None) -> str:
         return strip(text, WHITESPACE if characters is None else characters)
 
@@ -37,31 +36,33 @@ def _slice(text: str, offset: int, length: int) -> str:
 
 
 def _join_present(a: str | None, b: str | None, separator: str) -> str | None:
-    return None if a is None and b is None else separator.join([one for one in (a, b) if one is not None])
+    """Joins the non-null strings, or returns None if both are null."""
+    return None if a is None and b is None else separator.join([text for text in (a, b) if text is not None])
 
 
 def _to_integer(text: str, base: int) -> int | None:
+    """Parses an optionally signed integer in ``base``. Returns None if it is invalid or outside int64."""
     digits = text[text.startswith(("+", "-")) :]
     if not digits or not digits.isascii() or digits.lower().strip(_DIGITS[:base]) or len(digits.lstrip("0")) > 64:
         return None
-    made = int(digits[-64:], base) * (-1 if text[0] == "-" else 1)
-    return made if -INT_MAX - 1 <= made <= INT_MAX else None
+    number = int(digits[-64:], base) * (-1 if text[0] == "-" else 1)
+    return number if -INT_MAX - 1 <= number <= INT_MAX else None
 
 
-def _contains_any(text: str, patterns: str, folds: bool) -> bool:
-    found = text.encode(errors="surrogatepass")
-    return any(map((found.lower() if folds else found).__contains__, _patterns_of(patterns, folds)))
+def _contains_any(text: str, patterns: str, ignores_case: bool) -> bool:
+    data = text.encode(errors="surrogatepass")
+    return any(map((data.lower() if ignores_case else data).__contains__, _patterns_of(patterns, ignores_case)))
 
 
 @functools.lru_cache(4)
-def _patterns_of(array: str, folds: bool) -> list[bytes]:
-    """Returns the texts of an array of JSON, which is how a literal holds them."""
-    return [one.encode().lower() if folds else one.encode() for one in msgspec.json.decode(array)]
+def _patterns_of(array: str, ignores_case: bool) -> list[bytes]:
+    """Decodes the patterns of ``contains_any`` from the JSON array in which a literal stores them."""
+    return [pattern.encode().lower() if ignores_case else pattern.encode() for pattern in msgspec.json.decode(array)]
 
 
 def _bind_contains_any(call: Any, types: Sequence[str]) -> Function:
-    _, array, folds = call.arguments
-    return bind("contains_any", types, [_patterns_of(array.value, folds.value), folds.value])
+    _, array, ignores_case = call.arguments
+    return bind("contains_any", types, [_patterns_of(array.value, ignores_case.value), ignores_case.value])
 
 
 def _bind_normalize(call: Any, types: Sequence[str]) -> Function:

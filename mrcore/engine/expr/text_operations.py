@@ -1,4 +1,8 @@
-"""``text.tokens`` lists the words or n-grams of a string, for ``words()``; ``text.token_count`` uses a model's."""
+"""The ``text`` namespace of expression operations.
+
+``text.tokens`` lists the words or n-grams of a string, for ``words()``. ``text.token_count`` counts tokens with a
+model's tokenizer.
+"""
 
 from __future__ import annotations
 
@@ -25,15 +29,15 @@ TOKENS = "text.tokens"
 
 
 def tokens_call(text: Expression, keys: KeyExtraction) -> Call:
-    """Returns the expression that lists the keys of a string."""
+    """Returns the ``text.tokens`` call that splits a string into the tokens that ``keys`` describes."""
     options: tuple[Any, ...] = keys.tokenizer, folding_of(keys), keys.n_min, keys.n_max, keys.cross_lines
-    # The stop words keep their dotted I, so that a stream of mrcore 0.11.0 can get its own call back from this one.
+    # The stop words keep their dotted I, so that the call of an mrcore 0.11.0 stream can be rebuilt from this one.
     stop_words = b"\n".join(folded_stop_words(replace(keys, folds_dotted_i=UNSET))).decode("latin-1")
     return Call(TOKENS, (text, *map(Lit, options), Lit(bool(keys.matches_str)), Lit(stop_words)))
 
 
 def keys_of(*options: Any) -> KeyExtraction:
-    """Returns the keys for the values of the options of a call."""
+    """Returns the tokenization settings that the options of a ``text.tokens`` call encode."""
     tokenizer, lower, n_min, n_max, cross_lines, matches_str, stop_words = options
     words = tuple(stop_words.encode("latin-1").split(b"\n")) if stop_words else UNSET
     keys = KeyExtraction(tokenizer, bool(lower), n_min, n_max, cross_lines, words, matches_str or UNSET)
@@ -69,5 +73,7 @@ def _tokens(text: object, *options: Any) -> list[str]:
 _OPTIONS = ("string", "any", "int", "int", "bool", "bool", "string")
 OPERATIONS = {
     "tokens": Operation(("string", *_OPTIONS), "json", _tokens, options=len(_OPTIONS), bind=_bind_tokens),
-    "token_count": Operation(("string",) * 3, "int", lambda text, *of: named_counter(*of)(text), native=False),
+    "token_count": Operation(
+        ("string",) * 3, "int", lambda text, *tokenizer_options: named_counter(*tokenizer_options)(text), native=False
+    ),
 }

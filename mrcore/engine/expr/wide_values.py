@@ -13,20 +13,20 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-# as in csrc/values/mr_ordered.h, whose ints have 8 bytes at most
+# A key starts with ZERO plus or minus its byte count, as in csrc/values/mr_ordered.h, which stops at 8 bytes.
 ZERO = 0x18
 BYTES_MAX = 16
 WIDEN = "widen"  # the operation of :func:`widen`
 _DIGITS = Context(prec=38, traps=[Inexact, InvalidOperation])
-_EXACT = Context(prec=80)  # more digits than an operation on two wide decimals can make
+_EXACT = Context(prec=80)  # more digits than an operation on two wide decimals can produce
 
 
 def widen(value: Any, kind: str) -> Any:
-    """Returns a number, a UUID or a text as a value of a type.
+    """Converts a number, a UUID or a string to the type ``kind``.
 
     Raises:
-        ValueError: a text spells no such value.
-        OverflowError: a number does not fit.
+        ValueError: a string is not a valid value of the type.
+        OverflowError: a number does not fit the type.
     """
     if kind == "string":
         return format(value, "f") if type(value) is Decimal else str(value)
@@ -46,19 +46,21 @@ def widen(value: Any, kind: str) -> Any:
     except InvalidOperation:
         raise ValueError(value) from None
     try:
-        number = _DIGITS.plus(_DIGITS.quantize(number, Decimal((0, (1,), -places))))  # there is one zero
+        number = _DIGITS.plus(_DIGITS.quantize(number, Decimal((0, (1,), -places))))  # plus() turns -0 into 0
     except ArithmeticError:
         raise OverflowError from None
     return int(number) if kind == "uint64" else number
 
 
 def _ranged(compute: Callable[..., Any]) -> Callable[..., Any]:
+    """Wraps an arithmetic function so that it computes in decimals and raises OverflowError beyond 38 digits."""
+
     def ranged(*values: Any) -> Any:
         with localcontext(_EXACT):
-            made = compute(*map(Decimal, values))
-            if made is not None and len(made.as_tuple().digits) > _DIGITS.prec:
+            result = compute(*map(Decimal, values))
+            if result is not None and len(result.as_tuple().digits) > _DIGITS.prec:
                 raise OverflowError
-            return abs(made) if made == 0 else made  # there is one zero
+            return abs(result) if result == 0 else result  # turns -0 into 0
 
     return ranged
 
@@ -82,31 +84,33 @@ ARITHMETIC: dict[str, Callable[..., Any]] = {
     "round": _ranged(_round),
     "remainder": _ranged(lambda a, b: a - b * _floor(a, b) if b else None),
 }
-"""What these operations do if a value is wide."""
+"""The implementations of the arithmetic operations for wide operands."""
 
 
 def key_of(values: list[Any]) -> bytes:
-    """Returns what :func:`mrcore.kernels.values.columns.encode_key` does, also of wide values, which sort among the
-    others.
+    """Returns the normalized key of the values. Wide numbers sort correctly among other numbers.
+
+    This extends :func:`mrcore.kernels.values.columns.encode_key` to wide values.
 
     Raises:
-        TypeError, OverflowError: as there.
+        TypeError, OverflowError: a value cannot be encoded, as in ``encode_key``.
     """
     try:
         return encode_key(values)
     except (TypeError, OverflowError):
-        *first, last = values  # a null behind a text ends it
-        parts = [_wide(one) or encode_key([one, None])[:-1] for one in first]
+        *leading, last = values
+        # Encoding a null after a string terminates the string. The null's own byte is then removed.
+        parts = [_wide(value) or encode_key([value, None])[:-1] for value in leading]
         return b"".join([*parts, _wide(last) or encode_key([last])])
 
 
 def _wide(value: Any) -> bytes:
-    """Returns the key of a number or a UUID; of other values, and of numbers that no column has, nothing."""
+    """Returns the normalized key of an exact number or a UUID, or b"" for any value that is neither or too large."""
     if type(value) is Decimal and value.is_finite():
         sign, digits, exponent = value.as_tuple()
         if int(exponent) > 0:
             return b""
-        value = int(Decimal((sign, digits, 0)))  # the values of a column have the same places
+        value = int(Decimal((sign, digits, 0)))  # all values of a column have the same scale
     elif type(value).__name__ == "UUID":
         value = value.int
     if type(value) is not int or (size := (abs(value).bit_length() + 7) // 8) > BYTES_MAX:

@@ -1,4 +1,4 @@
-"""The operator for functions of mrcore's own that exist only in Python, and that the planner need not understand."""
+"""The operator that calls mrcore's built-in Python functions, which have no kernel and are opaque to the planner."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ _Columns = tuple[Column, ...]
 
 
 class Definition(NamedTuple):
-    """A function, or a class whose objects are functions or aggregates.
+    """A built-in function, or a class whose instances are functions or aggregates.
 
     Attributes:
-        module: that has it.
-        parameters: of a class, the names and types of its arguments, which its objects keep under the same names. Of a
-            function, those before the element; None if it takes only that.
-        method: as :attr:`Operator.method`.
-        is_shown: ``explain()`` prints its repr; of a function, its method.
+        module: the name of the module that defines it.
+        parameters: names and types. For a class, its constructor arguments, which instances keep as attributes of the
+            same names. For a function, the arguments before the element, or None if it takes only the element.
+        method: see :attr:`Operator.method`.
+        is_shown: whether ``explain()`` prints it: an instance by its repr, a function by its method.
     """
 
     module: str
@@ -90,7 +90,7 @@ BUILTINS: dict[str, Definition] = {
     "ByPlace": Definition(_SAMPLES, {"sample": Sampling}, "sample", is_shown=True),
     "ByContent": Definition(_SAMPLES, {"sample": Sampling, "by_key": bool}, "sample", is_shown=True),
     "Apart": Definition(_SAMPLES, {}),
-    # Rows of other elements, and back.
+    # Conversions between rows and other elements.
     "Named": Definition(_MAKERS, {"columns": _Columns}, "named", is_shown=True),
     "Extracted": Definition(_MAKERS, {"pattern": str, "types": dict[str, str]}, "extract", is_shown=True),
     "CountRow": Definition("mrcore.engine.functions.count_rows", {"key": str}, "named", is_shown=True),
@@ -99,7 +99,7 @@ BUILTINS: dict[str, Definition] = {
     "PairOf": Definition(_ROWS, {"name": str, "number": str}),
     "WithoutColumns": Definition(_KNOWN, {"columns": _Columns, "inner": _Columns, "dropped": _Names}, is_shown=True),
     "KeysOfText": Definition("mrcore.engine.functions.other_keys", {"columns": _Columns, "name": str}, is_shown=True),
-    # Rows with values that the kernels do not know.
+    # Rows with values that the kernels do not support.
     "KeyOfRow": Definition(_ROWS, {"by": _Names, "apart": bool}),
     "RowOfGroup": Definition(_ROWS, _GROUPS, "group_by", is_shown=True),
     "TopN": Definition("mrcore.engine.functions.operator_functions", {"limit": int}, "top", is_shown=True),
@@ -108,7 +108,7 @@ BUILTINS: dict[str, Definition] = {
     # Elements of any type, as the documents of corpus steps.
     "line_of": Definition("mrcore.engine.functions.document_lines"),
     "element_of": Definition("mrcore.engine.functions.document_lines"),
-    # Values that the kernels of window functions do not know.
+    # Values that the window function kernels do not support.
     "EncodeValues": Definition(_ANALYTIC, _ENCODINGS),
     "DecodeValues": Definition(_ANALYTIC, _ENCODINGS),
     # Session windows.
@@ -123,7 +123,7 @@ class Builtin(Operator, msgspec.Struct, frozen=True, array_like=True, tag="built
     """Calls one of :data:`BUILTINS`.
 
     Attributes:
-        kind: as of :class:`~mrcore.engine.operators.user_functions.PythonFunction`.
+        kind: see :class:`~mrcore.engine.operators.user_functions.PythonFunction`.
         arguments: a value for each parameter of its definition.
     """
 
@@ -133,7 +133,7 @@ class Builtin(Operator, msgspec.Struct, frozen=True, array_like=True, tag="built
 
     @property
     def definition(self) -> Definition:
-        """Its entry in the table."""
+        """The function's entry in :data:`BUILTINS`."""
         return BUILTINS[self.name]
 
     @property
@@ -149,20 +149,20 @@ class Builtin(Operator, msgspec.Struct, frozen=True, array_like=True, tag="built
     def python_step(self) -> Step:
         """Returns its Python implementation."""
         module, parameters, *_ = self.definition
-        defined = getattr(importlib.import_module(module), self.name)
+        target = getattr(importlib.import_module(module), self.name)
         if parameters is None:
-            return self.kind, defined
+            return self.kind, target
         # MessagePack has turned the structs among the arguments into lists and dicts.
         arguments = map(msgspec.convert, self.arguments, parameters.values())
-        return self.kind, defined(*arguments) if isinstance(defined, type) else functools.partial(defined, *arguments)
+        return self.kind, target(*arguments) if isinstance(target, type) else functools.partial(target, *arguments)
 
 
 def builtin_for(kind: str, function: Any) -> Builtin | None:
-    """Returns the operator of a function that the API has put into a logical plan; None if it is not in the table."""
-    defined = function if hasattr(function, "__name__") else type(function)
-    definition = BUILTINS.get(defined.__name__) if isinstance(defined.__name__, str) else None
-    if definition is None or definition.module != getattr(defined, "__module__", None):
+    """Returns the operator for a function in a logical plan, or None if the function is not in :data:`BUILTINS`."""
+    target = function if hasattr(function, "__name__") else type(function)
+    definition = BUILTINS.get(target.__name__) if isinstance(target.__name__, str) else None
+    if definition is None or definition.module != getattr(target, "__module__", None):
         return None
-    if (definition.parameters is None) != (defined is function):  # a user has passed the class itself
+    if (definition.parameters is None) != (target is function):  # a user has passed the class itself
         return None
-    return Builtin(kind, defined.__name__, tuple([getattr(function, name) for name in definition.parameters or ()]))
+    return Builtin(kind, target.__name__, tuple([getattr(function, name) for name in definition.parameters or ()]))

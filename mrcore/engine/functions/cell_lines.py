@@ -1,4 +1,4 @@
-"""Hands the rows of Python steps to a column file whose columns have cells."""
+"""Serializes rows from Python steps for a column file that has binary-encoded (cell) columns."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class CellLine(CsvLine):
-    """Returns a row as a line of CSV that has the bytes of cells in the place of their objects."""
+    """Formats a row as a CSV line, with nested, JSON and wide values in their binary cell encoding."""
 
     def __init__(self, columns: tuple[Column, ...]) -> None:
         super().__init__(tuple([column.name for column in columns]))

@@ -1,4 +1,4 @@
-"""Makes rows of the counts of a verb, for an output in a format of rows."""
+"""Converts the ``(key, count)`` results of a command to rows, for tabular output formats."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class CountRow(Named):
 
     @property
     def key(self) -> str:
-        """The argument of that name."""
+        """The name of the key column."""
         return self.columns[0].name
 
     def __reduce__(self) -> tuple[type[Named], tuple[Any, ...]]:

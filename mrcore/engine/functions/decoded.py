@@ -1,4 +1,4 @@
-"""The functions that make the elements of ``read_text(delimiter=...)`` and of ``read_whole_files()``."""
+"""The functions that decode the elements of ``read_text(delimiter=...)`` and ``read_whole_files()``."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from mrcore.kernels.python.chain import YieldError
 
 
 class Record:
-    """Decodes a record, if there is an encoding. This step also keeps the rules for lines off the scan."""
+    """Decodes a record, if an encoding is set. Its presence also keeps line-based rules from applying to the scan."""
 
     def __init__(self, encoding: str | None, errors: str) -> None:
         self.encoding = encoding
@@ -30,7 +30,7 @@ class Record:
 
 
 class FileContent:
-    """Makes a pair of a row that has the bytes of a path and of a content as Latin-1, which JSON can hold."""
+    """Converts a row to ``(path, content)``. The row holds the bytes of both as Latin-1, so that it is valid JSON."""
 
     element_type = "pairs"
 
@@ -50,6 +50,6 @@ class FileContent:
         return f"path_and_content(encoding={self.encoding!r})"
 
 
-def _undecodable(what: str, error: UnicodeDecodeError, reader: str) -> YieldError:
+def _undecodable(source: str, error: UnicodeDecodeError, reader: str) -> YieldError:
     remedy = f"pass another encoding to {reader}(), or encoding=None for bytes, or errors='replace'"
-    return YieldError(f"not {error.encoding}: byte {error.start} of {what}: {remedy}")
+    return YieldError(f"not {error.encoding}: byte {error.start} of {source}: {remedy}")

@@ -1,4 +1,7 @@
-"""Elements of any type as lines of JSON, for corpus steps in the middle of a plan. Leading blanks tell the type."""
+"""Encodes elements of any type as JSON lines, for corpus steps in the middle of a plan.
+
+The number of leading spaces identifies the element's type: none for a row, then str, bytes, or a pickled object.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ FOR_NUMBERS = "for numbers, write map(float).named(value=float).describe()"
 
 
 def line_of(element: Any) -> bytes:
-    """Returns a line without LF: a row as it is, and a text as a row with the column ``text``."""
+    """Encodes an element as a JSON line without a newline. Text becomes a row with the column ``text``."""
     if isinstance(element, dict):
         return json_line(element)[:-1]
     kind = _STR
@@ -34,19 +37,19 @@ def line_of(element: Any) -> bytes:
 
 
 def measured(element: Any) -> Any:
-    """Returns an element of which ``stats()`` can measure the text. Later, an error could show only its pickle."""
+    """Returns the element after checking that ``stats()`` can measure it. A later check would see only its pickle."""
     if not isinstance(element, dict | str | bytes):
         raise YieldError(f"stats() measures texts, got {type(element).__name__}: {FOR_NUMBERS}")
     return element
 
 
 def same_row(row: dict[str, Any]) -> dict[str, Any]:
-    """Returns a row as it is. Behind a function, the planner assumes nothing about columns."""
+    """Returns the row unchanged. After this step, as after any function, the planner assumes no schema."""
     return row
 
 
 def element_of(line: bytes) -> Any:
-    """Undoes :func:`line_of`, on a temporary file of this program."""
+    """Decodes a line from :func:`line_of`. It may unpickle, so it is only for mrcore's own temporary files."""
     row = json.loads(line)
     kind = line.index(b"{")
     if kind == _OTHER:

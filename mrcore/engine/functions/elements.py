@@ -20,11 +20,11 @@ if TYPE_CHECKING:
     from mrcore.engine.context import Context
     from mrcore.formats.text.line_order import LineOrder
 
-INDEX = "index"  # the column in which with_index() has the elements numbered
+INDEX = "index"  # the column in which with_index() numbers the elements
 
 
 def same(element: Any) -> Any:
-    """Returns the element itself, as its key where elements are counted."""
+    """Returns the element unchanged. It is the key function for counting elements."""
     return element
 
 
@@ -39,12 +39,12 @@ def nothing_of(element: Any) -> tuple[int, int]:
 
 
 def alone(element: Any) -> tuple[Any, int]:
-    """Returns a pair whose key is the element, and whose value says nothing."""
+    """Returns a pair with the element as its key and a placeholder value."""
     return element, 0
 
 
 def listed(group: tuple[Any, Iterable[Any]]) -> tuple[Any, list[Any]]:
-    """Returns a key with the list of its values, which can be kept."""
+    """Returns a key with its values materialized as a list, which outlives the group's iterator."""
     return group[0], list(group[1])
 
 
@@ -69,7 +69,7 @@ def row_of_element(element: Any) -> dict[str, Any]:
 
 
 def indexed_element(row: dict[str, Any]) -> tuple[int, Any]:
-    """Returns the number of such a row, and its element."""
+    """Returns ``(index, element)`` from a numbered row that :func:`row_of_element` created."""
     return row[INDEX], row["element"]
 
 
@@ -80,7 +80,7 @@ def with_file(token: Any, ctx: Context) -> Iterable[tuple[Any, bytes]]:
 
 
 class AtLeast:
-    """Tests whether the number of a pair is ``least`` or more."""
+    """Tests whether the count of a ``(key, count)`` pair is at least ``least``."""
 
     def __init__(self, least: int) -> None:
         self.least = least
@@ -93,10 +93,10 @@ class AtLeast:
 
 
 class TokensOf:
-    """Finds the words, n-grams or lines of an element, as native code finds them in a file.
+    """Splits an element into words, n-grams or lines, as the kernels split a file.
 
-    Tokens of a str are str, tokens of bytes are bytes. Lines differ from those of a file in one way: an empty element
-    is one empty line, so that lines of lines are the same lines.
+    A str gives str tokens, and bytes give bytes. Unlike an empty file, an empty element has one empty line, so that
+    splitting into lines is idempotent.
     """
 
     def __init__(self, keys: KeyExtraction) -> None:
@@ -104,8 +104,9 @@ class TokensOf:
 
         self.keys = keys
         self._split = splitter(keys)
-        differs = keys.matches_str and not keys.tokenizer.startswith(UNICODE_REGEX)
-        self._split_bytes = None if differs else self._split  # made on demand: a pattern for str may be none for bytes
+        bytes_need_own_splitter = keys.matches_str and not keys.tokenizer.startswith(UNICODE_REGEX)
+        # Built lazily: a str pattern may be invalid for bytes.
+        self._split_bytes = None if bytes_need_own_splitter else self._split
 
     def __reduce__(self) -> tuple[type[TokensOf], tuple[KeyExtraction]]:
         return TokensOf, (self.keys,)
@@ -147,7 +148,7 @@ class Largest(Several):
         self.limit = limit
 
     def fold(self, pairs: Iterable[tuple[Any, Any]]) -> list[tuple[Any, Any]]:
-        """Returns the best of some pairs; each of them is stored as a state."""
+        """Returns the ``limit`` pairs with the largest numbers. Each is stored as a separate state."""
         return heapq.nsmallest(self.limit, pairs, key=_rank)
 
     result = fold
@@ -157,10 +158,10 @@ class Largest(Several):
 
 
 class MostFrequent(Largest):
-    """Keeps the elements with the largest counts, and tells the user if they look like something to rank instead."""
+    """Keeps the most frequent elements, and warns if the user probably meant to rank them by value."""
 
     def result(self, pairs: Iterable[tuple[Any, Any]]) -> list[tuple[Any, Any]]:
-        """Returns the best of all pairs."""
+        """Returns the ``limit`` pairs with the largest counts."""
         from mrcore.engine.functions.ranking_notes import report_rankable
 
         best = self.fold(pairs)
@@ -169,10 +170,11 @@ class MostFrequent(Largest):
 
 
 def _rank(pair: tuple[Any, Any]) -> tuple[Any, Any]:
+    """Returns the sort key that orders ``(key, number)`` pairs by descending number, then by key."""
     key, number = pair
     if not isinstance(number, int | float) or number != number:
-        what = "NaN" if isinstance(number, float) else f"a {type(number).__name__}"
-        raise TypeError(f"top() ranks by numbers, but {key!r} has {what}")
+        description = "NaN" if isinstance(number, float) else f"a {type(number).__name__}"
+        raise TypeError(f"top() ranks by numbers, but {key!r} has {description}")
     return -number, sort_key(key)  # Python cannot compare None with other keys
 
 
@@ -187,11 +189,11 @@ class Files(Several):
         return [tuple(sorted(Counter(files).items()))]
 
     def result(self, states: Iterable[tuple[tuple[bytes, int], ...]]) -> list[Any]:
-        """Returns the files of all states."""
-        found: Counter[bytes] = Counter()
+        """Returns the sorted files of all states, with their total counts if ``counts`` is set."""
+        file_counts: Counter[bytes] = Counter()
         for state in states:
-            found.update(dict(state))
-        return sorted(found.items()) if self.counts else sorted(found)
+            file_counts.update(dict(state))
+        return sorted(file_counts.items()) if self.counts else sorted(file_counts)
 
     def __repr__(self) -> str:
         return "files" + (" with counts" if self.counts else "")

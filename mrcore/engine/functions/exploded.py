@@ -1,4 +1,4 @@
-"""Does in Python what :mod:`mrcore.kernels.expr.explode` does."""
+"""The Python implementation of ``explode()``. The native one is :mod:`mrcore.kernels.expr.explode`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class Exploded:
     """Yields a row for each element of the lists of a row."""
 
     def __init__(self, step: Explode) -> None:
-        from mrcore.engine.expr import list_values  # every plan of rows loads this module
+        from mrcore.engine.expr import list_values  # imported lazily, because every plan on rows loads this module
 
         self.step = step
         self._elements = list_values.exploded
