@@ -63,7 +63,7 @@ def _typed(expression: Call, typed_arguments: Sequence[tuple[Expression, str]]) 
     name = expression.operation.partition(".")[2]
     operation = OPERATIONS[expression.operation.partition(".")[2]]
     arguments = [argument for argument, _ in typed_arguments]
-    argument_types = [element_type for _, element_type in typed_arguments][: len(typed_arguments) - operation.options]
+    argument_types = [kind for _, kind in typed_arguments][: len(typed_arguments) - operation.options]
     if "null" in argument_types[: 1 if operation.takes_nulls else None]:
         return Lit(None), "null"
     for position, (expected, actual) in enumerate(zip(operation.takes, argument_types, strict=False)):
@@ -85,7 +85,8 @@ def _typed(expression: Call, typed_arguments: Sequence[tuple[Expression, str]]) 
         if element_type not in (*accepted_types, "json"):
             remedy = f"convert them with cast(list[{'str' if name == 'join' else 'float'}])"
             raise mistyped(expression, f"not defined for elements of type {element_type}: {remedy}")
-        element_type = element_type if element_type != "json" else "string" if name == "join" else "float"
+        if element_type == "json":
+            element_type = "string" if name == "join" else "float"
     elif element_type == "json" and name in ("min", "max", "sort", "unique", "n_unique"):
         raise mistyped(expression, f"its elements are not known to have one scalar type: {_STATE_IT}")
     elif name == "len" and element_type in WIDE_TYPES:  # the kernels count these without reading them
@@ -99,14 +100,13 @@ def _typed(expression: Call, typed_arguments: Sequence[tuple[Expression, str]]) 
         name = f"split_{name}"
         arguments += [first.arguments[2], *[argument for argument, _ in typed_arguments[2:-1]], Lit(element_type)]
         name = "split_any" if name == "split_get" and arguments[-2] == Lit(True) else name
-    gives = (
-        operation.gives
-        if operation.gives != "any"
-        else "int"
-        if (name, element_type) == ("sum", "bool")
-        else element_type
-    )
-    return Call(f"list.{name}", tuple(arguments)), gives
+    if operation.gives != "any":
+        result_type = operation.gives
+    elif (name, element_type) == ("sum", "bool"):
+        result_type = "int"
+    else:
+        result_type = element_type
+    return Call(f"list.{name}", tuple(arguments)), result_type
 
 
 def _searched(expression: Call, element_type: str, item: Expression, item_type: str) -> tuple[str, Expression]:
@@ -114,13 +114,12 @@ def _searched(expression: Call, element_type: str, item: Expression, item_type: 
     # Literals beyond 64 bits are stored as strings.
     if element_type in WIDE_TYPES and item_type == "string" and isinstance(item, Lit):
         return element_type, converted(item, item_type, element_type)
-    common_type = (
-        common([element_type, item_type])
-        if element_type != "json"
-        else item_type
-        if item_type in ("null", "string", *_NUMBERS[:3])
-        else None
-    )
+    if element_type != "json":
+        common_type = common([element_type, item_type])
+    elif item_type in ("null", "string", *_NUMBERS[:3]):
+        common_type = item_type
+    else:
+        common_type = None
     if (
         common_type is None
         or (element_type != "json" and common_type not in (element_type, "float"))
@@ -140,7 +139,9 @@ def _is_long(item: Expression) -> bool:
 def _split(text: str, by: str, inclusive: bool, _: str = "") -> list[str]:
     """Splits text at ``by``, or into characters if it is empty. With ``inclusive``, parts keep their separator."""
     parts = str.split(text, by) if by else [*str.__iter__(text)]
-    return [part + by for part in parts[:-1]] + [last for last in parts[-1:] if last] if inclusive else parts
+    if not inclusive:
+        return parts
+    return [part + by for part in parts[:-1]] + [last for last in parts[-1:] if last]
 
 
 def _get(values: Any, index: int, null_on_oob: bool, kind: str) -> Any:
@@ -200,7 +201,13 @@ def _sum(values: Any, kind: str) -> Any:
     """Returns the sum of a list's non-null elements, or raises OverflowError if type ``kind`` cannot hold it."""
     if kind in WIDE_TYPES:
         return widen(functools.reduce(_EXACT.add, _present(values, kind), Decimal(0)), kind)
-    zero = Decimal(f"0e-{DECIMALS.index(kind)}") if kind in DECIMALS else 0.0 if kind == "float" else 0
+    zero: Decimal | float
+    if kind in DECIMALS:
+        zero = Decimal(f"0e-{DECIMALS.index(kind)}")
+    elif kind == "float":
+        zero = 0.0
+    else:
+        zero = 0
     add: Callable[[Any, Any], Any] = _EXACT.add if kind in DECIMALS else operator.add
     total = functools.reduce(add, _present(values, kind), zero)  # sum() would round floats differently
     if (type(total) is int and not -INT_MAX - 1 <= total <= INT_MAX) or (type(total) is Decimal and not counted(total)):

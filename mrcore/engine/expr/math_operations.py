@@ -46,7 +46,13 @@ def _exp(x: float) -> float:
 
 def _logarithm(function: Callable[[float], float], pole: float) -> Callable[[float], float]:
     """Wraps a logarithm so that it returns -infinity at ``pole`` and NaN below it, instead of raising."""
-    return lambda x: function(x) if x > pole else -math.inf if x == pole else math.nan
+
+    def logarithm(x: float) -> float:
+        if x > pole:
+            return function(x)
+        return -math.inf if x == pole else math.nan
+
+    return logarithm
 
 
 _ln = _logarithm(math.log, 0)
@@ -72,7 +78,9 @@ def _pow(x: Any, y: Any) -> Any:
     try:
         return math.pow(x, y)
     except (OverflowError, ValueError):
-        return math.nan if x < 0 and y % 1 else math.copysign(math.inf, x if y % 2 == 1 else 1)
+        if x < 0 and y % 1:
+            return math.nan
+        return math.copysign(math.inf, x if y % 2 == 1 else 1)
 
 
 def _rounded(function: Callable[[Any], int]) -> Callable[[Any], Any]:
@@ -89,7 +97,9 @@ def _rounded(function: Callable[[Any], int]) -> Callable[[Any], Any]:
 def _sign(x: Any) -> Any:
     """Returns -1 or 1 in the type of ``x``. Zero and NaN are returned unchanged."""
     sign = (x > 0) - (x < 0)
-    return x if not sign else Decimal(sign).quantize(x) if type(x) is Decimal else type(x)(sign)
+    if not sign:
+        return x
+    return Decimal(sign).quantize(x) if type(x) is Decimal else type(x)(sign)
 
 
 def _clip(x: Any, lower: Any, upper: Any) -> Any:

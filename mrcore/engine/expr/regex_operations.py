@@ -57,7 +57,12 @@ def _replacement(pattern: str, value: str) -> tuple[tuple[int, ...], Template]:
     for reference in _REFERENCE.finditer(value):
         name = reference[2] or reference[3] or ""
         is_number = name.isascii() and name.isdigit() and len(name) < 20
-        number = int(name) if is_number else names.index(name) if name and name in names else -1
+        if is_number:
+            number = int(name)
+        elif name and name in names:
+            number = names.index(name)
+        else:
+            number = -1
         parts.append((value[offset : reference.start()] + (reference[1] or ""), number if number < len(names) else -1))
         offset = reference.end()
     parts.append((value[offset:], -1))

@@ -81,7 +81,12 @@ def typed_wide(
         return Call(name, tuple(arguments)), common if name == "choose" else "bool"
     # What remains is exact arithmetic.
     places = [places_of(operand_type) for _, operand_type in operands]
-    result_places = 0 if name == "floor" else sum(places) if name == "multiply" else max(places)
+    if name == "floor":
+        result_places = 0
+    elif name == "multiply":
+        result_places = sum(places)
+    else:
+        result_places = max(places)
     if result_places >= len(WIDE_DECIMALS):
         raise mistyped(call, f"{result_places} decimal places, and the limit is {len(WIDE_DECIMALS) - 1}")
     wide_call = Call(f"wide_{name}", tuple([operand for operand, _ in typed_arguments]))

@@ -54,4 +54,6 @@ def element_of(line: bytes) -> Any:
     kind = line.index(b"{")
     if kind == _OTHER:
         return pickle.loads(base64.b64decode(*row.values()))
-    return row if not kind else row["text"] if kind == _STR else row["text"].encode()
+    if not kind:
+        return row
+    return row["text"] if kind == _STR else row["text"].encode()
