@@ -1,4 +1,4 @@
-"""Finds where the rows that functions write pass from one folder of the output to the next."""
+"""Detects where the rows written by Python steps move from one partition directory of the output to the next."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ if TYPE_CHECKING:
 
 
 class FolderRow:
-    """Returns a row without the columns that its folder stands for.
+    """Removes the partition columns from each row, and tracks the output directory that they select.
 
     Args:
-        by: these columns.
+        by: the partition columns.
 
     Attributes:
-        end_folder: is called with a folder when all its rows have passed; the last one is for the caller to end.
-        folder: of the last row; empty before the first one.
+        end_folder: called with a directory after its last row. The caller must end the final directory itself.
+        folder: the directory of the most recent row; empty before the first row.
     """
 
     def __init__(self, by: tuple[str, ...]) -> None:

@@ -1,4 +1,4 @@
-"""The aggregates that make one value of all elements of a dataset."""
+"""Aggregates that reduce all elements of a dataset to a single value."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ class Fold(Several):
         self.function = function
 
     def fold(self, elements: Iterable[Any], /) -> list[Any]:
-        """Returns a list of the one result; an empty list if there are no elements."""
+        """Returns a list with the single result, or an empty list if there are no elements."""
         rest = iter(elements)
         return [self.result(itertools.chain([first], rest)) for first in itertools.islice(rest, 1)]
 
-    __call__ = fold  # as the function of map_partitions()
+    __call__ = fold  # so that it can be passed to map_partitions()
 
     def result(self, elements: Iterable[Any], /) -> Any:
-        """Returns the result of at least one element."""
+        """Reduces the elements, of which there must be at least one, to a single value."""
         if self.method == "reduce":
             return functools.reduce(self.function, elements)
         return (min if self.method == "min" else max)(elements, key=self.function)
@@ -46,12 +46,12 @@ class PopulationVar(Var):
     """The variance with the divisor n."""
 
     def finish(self, state: State, /) -> float | None:
-        """Returns the result; None for no values."""
-        count, unit, sums, (squares,), is_finite = state
+        """Returns the population variance (in the subclass, its square root), or None if there are no values."""
+        count, denominator, sums, (squares,), is_finite = state
         if not count:
             return None
-        return self._rounded(spread(count, sums, squares), (count * unit) ** 2) if is_finite else math.nan
+        return self._rounded(spread(count, sums, squares), (count * denominator) ** 2) if is_finite else math.nan
 
 
 class PopulationStd(PopulationVar, Std):
-    """Its square root."""
+    """The population standard deviation: the square root of :class:`PopulationVar`."""

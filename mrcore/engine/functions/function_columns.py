@@ -1,4 +1,4 @@
-"""Columns that users' functions make of whole rows. Their types are known before any job runs."""
+"""Columns that user functions compute from whole rows. Their types are known before any job runs."""
 
 from __future__ import annotations
 
@@ -19,34 +19,36 @@ _NESTED = (dict, list)
 
 
 class Function(NamedTuple):
-    """A function of a row, and the type of the column that it makes."""
+    """A user function of a row, and the type of the column that it computes."""
 
     call: Callable[[dict[str, Any]], Any]
     type: str
 
     @property
     def name(self) -> str:
-        """What the function is called."""
+        """The function's name, or its repr if it has none."""
         return str(getattr(self.call, "__name__", "") or repr(self.call))
 
     def of_copy(self, row: dict[str, Any]) -> Any:
-        """Calls the function with a copy of the row, because it may change what other columns are made of."""
+        """Calls the function with a copy of the row, so that it cannot modify the input of other columns."""
         return self.call(_copied(row))
 
 
 def _copied(value: Any) -> Any:
+    """Returns a deep copy of nested dicts and lists. Other values are shared."""
     if type(value) is dict:
-        return {key: _copied(one) if type(one) in _NESTED else one for key, one in value.items()}
-    return [_copied(one) for one in value] if type(value) is list else value
+        return {key: _copied(item) if type(item) in _NESTED else item for key, item in value.items()}
+    return [_copied(item) for item in value] if type(value) is list else value
 
 
 class FunctionColumns(RowMaker):
-    """Returns a row of new columns; with ``keeps``, behind those that it has. Each is made of the row as it was.
+    """Computes columns with user functions and expressions. Each of them sees the original row.
 
     Args:
-        made: a function or an expression by the name of each column; of the latter, the values have the right types.
-        columns: of the rows that come out; None: they are not known.
-        inner: columns inside the values of these.
+        made: the name of each new column, with its function or its already typed expression.
+        keeps: whether the existing columns are kept, before the new ones.
+        columns: the output schema, or None if it is unknown.
+        inner: the known fields nested inside those columns.
     """
 
     calls_users = True
@@ -63,10 +65,12 @@ class FunctionColumns(RowMaker):
         self.columns = columns
         self.inner = inner
         self._calls = [
-            (name, one.of_copy if isinstance(one, Function) else function_of(one, value_of_column))
-            for name, one in made
+            (name, source.of_copy if isinstance(source, Function) else function_of(source, value_of_column))
+            for name, source in made
         ]
-        self._returned = _Returned(tuple([Column(name, one.type) for name, one in made if isinstance(one, Function)]))
+        self._returned = _Returned(
+            tuple([Column(name, source.type) for name, source in made if isinstance(source, Function)])
+        )
 
     def __reduce__(self) -> tuple[type[FunctionColumns], tuple[Any, ...]]:
         return FunctionColumns, (self.made, self.keeps, self.columns, self.inner)
@@ -77,18 +81,19 @@ class FunctionColumns(RowMaker):
         return "with_columns" if self.keeps else "select"
 
     def __repr__(self) -> str:
-        shown = [
-            f"{name}={one.name if isinstance(one, Function) else show(one, SHOWN_WHOLE)}" for name, one in self.made
+        assignments = [
+            f"{name}={source.name if isinstance(source, Function) else show(source, SHOWN_WHOLE)}"
+            for name, source in self.made
         ]
-        return f"{self.step}({', '.join(shown)})"
+        return f"{self.step}({', '.join(assignments)})"
 
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
-        made = {name: call(row) for name, call in self._calls}
-        made |= self._returned(made)
-        return {**row, **made} if self.keeps else made
+        new_columns = {name: call(row) for name, call in self._calls}
+        new_columns |= self._returned(new_columns)
+        return {**row, **new_columns} if self.keeps else new_columns
 
 
 class _Returned(Named):
-    """Checks what functions have returned."""
+    """Checks the results of user functions against their declared types."""
 
     remedy = "return such a value or None, or change the function's return annotation"

@@ -14,10 +14,10 @@ COUNT = Column("count", "int")
 
 
 class TextRow(RowMaker):
-    """Returns the row of a line, a word or a pair. Bytes become str, unless their column is binary.
+    """Converts a line, a word or a pair to a row. Bytes are decoded to str unless their column is binary.
 
     Args:
-        is_typed: the types of ``parts`` are the schema of the rows; otherwise they have none.
+        is_typed: whether ``parts`` is the schema of the rows. Otherwise the rows have no schema.
     """
 
     is_implied = True
@@ -28,7 +28,7 @@ class TextRow(RowMaker):
 
     @property
     def is_typed(self) -> bool:
-        """The argument of that name."""
+        """Whether the rows have a schema."""
         return self.columns is not None
 
     def __repr__(self) -> str:

@@ -1,6 +1,6 @@
-"""Takes the columns of rows that are known before a job runs, and says so if there are more.
+"""Projects rows onto the columns known before the job runs, and reports any extra keys.
 
-Files of JSON lines may have keys that no row has in the beginnings of the files, by which their columns are chosen.
+The schema of JSON lines is inferred from the start of the files, so later rows may have keys that it lacks.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class KnownColumns(RowMaker):
-    """Yields rows of these columns alone. The task notes the first key that it leaves out, and where that is."""
+    """Yields each row with only the given columns, and records the first dropped key and its location."""
 
     columns: tuple[Column, ...]
 
@@ -33,11 +33,11 @@ class KnownColumns(RowMaker):
     def __call__(self, row: dict[str, Any], ctx: Context | None = None) -> tuple[dict[str, Any]]:
         if len(row) == len(self.names):
             return (row,)
-        made = {name: row[name] for name in self.names}
+        projected = {name: row[name] for name in self.names}
         if ctx is not None and not ctx.other_key:
-            key = next(name for name in row if name not in made)
+            key = next(name for name in row if name not in projected)
             ctx.leave_out_key(f"{key!r}" if ctx.input.path is None else f"{key!r} in {ctx.input}")
-        return (made,)
+        return (projected,)
 
 
 class WithoutColumns(RowMaker):

@@ -1,4 +1,4 @@
-"""Turns lines that native code wrote back into elements: ``key TAB number``, or ``key TAB file,file,...``.
+"""Parses lines that native code wrote back into elements: ``key TAB number``, or ``key TAB file,file,...``.
 
 A Python stage that reads a native one reads its output as text. Its first operator is a
 :class:`mrcore.engine.operators.text.ParseLines`.
@@ -29,12 +29,13 @@ if TYPE_CHECKING:
 
 OTHER_ENCODING = "give another encoding, or omit it to read bytes, or pass errors='replace' to read_text()"
 NULL = rb"\N"
+# Lines per batch when rows are parsed column by column.
 LINES_AT_ONCE = 8192
 _FILE = rb"(?s)(?:[^\\,]|\\.)+"
 
 
 def parser_of(operator: ParseLines) -> Callable[[bytes], Any]:
-    """Returns the function that makes an element of a line without its LF."""
+    """Returns the function that parses a line, without its newline, into an element."""
     if operator.content == "row":
         return functools.partial(read_row, operator.columns)
     parse = PARSERS[operator.content]
@@ -42,13 +43,13 @@ def parser_of(operator: ParseLines) -> Callable[[bytes], Any]:
 
 
 def read_count(line: bytes) -> tuple[bytes, int]:
-    """Returns a key and its number."""
+    """Parses ``key TAB count`` into a pair."""
     key, _, count = line.rpartition(b"\t")
     return key, int(count)
 
 
 def read_row(columns: Columns, line: bytes) -> dict[str, Any]:
-    """Returns the row of a line of TSV, as :class:`mrcore.kernels.values.columns.LineWriter` writes it with escapes."""
+    """Parses an escaped TSV line from :class:`mrcore.kernels.values.columns.LineWriter` into a row."""
     fields = line.split(b"\t")
     return {
         name: _VALUES[kind](field) if kind in _VALUES else _read_other(kind, field)
@@ -57,19 +58,19 @@ def read_row(columns: Columns, line: bytes) -> dict[str, Any]:
 
 
 def read_lines(read: Callable[[bytes], Any], lines: Iterable[bytes]) -> list[Any]:
-    """Returns the element of each line, which may end with LF; ``read`` makes one of them."""
+    """Parses each line with ``read``, after removing its newline. Rows are parsed in batches."""
     if isinstance(read, functools.partial) and read.func is read_row:
-        found = list[Any]()
+        rows = list[Any]()
         lines = iter(lines)
         columns = cast("Columns", read.args[0])
-        while some := list(itertools.islice(lines, LINES_AT_ONCE)):
-            found += _read_rows(columns, some)
-        return found
+        while batch := list(itertools.islice(lines, LINES_AT_ONCE)):
+            rows += _read_rows(columns, batch)
+        return rows
     return [read(line.removesuffix(b"\n")) for line in lines]
 
 
 def _read_rows(columns: Columns, lines: list[bytes]) -> list[dict[str, Any]]:
-    """Returns what :func:`read_row` does, a column after the other, which takes a fraction of the time."""
+    """Parses TSV lines into rows column by column, which is much faster than :func:`read_row` on each line."""
     fields = b"\t".join([line.removesuffix(b"\n") for line in lines]).split(b"\t")
     if len(fields) != len(lines) * len(columns):
         return [read_row(columns, line.removesuffix(b"\n")) for line in lines]
@@ -78,23 +79,27 @@ def _read_rows(columns: Columns, lines: list[bytes]) -> list[dict[str, Any]]:
 
 
 def _column(kind: str, fields: list[bytes]) -> list[Any]:
+    """Parses the TSV fields of one column as values of type ``kind``."""
     if kind in ("int", "float"):
-        with contextlib.suppress(ValueError):  # nulls are no numbers
+        with contextlib.suppress(ValueError):  # a null marker fails here and takes the slow path
             return list(map(int if kind == "int" else float, fields))
     read = _VALUES.get(kind) or functools.partial(_read_other, kind)
     return [read(field) for field in fields]
 
 
 def _read_other(kind: str, field: bytes) -> Any:
+    """Parses a TSV field whose type has no entry in ``_VALUES``, such as a date, a decimal or a list."""
     if not kind.startswith("list of "):
         return None if field == NULL else read_value(kind, field)
-    of = kind.removeprefix("list of ")
-    if of in DECIMALS:
+    element_type = kind.removeprefix("list of ")
+    if element_type in DECIMALS:
         return json.loads(field, parse_int=Decimal, parse_float=Decimal)
-    found = json.loads(unescape(field))
-    if of == "binary":
-        return [base64.b64decode(text) for text in found]
-    return [read_value(of, text.encode()) for text in found] if of in ("date", "timestamp") else found
+    items = json.loads(unescape(field))
+    if element_type == "binary":
+        return [base64.b64decode(text) for text in items]
+    return (
+        [read_value(element_type, text.encode()) for text in items] if element_type in ("date", "timestamp") else items
+    )
 
 
 def _binary(field: bytes) -> bytes | None:
@@ -114,38 +119,38 @@ _VALUES: dict[str, Callable[[bytes], Any]] = {
 
 
 def read_key(line: bytes) -> bytes:
-    """Returns the key alone."""
+    """Returns the part of a line before its last tab."""
     return line.rpartition(b"\t")[0]
 
 
 def read_files(line: bytes) -> tuple[bytes, list[bytes]]:
     """Returns a key and its files, whose names :func:`mrcore.kernels.text.postings.escape_path` wrote."""
     key, _, files = line.rpartition(b"\t")
-    plain = files.split(b",") if b"\\" not in files else re.findall(_FILE, files)
-    return key, [unescape(path) for path in plain]
+    escaped_paths = files.split(b",") if b"\\" not in files else re.findall(_FILE, files)
+    return key, [unescape(path) for path in escaped_paths]
 
 
 def read_counted_files(line: bytes) -> tuple[bytes, list[tuple[bytes, int]]]:
     """Returns a key and its files, each with the number of times that the key is in it."""
     key, _, files = line.rpartition(b"\t")
-    plain = files.split(b",") if b"\\" not in files else re.findall(_FILE, files)
-    pairs = (one.rpartition(b":") for one in plain)
+    entries = files.split(b",") if b"\\" not in files else re.findall(_FILE, files)
+    pairs = (entry.rpartition(b":") for entry in entries)
     return key, [(unescape(path), int(count)) for path, _, count in pairs]
 
 
 def decoded(read: Callable[[bytes], Any], encoding: str, line: bytes) -> Any:
-    """Returns what ``read`` makes of a line, with its key decoded to str.
+    """Parses a line with ``read``, and decodes the key of the result to str.
 
     Raises:
-        BadRecordError: the key is not in this encoding, because native code takes the bytes of a text as they are.
+        BadRecordError: the key is not valid in this encoding. Native code does not validate the bytes of a text.
     """
-    found = read(line)
-    key = found[0] if isinstance(found, tuple) else found
+    element = read(line)
+    key = element[0] if isinstance(element, tuple) else element
     try:
         text = key.decode(encoding)
     except UnicodeDecodeError as error:
         raise BadRecordError(f"not {encoding}: {key!r}: {OTHER_ENCODING}") from error
-    return (text, found[1]) if isinstance(found, tuple) else text
+    return (text, element[1]) if isinstance(element, tuple) else text
 
 
 PARSERS: dict[str, Callable[[bytes], Any]] = {
@@ -155,4 +160,4 @@ PARSERS: dict[str, Callable[[bytes], Any]] = {
     "files": read_files,
     "counted files": read_counted_files,
 }
-"""By what a line holds."""
+"""The parser for each kind of line content."""

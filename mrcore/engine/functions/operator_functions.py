@@ -32,7 +32,7 @@ _sort_key = operator.itemgetter(0)
 
 
 class PackedCells(Packed):
-    """Packs rows as the kernels do if some columns have cells: with their bytes in the place of their objects."""
+    """Packs rows as the kernels do when some columns are cells: those values are replaced by their binary encoding."""
 
     def __init__(self, names: tuple[str, ...], cells: Iterable[tuple[str, str]]) -> None:
         super().__init__(names)
@@ -53,17 +53,18 @@ class PackedCells(Packed):
 
 
 def packing_of(key: ShuffleKey) -> Packed:
-    """Returns what packs the rows of a shuffle's input."""
+    """Returns the packer for the input rows of a shuffle."""
     return PackedCells(key.names, key.cells) if key.cells else Packed(key.names)
 
 
 def _key_value(row: Row, name: str, floats: Collection[str]) -> Any:
+    """Returns the value of a key column, with an int converted to float if the column is in ``floats``."""
     value = value_of_column(row, name)
     return float(value) if name in floats and type(value) is int else value
 
 
 def sort_record(by: Ordering, packed: Packed, row: Row, floats: Collection[str] = ()) -> tuple[bytes, Any]:
-    """Returns the record of a sort. Its key compares as the row does; null is less than all values."""
+    """Returns the shuffle record of a sort: the row's normalized key, with null smallest, and the packed row."""
     # A null terminates each value, so that a string sorts before the longer ones that start with it.
     parts = [(key_of([_key_value(row, name, floats), None]), descends) for name, descends in by]
     return b"".join([part.translate(_INVERTED) if descends else part for part, descends in parts]), packed.pack(row)
@@ -102,7 +103,7 @@ class TopN(Several):
         return BestRows(self.limit, codec)
 
     def fold(self, values: Iterable[tuple[bytes, Any]]) -> list[tuple[bytes, Any]]:
-        """Returns the values that are kept."""
+        """Returns the first ``limit`` values by sort key."""
         return heapq.nsmallest(self.limit, values, key=_sort_key)
 
     result = fold
@@ -117,12 +118,12 @@ def top_rows(packed: Packed, group: tuple[bytes, Iterable[tuple[bytes, Any]]]) -
 
 
 def native_only(row: Row) -> NoReturn:
-    """Takes the place of a broadcast hash join among the Python steps of a program."""
+    """Always fails: it is the placeholder for a broadcast hash join among a program's Python steps."""
     raise AssertionError("a row of a broadcast hash join fell back to Python")
 
 
 def unfiltered(row: Row) -> bool:
-    """Takes the place of a runtime filter, which may keep any row."""
+    """Keeps every row. It is the Python version of a runtime filter, which is never required to drop a row."""
     return True
 
 
@@ -150,54 +151,61 @@ class JoinedRows(HoldsRows):
         self.right_side = join.right.side
         self.packed = {key.side: packing_of(key) for key in (join.left, join.right)}
         # In right and outer joins a key column gets values of both inputs, so its ints become floats.
-        self.floats = [one.name for one in join.left.by if one.as_float and join.how in ("right", "outer")]
+        self.floats = [column.name for column in join.left.by if column.as_float and join.how in ("right", "outer")]
 
     def __call__(self, group: tuple[bytes, Iterable[tuple[int, Any]]]) -> Iterator[Row]:
-        rights: list[tuple[Row, Row]] = []  # each right row, and its output columns
-        held = self.held
-        count = 0
+        right_rows: list[tuple[Row, Row]] = []  # each right row, and its output columns
+        spill = self.held
+        right_count = 0
         is_filter = self.how in ("semi", "anti")
         is_matched = False
-        has_more = False
+        has_extra_keys = False
         is_spilled = False
         for side, packed in group[1]:
             row = self.packed[side].unpack(packed)
+            # Buffer the right rows, and check after each block whether they must spill.
             if side == self.right_side:
-                count += 1
+                right_count += 1
                 if is_filter:
                     continue
-                rights.append((row, {new: row.get(old) for new, old in self.taken}))
-                has_more |= len(row) > len(self.right_names)
-                if count % BLOCK_ROWS == 0 and held is not None:
-                    if count == BLOCK_ROWS:
-                        held.clear()
-                    held.measure(rights)
-                    is_spilled = held.is_spilled
+                right_rows.append((row, {new: row.get(old) for new, old in self.taken}))
+                has_extra_keys |= len(row) > len(self.right_names)
+                if right_count % BLOCK_ROWS == 0 and spill is not None:
+                    if right_count == BLOCK_ROWS:
+                        spill.clear()
+                    spill.measure(right_rows)
+                    is_spilled = spill.is_spilled
                 continue
+            # This is a left row, so all right rows of the key have been seen.
             is_matched = True
             for name in self.floats:
                 if row.get(name) is not None:
                     row[name] = float(row[name])
             if is_filter:
-                if bool(count) == (self.how == "semi"):
+                if bool(right_count) == (self.how == "semi"):
                     yield row
-            elif count:
-                for right, other in held.before(rights) if held and is_spilled else rights:
-                    yield self._with_other_keys({**row, **other}, right) if has_more else {**row, **other}
+            elif right_count:
+                for right, right_columns in spill.before(right_rows) if spill and is_spilled else right_rows:
+                    yield (
+                        self._with_other_keys({**row, **right_columns}, right)
+                        if has_extra_keys
+                        else {**row, **right_columns}
+                    )
             elif self.how in ("left", "outer"):
                 yield {**row, **{new: None for new, _ in self.taken}}
+        # Without any left row, right and outer joins emit the right rows padded with nulls.
         if not is_matched and self.how in ("right", "outer"):
-            for row, other in held.before(rights) if held and is_spilled else rights:
-                keys = {a: value_of_column(row, b) for a, b in self.on}
+            for row, right_columns in spill.before(right_rows) if spill and is_spilled else right_rows:
+                keys = {left_name: value_of_column(row, right_name) for left_name, right_name in self.on}
                 floats = {name: float(keys[name]) for name in self.floats if keys[name] is not None}
-                made = {**dict.fromkeys(self.left_names), **keys, **floats, **other}
-                yield self._with_other_keys(made, row) if has_more else made
+                joined = {**dict.fromkeys(self.left_names), **keys, **floats, **right_columns}
+                yield self._with_other_keys(joined, row) if has_extra_keys else joined
 
-    def _with_other_keys(self, made: Row, right: Row) -> Row:
+    def _with_other_keys(self, joined: Row, right: Row) -> Row:
         """Adds the JSON keys of a right row that are not among its columns to a joined row, and returns that row."""
         for key, value in right.items():
             if key not in self.right_names:
-                while key in made:
+                while key in joined:
                     key += self.suffix or "_"
-                made[key] = value
-        return made
+                joined[key] = value
+        return joined

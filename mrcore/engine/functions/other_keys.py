@@ -1,7 +1,7 @@
-"""Carries the keys of JSON lines that no column has through steps on columns, such as that to distinct rows.
+"""Carries extra JSON keys, which are not in the schema, through column-based steps such as ``distinct``.
 
-Groups know nothing but columns. So these keys stand in one more column, as a text, while the rows are grouped. They
-pass through the column files of a limit or a row index in the same way.
+Grouping handles only columns, so the extra keys are stored as JSON text in an additional column while the rows are
+grouped. They pass through the column files of a limit or a row index in the same way.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from mrcore.formats.row_form import CARRIED_KEYS, Column
 
 
 class KeysAsText(RowMaker):
-    """Returns a row whose last column has its other keys, or null. A null equals a missing key, as in a column."""
+    """Moves a row's extra keys into its last column as JSON, or null. Keys with null values count as missing."""
 
     columns: tuple[Column, ...]
 
@@ -27,13 +27,13 @@ class KeysAsText(RowMaker):
         return "other keys as text"
 
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
-        made = {name: row[name] for name in self.names}
-        others = {key: value for key, value in row.items() if key not in made and value is not None}
-        return {**made, self.name: json.dumps(others, sort_keys=True) if others else None}
+        columns = {name: row[name] for name in self.names}
+        extra_keys = {key: value for key, value in row.items() if key not in columns and value is not None}
+        return {**columns, self.name: json.dumps(extra_keys, sort_keys=True) if extra_keys else None}
 
 
 class KeysOfText(RowMaker):
-    """Returns a row with the keys that :class:`KeysAsText` has put into the column ``name``."""
+    """Restores the extra keys that :class:`KeysAsText` stored in the column ``name``."""
 
     def __init__(self, columns: tuple[Column, ...], name: str) -> None:
         self.columns = columns
@@ -48,7 +48,7 @@ class KeysOfText(RowMaker):
 
 
 class RefusedKeys(KeysOfText):
-    """Fails for such keys as a writer of CSV does, whose error has the job run again with all columns."""
+    """Rejects extra keys with the CSV writer's error, which causes the job to be rerun with all columns."""
 
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
         key = min(json.loads(row[self.name]))
@@ -56,25 +56,25 @@ class RefusedKeys(KeysOfText):
 
 
 class CarriedKeys(KeysAsText):
-    """Like :class:`KeysAsText`, for rows that must come back as they were: with their nulls, and in their order."""
+    """Like :class:`KeysAsText`, but preserves null values and key order, so that rows can be restored exactly."""
 
     def __init__(self, columns: tuple[Column, ...]) -> None:
         super().__init__((*columns, CARRIED_KEYS))
 
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
-        made = {name: row[name] for name in self.names}
-        others = {key: value for key, value in row.items() if key not in made}
-        return {**made, self.name: json.dumps(others) if others else None}
+        columns = {name: row[name] for name in self.names}
+        extra_keys = {key: value for key, value in row.items() if key not in columns}
+        return {**columns, self.name: json.dumps(extra_keys) if extra_keys else None}
 
 
 class RestoredKeys(KeysOfText):
-    """Undoes :class:`CarriedKeys`. Native code takes the batches in which no row has such keys."""
+    """Undoes :class:`CarriedKeys`. Batches in which no row has extra keys are handled natively."""
 
     def __init__(self, columns: tuple[Column, ...]) -> None:
         super().__init__(columns, CARRIED_KEYS.name)
 
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
-        others: dict[str, Any] = json.loads(row.pop(self.name) or "{}")
-        if clash := next((key for key in others if key in row), None):
+        extra_keys: dict[str, Any] = json.loads(row.pop(self.name) or "{}")
+        if clash := next((key for key in extra_keys if key in row), None):
             raise UsageError(f"with_row_index(): row {row[clash]} has the key {clash!r}: pass another name")
-        return row | others
+        return row | extra_keys

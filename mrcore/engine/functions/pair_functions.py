@@ -1,4 +1,4 @@
-"""Functions of ``(key, value)`` pairs: their parts, and the reduce side of a join."""
+"""Functions on ``(key, value)`` pairs: access to keys and values, and the reduce side of a join."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def checked_value(element: Any) -> Any:
 
 
 def count_values(values: Iterable[Any]) -> int:
-    """Does what ``len`` does, for the values of a group, which are an iterator."""
+    """Counts the values of a group. It replaces ``len``, which does not accept an iterator."""
     return sum(1 for _ in values)
 
 
@@ -58,15 +58,15 @@ class FlatMapValues(MapValues):
     def __call__(self, pair: Any) -> Iterator[Pair]:
         key, value = pair if type(pair) is tuple and len(pair) == 2 else checked_pair(self.step, pair)
         results = self.function(value)
-        if results is None or isinstance(results, str | bytes | bytearray):  # which flat_map() refuses, too
-            got = "None" if results is None else type(results).__name__
-            raise YieldError(f"flat_map_values() returned {got}: return a list, such as [x] for a single x")
+        if results is None or isinstance(results, str | bytes | bytearray):  # flat_map() rejects these too
+            type_name = "None" if results is None else type(results).__name__
+            raise YieldError(f"flat_map_values() returned {type_name}: return a list, such as [x] for a single x")
         for result in results.passed_on() if isinstance(results, Values) else results:
             yield key, result
 
 
 class JoinedPairs(HoldsRows):
-    """Yields the joined pairs of one key. Its right values are held, in a file if they are many."""
+    """Yields the joined pairs of one key. The right values are buffered, and spilled if there are many."""
 
     def __init__(self, how: str) -> None:
         self.how = how

@@ -1,4 +1,4 @@
-"""The note for those who expected ``top(n)`` to rank elements; see :mod:`mrcore.plan.counted_top`."""
+"""The warning for users who expect ``top(n)`` to rank elements by value; see :mod:`mrcore.plan.counted_top`."""
 
 from __future__ import annotations
 
@@ -32,6 +32,6 @@ def _is_number(value: object) -> bool:
 
 
 def ranking_note(elements: str, ranking: str) -> Kind:
-    """Returns the note, given what the elements are and the calls that would rank them."""
-    what = f"top(n) counts equal {elements} and returns the most frequent, not the largest"
-    return Kind("", what, f"for the largest, write {ranking}; count().top(n) counts without this note")
+    """Returns the warning that ``top(n)`` counts, given a noun for the elements and the call that would rank them."""
+    message = f"top(n) counts equal {elements} and returns the most frequent, not the largest"
+    return Kind("", message, f"for the largest, write {ranking}; count().top(n) counts without this note")

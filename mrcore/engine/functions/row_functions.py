@@ -1,4 +1,4 @@
-"""Python functions that do what native code does for rows; see :mod:`mrcore.engine.functions`."""
+"""Python equivalents of the row kernels; see :mod:`mrcore.engine.functions`."""
 
 from __future__ import annotations
 
@@ -33,15 +33,16 @@ if TYPE_CHECKING:
     from mrcore.engine.operators.row_spec import RowAggregate
     from mrcore.formats.row_form import Column
 
+# Maximum rows per aggregate state when an aggregate stores its values, which bounds the size of a state.
 ROWS_A_STATE = 8192
 SHOWN_MAX = 60  # bytes of a value in a message
 
 
 class KeyOfRow:
-    """Returns the key of a row, as native code makes it of these columns (``csrc/values/mr_ordered.h``).
+    """Returns the normalized key of a row's ``by`` columns, as the kernels encode it (``csrc/values/mr_ordered.h``).
 
-    With ``apart``, each column ends by itself, also the last one, as where series follow
-    (``csrc/aggregates/mr_series.h``). Both tiers must have the same key, because it decides in which part a group is.
+    With ``apart``, the last column is terminated like the others, as when the values of holistic aggregates follow the
+    key (``csrc/aggregates/mr_series.h``). Python and native keys must match, because the key selects the partition.
     """
 
     def __init__(self, by: tuple[str, ...], apart: bool = False) -> None:
@@ -57,15 +58,15 @@ def value_of_column(row: dict[str, Any], name: str) -> Any:
     """Returns the value of a column, which may be a path into objects, such as ``user.name``."""
     if name in row or "." not in name:
         return row[name]
-    found: Any = row
+    value: Any = row
     for key in name.split("."):
-        if type(found) is tuple and len(found) == 2:  # an entry of a map
-            found = {"key": found[0], "value": found[1]}
-        found = found.get(key) if isinstance(found, dict) else None
-    if isinstance(found, datetime.datetime):  # in a struct of Parquet; a column has it in UTC, without nanoseconds
-        found = found if found.tzinfo is None else found.astimezone(datetime.UTC)
-        return datetime.datetime.combine(found.date(), found.time())
-    return found
+        if type(value) is tuple and len(value) == 2:  # an entry of a map
+            value = {"key": value[0], "value": value[1]}
+        value = value.get(key) if isinstance(value, dict) else None
+    if isinstance(value, datetime.datetime):  # from a Parquet struct; columns store UTC, without nanoseconds
+        value = value if value.tzinfo is None else value.astimezone(datetime.UTC)
+        return datetime.datetime.combine(value.date(), value.time())
+    return value
 
 
 class ColumnOf:
@@ -80,7 +81,7 @@ class ColumnOf:
 
 
 class PairOf:
-    """Yields the pair of a column's value and its number."""
+    """Yields the pair of a row's values in the columns ``name`` and ``number``."""
 
     def __init__(self, name: str, number: str) -> None:
         self.name = name
@@ -91,7 +92,7 @@ class PairOf:
 
 
 class Condition:
-    """Tests a row."""
+    """Tests whether an expression is true for a row. Null counts as false."""
 
     def __init__(self, expression: Expression) -> None:
         self.expression = expression
@@ -105,36 +106,36 @@ class Condition:
 
 
 class Computed:
-    """Returns a row of computed columns; with ``keeps``, behind those that it has."""
+    """Computes columns from expressions. With ``keeps``, they are appended to the row's existing columns."""
 
     def __init__(self, columns: tuple[tuple[str, Expression], ...], keeps: bool) -> None:
         self.columns = columns
         self.keeps = keeps
-        self._computes = [(name, function_of(one, value_of_column)) for name, one in columns]
+        self._computes = [(name, function_of(expression, value_of_column)) for name, expression in columns]
 
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
-        made = {name: compute(row) for name, compute in self._computes}
-        return {**row, **made} if self.keeps else made
+        new_columns = {name: compute(row) for name, compute in self._computes}
+        return {**row, **new_columns} if self.keeps else new_columns
 
     def __reduce__(self) -> tuple[Any, ...]:
         return Computed, (self.columns, self.keeps)
 
 
 class Packed:
-    """Returns a row as the tuple of its values, which takes less time to write than a dict, and back.
+    """Converts between a row and the tuple of its values, which is faster to serialize than a dict.
 
-    A row with other columns than ``names`` stays as it is.
+    A row whose columns differ from ``names`` stays a dict.
     """
 
     def __init__(self, names: tuple[str, ...]) -> None:
         self.names = names
 
     def pack(self, row: dict[str, Any]) -> Any:
-        """Returns the row's values."""
+        """Returns the row's values as a tuple, or the row itself if its columns differ from ``names``."""
         return tuple(row.values()) if tuple(row) == self.names else row
 
     def unpack(self, packed: Any) -> dict[str, Any]:
-        """Returns the row."""
+        """Returns the row for a result of :meth:`pack`."""
         return dict(zip(self.names, packed, strict=True)) if type(packed) is tuple else packed
 
 
@@ -149,19 +150,19 @@ class PickleRow:
 
 
 class UnpickleRow:
-    """Undoes :class:`PickleRow`. If the row has got a column ``index`` meanwhile, that comes first."""
+    """Undoes :class:`PickleRow`. A row index that was added in the column ``index`` becomes the first column."""
 
     def __init__(self, column: str, index: str) -> None:
         self.column = column
         self.index = index
 
     def __call__(self, row: dict[str, Any]) -> dict[str, Any]:
-        own = pickle.loads(row[self.column])
+        original = pickle.loads(row[self.column])
         if not self.index:
-            return own  # type: ignore[no-any-return]
-        if self.index in own:  # a key of JSON that schema inference did not see
+            return original  # type: ignore[no-any-return]
+        if self.index in original:  # a JSON key that schema inference did not see
             raise UsageError(f"with_row_index(): row {row[self.index]} has the key {self.index!r}: pass another name")
-        return {self.index: row[self.index], **own}
+        return {self.index: row[self.index], **original}
 
 
 class CsvLine:
@@ -173,9 +174,9 @@ class CsvLine:
 
     def __call__(self, row: dict[str, Any]) -> bytes:
         if len(row) > len(self.names):
-            other = next(key for key in row if key not in self.names)
-            remedy = f"state its type when the files are read, as in --type {other}=string"
-            raise ValueError(f"a row has a key that is not a column: {other!r}: {remedy}")
+            extra_key = next(key for key in row if key not in self.names)
+            remedy = f"state its type when the files are read, as in --type {extra_key}=string"
+            raise ValueError(f"a row has a key that is not a column: {extra_key!r}: {remedy}")
         return encode_below_header([row[name] for name in self.names], self.names, self.delimiter)
 
 
@@ -185,18 +186,21 @@ class TableLine(CsvLine):
     def __init__(self, columns: tuple[Column, ...]) -> None:
         super().__init__(tuple([column.name for column in columns]))
         self.texts = [column.name for column in columns if column.arrow == TEXT]
-        self.pickled = [one.name for one in columns if one.type not in PLAIN_TYPES and not is_text_in_output(one)]
+        self.pickled = [
+            column.name for column in columns if column.type not in PLAIN_TYPES and not is_text_in_output(column)
+        ]
 
     def __call__(self, row: dict[str, Any]) -> bytes:
-        cells = {name: pickle.dumps(row[name]) for name in self.pickled if row[name] is not None}
-        cells |= {name: exact_text(row[name]).encode() for name in self.texts if row[name] is not None}
-        return super().__call__(row | cells if cells else row)
+        encoded = {name: pickle.dumps(row[name]) for name in self.pickled if row[name] is not None}
+        encoded |= {name: exact_text(row[name]).encode() for name in self.texts if row[name] is not None}
+        return super().__call__(row | encoded if encoded else row)
 
 
 def line_of(form: str, columns: tuple[Column, ...]) -> Callable[[Any], bytes]:
-    """Returns the function that makes a line of an element; ``columns`` are those of rows, if they are known.
+    """Returns the function that formats an element as a line in the format ``form``.
 
-    ``elements`` and ``pairs`` are forms of :data:`mrcore.streaming.program.OF_OBJECTS`.
+    ``columns`` is the schema of the rows, if it is known. The formats ``elements`` and ``pairs`` are those in
+    :data:`mrcore.streaming.program.OF_OBJECTS`.
     """
     if form in ("elements", "pairs"):
         return _line_of_pair if form == "pairs" else _line_of_object
@@ -213,7 +217,7 @@ def wide_names(columns: Iterable[Column]) -> tuple[str, ...]:
 
 
 def _line_of_pair(pair: tuple[Any, Any]) -> bytes:
-    return b"\t".join([escape(one) if type(one) is bytes else literal(one, True) for one in pair]) + b"\n"
+    return b"\t".join([escape(part) if type(part) is bytes else literal(part, True) for part in pair]) + b"\n"
 
 
 def _line_of_object(element: Any) -> bytes:
@@ -221,8 +225,8 @@ def _line_of_object(element: Any) -> bytes:
 
 
 def json_line(element: Any) -> bytes:
-    """Returns an element as a line of JSON. NaN and infinities are null, and bytes are text, as lines of files are."""
-    if type(element) is tuple and element and type(element[-1]) is Values:  # of a group, which can be read once
+    """Formats an element as a JSON line. NaN and infinities become null, and bytes are decoded as UTF-8."""
+    if type(element) is tuple and element and type(element[-1]) is Values:  # a group's single-use iterator
         element = (*element[:-1], [*element[-1]])
     return _json_text(element).encode() + b"\n"
 
@@ -240,27 +244,33 @@ def _decoded(value: bytes) -> str:
         raise TypeError(f"JSON cannot hold bytes that are not UTF-8: {value[:SHOWN_MAX]!r}: {remedy}") from None
 
 
-def _text_of(of_bytes: Callable[[bytes], str], value: Any) -> str:
+def _text_of(bytes_to_text: Callable[[bytes], str], value: Any) -> str:
+    """Converts bytes or a UUID to a string for the JSON encoder, and rejects other unsupported values."""
     if isinstance(value, bytes):
-        return of_bytes(value)
+        return bytes_to_text(value)
     if type(value).__name__ == "UUID":
         return str(value)
     raise TypeError(f"JSON cannot hold {type(value).__name__}: {value!r}: convert it to a str or a number")
 
 
-_json_text, _row_text = [json_encoder(functools.partial(_text_of, one)) for one in (_decoded, text_in_json)]
+_json_text, _row_text = [
+    json_encoder(functools.partial(_text_of, bytes_to_text)) for bytes_to_text in (_decoded, text_in_json)
+]
 
 
 def _merged(aggregate: Any, stored: list[Any]) -> list[Any]:
-    """Returns what an aggregate stores in the place of several stored values."""
+    """Merges an aggregate's stored states, and returns the values that store the merged state."""
     return decode_values(aggregate.encode(aggregate.decode(encode_values(stored, dumps))), loads) if stored else stored
 
 
 class RowOfGroup(Several):
-    """Makes a row of a group: the columns of its key, and the aggregates. Nulls count as rows and nothing else.
+    """Aggregates a group into one row: its key columns, followed by the results of the aggregates.
+
+    Nulls are ignored, except when rows are counted.
 
     Args:
-        wide: the columns whose sums may have more than 64 bits.
+        shown: the key columns to output; empty for all of ``by``.
+        wide: the columns whose sums may exceed 64 bits.
     """
 
     def __init__(
@@ -274,56 +284,65 @@ class RowOfGroup(Several):
         self.aggregates = aggregates
         self.shown = shown
         self.wide = wide
-        self._makers = [one.definition.in_python(one.argument) for one in aggregates]
-        self._keeps_values = any(one.needs_series for one in aggregates if "approx" not in one.definition.options)
-        self._takes_pairs = [len(one.columns) == 2 for one in aggregates]
+        self._makers = [aggregate.definition.in_python(aggregate.argument) for aggregate in aggregates]
+        self._keeps_values = any(
+            aggregate.needs_series for aggregate in aggregates if "approx" not in aggregate.definition.options
+        )
+        self._takes_pairs = [len(aggregate.columns) == 2 for aggregate in aggregates]
 
     def __reduce__(self) -> tuple[type[RowOfGroup], tuple[Any, ...]]:
         return RowOfGroup, (self.by, self.aggregates, self.shown, *([self.wide] if self.wide else []))
 
     def fold(self, rows: Iterable[dict[str, Any]]) -> Iterator[tuple[Any, ...]]:
-        """Yields states, each with the values of the key and what each aggregate stores.
+        """Yields the states of a group's rows. Each has the key values and the stored values of every aggregate.
 
-        There is one state, unless an aggregate stores many values. Then there are several of limited size.
+        There is one state, unless an aggregate keeps its input values. Then there are several of bounded size.
         """
-        left = iter(rows)
-        most = ROWS_A_STATE if self._keeps_values else None
-        while held := list(itertools.islice(left, most)):
-            yield self._state_of(held)
+        remaining = iter(rows)
+        batch_size = ROWS_A_STATE if self._keeps_values else None
+        while batch := list(itertools.islice(remaining, batch_size)):
+            yield self._state_of(batch)
 
-    def _state_of(self, held: list[dict[str, Any]]) -> tuple[Any, ...]:
+    def _state_of(self, rows: list[dict[str, Any]]) -> tuple[Any, ...]:
+        """Returns the state of a batch of one group's rows: the key values, then one tuple per aggregate."""
         states = []
-        for one, maker, takes_pairs in zip(self.aggregates, self._makers, self._takes_pairs, strict=True):
-            values: list[Any] = [value_of_column(row, one.column) for row in held] if one.column else [1] * len(held)
+        for aggregate, aggregator, takes_pairs in zip(self.aggregates, self._makers, self._takes_pairs, strict=True):
+            values: list[Any] = (
+                [value_of_column(row, aggregate.column) for row in rows] if aggregate.column else [1] * len(rows)
+            )
             if takes_pairs:
-                others = [value_of_column(row, one.argument) for row in held]
-                values = [None if None in pair else pair for pair in zip(values, others, strict=True)]
+                second_values = [value_of_column(row, aggregate.argument) for row in rows]
+                values = [None if None in pair else pair for pair in zip(values, second_values, strict=True)]
             values = [value for value in values if value is not None]
-            states.append(tuple(maker.fold(values)) if values else ())
-        return (tuple([value_of_column(held[0], name) for name in self.by]), *states)
+            states.append(tuple(aggregator.fold(values)) if values else ())
+        return (tuple([value_of_column(rows[0], name) for name in self.by]), *states)
 
     def merge(self, state: list[Any], later: list[Any], /) -> list[Any]:
-        """Returns one state in the place of several, unless an aggregate stores many values."""
-        held = [*state, *later]
-        if len(held) < 2 or self._keeps_values:
-            return held
-        stored = [[value for one in held for value in one[index]] for index in range(1, len(self._makers) + 1)]
-        merged = [tuple(_merged(maker, values)) for maker, values in zip(self._makers, stored, strict=True)]
-        return [(held[0][0], *merged)]
+        """Merges the states into one, or only concatenates them if an aggregate keeps its input values."""
+        states = [*state, *later]
+        if len(states) < 2 or self._keeps_values:
+            return states
+        stored = [
+            [value for partial in states for value in partial[index]] for index in range(1, len(self._makers) + 1)
+        ]
+        merged = [tuple(_merged(aggregator, values)) for aggregator, values in zip(self._makers, stored, strict=True)]
+        return [(states[0][0], *merged)]
 
     def result(self, states: Iterable[tuple[Any, ...]]) -> dict[str, Any]:
-        """Returns the row of all states."""
-        held = list(states)
-        key = dict(zip(self.by, map(plain, held[0][0]), strict=True))
-        made = {name: key[name] for name in self.shown or self.by}
-        for index, (one, maker) in enumerate(zip(self.aggregates, self._makers, strict=True), 1):
-            stored = [value for state in held for value in state[index]]
-            found = maker.result(stored) if stored else one.definition.empty_result()
-            made[one.name] = found
-            is_large = (type(found) is int and abs(found) > INT_MAX) or (type(found) is Decimal and not counted(found))
-            if is_large and one.column not in self.wide:
-                raise OverflowError(f"a sum overflowed int64: {one.name}: read its column as floats")
-        return made
+        """Returns the output row of a group, given all its states."""
+        partials = list(states)
+        key = dict(zip(self.by, map(plain, partials[0][0]), strict=True))
+        row = {name: key[name] for name in self.shown or self.by}
+        for index, (aggregate, aggregator) in enumerate(zip(self.aggregates, self._makers, strict=True), 1):
+            stored = [value for state in partials for value in state[index]]
+            result = aggregator.result(stored) if stored else aggregate.definition.empty_result()
+            row[aggregate.name] = result
+            overflows = (type(result) is int and abs(result) > INT_MAX) or (
+                type(result) is Decimal and not counted(result)
+            )
+            if overflows and aggregate.column not in self.wide:
+                raise OverflowError(f"a sum overflowed int64: {aggregate.name}: read its column as floats")
+        return row
 
     def __repr__(self) -> str:
         return ", ".join(map(str, self.aggregates))

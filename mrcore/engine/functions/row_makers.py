@@ -1,4 +1,4 @@
-"""Functions that make rows of other elements. They know the columns of these rows before any job runs."""
+"""Functions that convert elements to rows whose schema is known before any job runs."""
 
 from __future__ import annotations
 
@@ -23,16 +23,16 @@ if TYPE_CHECKING:
 
 SHOWN_MAX = 60  # characters of a pattern, or of a value, in a message
 
-_DECIMAL_CONTEXT = Context(prec=28)  # that of the thread is the user's, and may have too few digits
+_DECIMAL_CONTEXT = Context(prec=28)  # the thread's context belongs to the user and may have too few digits
 
 
 class RowMaker:
-    """A function whose results are rows of these columns, or lists of such rows.
+    """Base class of functions that return rows with a declared schema, or lists of such rows.
 
     Attributes:
-        columns: None if they are not known.
-        inner: columns inside the values of these.
-        calls_users: it calls functions of the user's.
+        columns: the schema, or None if it is unknown.
+        inner: the known fields nested inside those columns.
+        calls_users: whether it calls user functions.
     """
 
     columns: tuple[Column, ...] | None
@@ -44,6 +44,8 @@ class RowMaker:
 
 
 def _parsed(parse: Callable[[bytes], Any], kind: str) -> Callable[[str], Any]:
+    """Wraps a parser of bytes so that it takes a str, returns None for invalid text, and explains an overflow."""
+
     def read(text: str) -> Any:
         try:
             return parse(text.encode())
@@ -56,10 +58,10 @@ def _parsed(parse: Callable[[bytes], Any], kind: str) -> Callable[[str], Any]:
 
 
 def compiled_pattern(pattern: object) -> re.Pattern[str]:
-    """Returns a regular expression for str.
+    """Compiles the pattern of ``extract()``.
 
     Raises:
-        UsageError: it is none.
+        UsageError: the pattern is not a str, or not a valid regular expression.
     """
     try:
         if isinstance(pattern, str):
@@ -70,23 +72,23 @@ def compiled_pattern(pattern: object) -> re.Pattern[str]:
 
 
 def _reader_of(kind: str) -> Callable[[str], Any]:
-    """Returns a function that reads a value as files have it, and returns None for other text."""
+    """Returns a function that parses text as type ``kind`` by the file readers' rules, giving None if invalid."""
     if kind in ("int", "float"):
         return _parsed(parse_int if kind == "int" else parse_float, f"{kind}64")
-    kind, form = split_type(kind)
-    if form:
-        return lambda text: read_time(kind, text.encode(), form.encode())
+    kind, time_format = split_type(kind)
+    if time_format:
+        return lambda text: read_time(kind, text.encode(), time_format.encode())
     return _parsed(functools.partial(read_value, kind), kind)
 
 
 class Extracted(RowMaker):
-    """Makes a row of a text: what the named groups of a pattern match. A text without a match makes none.
+    """Converts a text to a row of the pattern's named groups. A text that does not match yields no row.
 
     Args:
-        types: of columns that are not text; what is no such value is null there.
+        types: the types of the non-string columns. A capture that does not parse as its type becomes null.
 
     Raises:
-        UsageError: the pattern does not parse or names no group, or a type is unknown or of no group.
+        UsageError: the pattern is invalid or has no named group, or ``types`` has an unknown type or group.
     """
 
     def __init__(self, pattern: str, types: Mapping[str, str]) -> None:
@@ -96,8 +98,8 @@ class Extracted(RowMaker):
             raise UsageError(f"extract({pattern!r}): no group has a name: write (?P<name>...) for each column")
         for name, kind in types.items():
             if name not in names:
-                near = did_you_mean(name, names, f"the groups are {', '.join(names)}")
-                raise UsageError(f"type for unknown group: {name!r}{near}")
+                suggestion = did_you_mean(name, names, f"the groups are {', '.join(names)}")
+                raise UsageError(f"type for unknown group: {name!r}{suggestion}")
             check_type(split_type(kind)[0])
         self.pattern = pattern
         self.types = dict(types)
@@ -122,11 +124,11 @@ class Extracted(RowMaker):
         return python_pattern(self.pattern) is not None
 
     def __call__(self, text: str | bytes) -> tuple[dict[str, Any], ...]:
-        found = self._search(text.decode() if isinstance(text, bytes) else text)
-        if found is None:
+        match = self._search(text.decode() if isinstance(text, bytes) else text)
+        if match is None:
             report_failures(self._unmatched, 1, text)
             return ()
-        row = found.groupdict()
+        row = match.groupdict()
         for name, read, failures in self._reads:
             if (value := row[name]) is not None:
                 row[name] = read(value)
@@ -136,7 +138,7 @@ class Extracted(RowMaker):
 
 
 class Named(RowMaker):
-    """Makes a row of an element: of its parts in their order, of a dict by name, or of one column the whole element."""
+    """Converts an element to a typed row: a dict by key, a sequence by position, or the whole as a single column."""
 
     columns: tuple[Column, ...]
     remedy = "declare another type, or convert it in an earlier function"
@@ -156,30 +158,32 @@ class Named(RowMaker):
             try:
                 parts: Any = [element[column.name] for column in self.columns]
             except KeyError as error:
-                said = f"named(): an element has no key {error} ({_shown(element)})"
-                raise KeyError(f"{said}: give its own keys as names, and call rename() afterwards") from None
+                problem = f"named(): an element has no key {error} ({_shown(element)})"
+                raise KeyError(f"{problem}: give its own keys as names, and call rename() afterwards") from None
         else:
             parts = (element,) if len(self._parts) == 1 else element
             if not isinstance(parts, tuple | list) or len(parts) != len(self._parts):
                 raise TypeError(f"{len(self._parts)} names, but an element of a different length: {_shown(element)}")
         row = {}
-        for (column, kind, take), value in zip(self._parts, parts, strict=True):
-            if value is not None and type(value) is not kind:
-                value = self._taken(take, column, value)
-            if kind is int and value is not None and not -INT_MAX - 1 <= value <= INT_MAX:
+        for (column, exact_class, convert), value in zip(self._parts, parts, strict=True):
+            if value is not None and type(value) is not exact_class:
+                value = self._taken(convert, column, value)
+            if exact_class is int and value is not None and not -INT_MAX - 1 <= value <= INT_MAX:
                 raise OverflowError(f"{column.name!r} is out of int64 range: {value}: declare it as float")
             row[column.name] = value
         return row
 
-    def _taken(self, take: Callable[[Any], Any], column: Column, value: Any) -> Any:
+    def _taken(self, convert: Callable[[Any], Any], column: Column, value: Any) -> Any:
+        """Converts a value to its column's type, or raises a TypeError that names the column."""
         try:
-            return take(value)
+            return convert(value)
         except (TypeError, ValueError):
-            said = f"{column.name!r} must be {column.type}, got {_shown(value)}"
-            raise TypeError(f"{said}: {self.remedy}") from None
+            problem = f"{column.name!r} must be {column.type}, got {_shown(value)}"
+            raise TypeError(f"{problem}: {self.remedy}") from None
 
 
 def _shown(value: Any) -> str:
+    """Returns the type and the truncated repr of a value, for an error message."""
     text = repr(value)
     return f"{type(value).__name__}: {text[:SHOWN_MAX]}{'...' if len(text) > SHOWN_MAX else ''}"
 
@@ -203,10 +207,10 @@ def _bytes(value: Any) -> bytes:
 
 
 def _whole(value: Any) -> int:
-    made = operator.index(value)
+    number = operator.index(value)
     if isinstance(value, bool):
         raise TypeError
-    return made
+    return number
 
 
 def _real(value: Any) -> float:
@@ -228,18 +232,19 @@ def _time(value: Any) -> datetime.datetime:
 
 
 def _decimal(kind: str, value: Any) -> Decimal:
+    """Converts an int or decimal to the decimal type ``kind``, or raises ValueError if it does not fit exactly."""
     places = DECIMALS.index(kind)
     number = value if isinstance(value, Decimal) else Decimal(_whole(value))
-    made = number.quantize(Decimal(f"1e-{places}"), context=_DECIMAL_CONTEXT)
-    if made != value or counted(made) is None:
+    scaled = number.quantize(Decimal(f"1e-{places}"), context=_DECIMAL_CONTEXT)
+    if scaled != value or counted(scaled) is None:
         raise ValueError
-    return made
+    return scaled
 
 
 def _taker_of(kind: str) -> tuple[type, Callable[[Any], Any]]:
-    """Returns the class of a type's values in Python, and what makes one of other objects.
+    """Returns the Python class that a column type accepts as is, and the function that converts other values.
 
-    The class is ``object`` if not every value of it will do.
+    The class is ``object`` if every value must go through the function.
     """
     if kind in DECIMALS:
         return object, functools.partial(_decimal, kind)

@@ -1,6 +1,6 @@
-"""Functions that choose a sample of elements. Workers call them like a user's own functions.
+"""Functions that sample elements. Workers call them like user functions.
 
-The same elements are chosen whatever the splits, the workers and the order of files are.
+The sample does not depend on the splits, the workers or the order of the files.
 """
 
 from __future__ import annotations
@@ -25,9 +25,9 @@ _encode = msgspec.msgpack.Encoder(enc_hook=dumps).encode
 
 
 class ByPlace:
-    """Yields an element if the sample has it, by the place of its record: file, offset, and number of the element.
+    """Samples elements by a hash of their position: the file, the record's offset, and an index within the record.
 
-    Several elements may come of one record; they are numbered from 0.
+    The index counts from 0, and distinguishes several elements that come from one record.
     """
 
     def __init__(self, sample: Sampling) -> None:
@@ -38,11 +38,11 @@ class ByPlace:
         self._number = 0
 
     def __call__(self, element: Any, ctx: Context) -> Iterable[Any]:
-        place = ctx.input
-        offset = place.position
-        if place is not self._input:
-            self._input = place
-            self._salt = self.sample.salt(b"" if place.path is None else os.fsencode(place.path))
+        record_input = ctx.input
+        offset = record_input.position
+        if record_input is not self._input:
+            self._input = record_input
+            self._salt = self.sample.salt(b"" if record_input.path is None else os.fsencode(record_input.path))
             self._offset = -1
         self._number = self._number + 1 if offset == self._offset else 0
         self._offset = offset
@@ -53,18 +53,18 @@ class ByPlace:
 
 
 class ByContent:
-    """Tests whether the sample has an element, by what it is. Of pairs with distinct keys, the keys are enough."""
+    """Samples elements by a hash of their content. For pairs with distinct keys, ``by_key`` hashes only the key."""
 
     def __init__(self, sample: Sampling, by_key: bool) -> None:
         self.sample = sample
         self.by_key = by_key
 
     def __call__(self, element: Any) -> bool:
-        found = element[0] if self.by_key else element
+        content = element[0] if self.by_key else element
         try:
-            data = _encode(found)
-        except (OverflowError, TypeError, ValueError):  # a large int, or a key of a dict that is no plain value
-            data = dumps(found)
+            data = _encode(content)
+        except (OverflowError, TypeError, ValueError):  # a large int, or a dict key that MessagePack cannot encode
+            data = dumps(content)
         return draw(xxh3_64_intdigest(data, self.sample.seed), 0) < self.sample.fraction
 
     def __repr__(self) -> str:
@@ -72,7 +72,7 @@ class ByContent:
 
 
 class Apart:
-    """Passes everything on. A chain with its own object of this class is equal to no other."""
+    """A filter that keeps everything. Adding a fresh instance makes a chain of steps unequal to every other."""
 
     def __call__(self, element: Any) -> bool:
         return True

@@ -17,11 +17,11 @@ if TYPE_CHECKING:
 
 
 class SortKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sort key"):
-    """Makes a pair of each element: bytes that compare as its key does, and the element.
+    """Converts each element to the pair of its normalized sort key and the element itself.
 
     Attributes:
-        function: returns the key of an element; None: that is the element itself.
-        limit: only so many first elements are wanted, so a task drops those that cannot be among them; None: all.
+        function: the key function, or None to sort by the element itself.
+        limit: the number of leading elements needed, or None for all. A task drops elements that cannot be among them.
     """
 
     function: UserObject | None
@@ -45,7 +45,7 @@ class SortKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sort 
         return f"sort key({', '.join(details)})"
 
     def python_step(self) -> Step:
-        """Returns its Python implementation. Stored fingerprints have the qualified names of the inner functions."""
+        """Returns the Python implementation. Stored fingerprints include the qualified names of its inner functions."""
         from mrcore.kernels.python.sort_keys import sort_key
 
         descending = self.descending
@@ -60,7 +60,7 @@ class SortKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sort 
 def _first_records(
     function: Callable[[Any], Any] | None, descending: bool, limit: int
 ) -> Callable[[Any], tuple[tuple[bytes, Any], ...]]:
-    """Returns a function that gives the pair of an element, unless enough earlier elements come before it."""
+    """Returns a function that emits ``(sort key, element)`` unless ``limit`` earlier elements sort before it."""
     from mrcore.engine.shuffle.least_keys import LeastKeys
     from mrcore.kernels.python.sort_keys import sort_key
 
@@ -69,7 +69,7 @@ def _first_records(
     def record(element: Any) -> tuple[tuple[bytes, Any], ...]:
         key = sort_key(element if function is None else function(element), descending)
         bound = least.bound
-        if bound is not None and key >= bound:  # as for nearly all elements, which so save a call
+        if bound is not None and key >= bound:  # the common case; checking it here saves a call
             return ()
         return ((key, element),) if least.take(key) else ()
 

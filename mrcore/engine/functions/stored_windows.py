@@ -1,6 +1,6 @@
-"""The functions that the pickled plans of mrcore 0.10.0 have for windows. Only jobs that it has queued call them.
+"""The window functions that pickled plans of mrcore 0.10.0 refer to. Only jobs queued by that version call them.
 
-Such a plan groups the rows in Python, with the results of ``_pair``, and joins those of ``_results`` to them again.
+Such a plan groups the output of ``_pair`` in Python, and joins the output of ``_results`` back to the rows.
 """
 
 from __future__ import annotations
@@ -20,11 +20,14 @@ if TYPE_CHECKING:
 
 
 def _pair(keys: tuple[str, ...], names: tuple[str, ...], row: dict[str, Any]) -> tuple[str, tuple[Any, ...]]:
-    key = [row[name] + 0.0 if type(row[name]) is float else row[name] for name in keys]  # there is one zero
+    """Returns a row's partition key, as text, and its values in the columns ``names``."""
+    # Adding 0.0 turns -0.0 into 0.0.
+    key = [row[name] + 0.0 if type(row[name]) is float else row[name] for name in keys]
     return repr(key), tuple([row.get(name) for name in names])
 
 
 def _results(method: str, setting: Any, group: tuple[str, Iterable[Member]]) -> Iterator[tuple[int, Any]]:
+    """Applies the window function ``method`` to one partition, and yields ``(position, result)`` for each row."""
     if method == "rank":
         return _ranks(setting, group[1])
     members, copies = itertools.tee(group[1])
@@ -41,6 +44,7 @@ def _results(method: str, setting: Any, group: tuple[str, Iterable[Member]]) -> 
 
 
 def _cumulative(name: str, values: Iterable[Any]) -> Iterator[Any]:
+    """Yields the running count, sum, minimum or maximum. Except for the count, a null input gives null."""
     count = 0
     total = None
     for value in values:
@@ -51,6 +55,7 @@ def _cumulative(name: str, values: Iterable[Any]) -> Iterator[Any]:
 
 
 def _rolling(name: str, setting: tuple[int, int], values: Iterable[Any]) -> Iterator[Any]:
+    """Yields the sum, mean, minimum or maximum of a sliding frame, or null if it has too few non-null values."""
     size, min_count = setting
     recent: collections.deque[Any] = collections.deque(maxlen=size)
     for newest in values:
@@ -65,12 +70,14 @@ def _rolling(name: str, setting: tuple[int, int], values: Iterable[Any]) -> Iter
 
 
 def _reduced(name: str, values: list[Any]) -> Any:
+    """Returns the sum, minimum or maximum of the values. The latter two ignore NaN unless all values are NaN."""
     if name == "sum":
-        return functools.reduce(operator.add, values)  # sum() rounds differently from one Python to the next
+        return functools.reduce(operator.add, values)  # sum() rounds differently across Python versions
     return (min if name == "min" else max)([value for value in values if value == value], default=math.nan)
 
 
 def _ranks(method: str, members: Iterable[Member]) -> Iterator[tuple[int, Any]]:
+    """Yields ``(position, rank)`` for rows sorted by value. A null has no rank."""
     ranks = {"ordinal": 0, "min": 0, "dense": 0}
     last = None
     for position, value, ties in members:

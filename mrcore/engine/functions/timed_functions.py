@@ -1,4 +1,4 @@
-"""Lets a Python function stand between ``with_time()`` and what needs the times, without seeing them."""
+"""Carries the hidden event-time columns of ``with_time()`` past a user function, which does not see them."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
 ELEMENT = f"{HIDDEN}element"
-"""Has a result that is no dict, until a function makes a row of it."""
+"""The hidden column that holds a non-dict result until a later function converts it to a row."""
 
 
 class WithTimes(RowMaker):
-    """Calls a function without the hidden columns of a row, and adds these to each of its results.
+    """Calls a function on a row without its hidden columns, and adds them back to each result.
 
     Args:
         kind: ``map``, ``flat_map`` or ``filter``.
-        carried: the types of these columns, by their names.
+        carried: the types of the hidden columns, by name.
     """
 
     calls_users = True
@@ -56,7 +56,7 @@ class WithTimes(RowMaker):
             return result
         if self.step == "map":
             return _with_hidden(result, hidden)
-        return [_with_hidden(one, hidden) for one in result]
+        return [_with_hidden(item, hidden) for item in result]
 
 
 def _with_hidden(result: Any, hidden: dict[str, Any]) -> dict[str, Any]:
