@@ -107,7 +107,9 @@ def _binary(field: bytes) -> bytes | None:
 
 
 def _string(field: bytes) -> str | None:
-    return field.decode() if b"\\" not in field else None if field == NULL else unescape(field).decode()
+    if b"\\" not in field:
+        return field.decode()
+    return None if field == NULL else unescape(field).decode()
 
 
 _VALUES: dict[str, Callable[[bytes], Any]] = {

@@ -51,7 +51,10 @@ def _cumulative(name: str, values: Iterable[Any]) -> Iterator[Any]:
         count += value is not None
         if value is not None and name != "count":
             total = value if count == 1 else _reduced(name, [total, value])
-        yield count if name == "count" else None if value is None else total
+        if name == "count":
+            yield count
+        else:
+            yield None if value is None else total
 
 
 def _rolling(name: str, setting: tuple[int, int], values: Iterable[Any]) -> Iterator[Any]:
