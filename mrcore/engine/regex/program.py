@@ -5,7 +5,7 @@ from __future__ import annotations
 from mrcore.engine.regex.syntax import Anchor, Group, Leaf, Node, Pattern, Repeat
 
 INSTRUCTIONS_MAX = 2000  # counted repetitions are unrolled, so a short pattern may need more
-WORD_SET = 63  # the number of the set of word characters; those of a pattern must be lower
+WORD_SET = 63  # the index of the set of word characters; a pattern's own sets must have lower indices
 UNLIMITED = 2**32 - 1
 
 CHARACTER, GREEDY, LAZY, SPLIT, JUMP, SAVE = range(6)
@@ -20,12 +20,12 @@ class _TooLong(Exception):
 
 
 def program_of(pattern: Pattern, groups: tuple[int, ...]) -> list[Instruction] | None:
-    """Returns the instructions for a pattern; None if the backtracker cannot match it.
+    """Returns the backtracking program for a pattern, or None if the backtracker does not support the pattern.
 
     Args:
-        groups: the numbers of those whose spans are wanted. Each gets two slots, in this order.
+        groups: the numbers of the groups to capture. Each gets two slots (start and end), in this order.
     """
-    if pattern.repeats_nothing or len(pattern.sets) > WORD_SET:  # a loop over nothing would never end
+    if pattern.repeats_nothing or len(pattern.sets) > WORD_SET:  # a loop over an empty match would never end
         return None
     compiler = _Compiler(groups)
     try:
@@ -37,6 +37,8 @@ def program_of(pattern: Pattern, groups: tuple[int, ...]) -> list[Instruction] |
 
 
 class _Compiler:
+    """Emits instructions in one pass over the syntax tree, and patches forward jumps once their targets are known."""
+
     def __init__(self, groups: tuple[int, ...]) -> None:
         self._groups = groups
         self.instructions: list[Instruction] = []
@@ -49,6 +51,7 @@ class _Compiler:
         return len(self.instructions) - 1
 
     def add_node(self, node: Node) -> None:
+        """Emits the instructions for a node. A captured group is enclosed in two SAVE instructions."""
         if isinstance(node, Leaf):
             self.add(CHARACTER, node.set)
         elif isinstance(node, Anchor):
@@ -64,6 +67,7 @@ class _Compiler:
             self._add_alternatives(node)
 
     def _add_alternatives(self, group: Group) -> None:
+        """Emits ``SPLIT, branch, JUMP to the end`` for each branch of a group but the last, and then the last."""
         jumps = []
         for branch in group.branches[:-1]:
             split = self.add(SPLIT)
@@ -77,6 +81,12 @@ class _Compiler:
             self.instructions[jump] = (JUMP, len(self.instructions), 0)
 
     def _add_repeat(self, repeat: Repeat) -> None:
+        """Emits a repetition: the body unrolled for the minimum count, followed by the optional repeats.
+
+        The optional repeats of a single character set are one GREEDY or LAZY instruction. For any other body, each
+        optional copy follows a SPLIT that can exit the repetition. An unbounded repetition has one such copy and jumps
+        back to its SPLIT.
+        """
         for _ in range(repeat.least):
             self.add_node(repeat.body)
         if repeat.most == repeat.least:
@@ -95,7 +105,10 @@ class _Compiler:
             self._end_split(split, is_lazy=repeat.is_lazy)
 
     def _end_split(self, split: int, *, is_lazy: bool) -> None:
-        """Lets a split choose between the instructions behind it and those that are added next."""
-        inside = split + 1
-        behind = len(self.instructions)
-        self.instructions[split] = (SPLIT, behind, inside) if is_lazy else (SPLIT, inside, behind)
+        """Sets the two targets of the SPLIT at index ``split``: its body, and the next instruction to be emitted.
+
+        The body is tried first, unless ``is_lazy`` is set.
+        """
+        body_start = split + 1
+        body_end = len(self.instructions)
+        self.instructions[split] = (SPLIT, body_end, body_start) if is_lazy else (SPLIT, body_start, body_end)

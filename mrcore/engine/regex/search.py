@@ -1,8 +1,9 @@
-"""Prepares a pattern for :mod:`mrcore.kernels.expr.matcher`, and answers that kernel's questions.
+"""Analyzes a pattern for :mod:`mrcore.kernels.expr.matcher`, and implements that kernel's callbacks.
 
-Characters that no leaf of a pattern tells apart get the same *symbol*. The kernel turns text into symbols, and a
-library matches these against the pattern as :meth:`Search.written` writes it. So the meaning of ``\\w`` or ``(?i)`` is
-that of the pattern's dialect, whichever library runs.
+Characters that belong to exactly the same character sets of a pattern form an equivalence class, which is represented
+by one *symbol*. The kernel translates text into symbols. RE2 or ``re`` then matches them against the pattern as
+:meth:`Search.written` rewrites it over symbols. The meaning of ``\\w`` or ``(?i)`` therefore depends only on the
+pattern's dialect, not on the library that does the matching.
 """
 
 from __future__ import annotations
@@ -35,12 +36,12 @@ if TYPE_CHECKING:
 
     from mrcore.kernels.expr.matcher import Answer
 
-STEPS_MAX = 1 << 20  # that backtracking may take on a text in the worst case, for ``re`` to get it instead of RE2
-FEW = 16  # texts that ``re`` matches in the time that a call of pyarrow takes
-FEW_IN_ALL = 20_000  # and in the time that its import takes
-MISSES_MAX = 200  # new shapes after which the kernel asks itself whether its cache pays
-SHORT = 1000  # symbols of a text in which ``re`` may search for several matches
-# symbols after ASCII; \w of re has the first
+STEPS_MAX = 1 << 20  # ``re`` may replace RE2 only if its worst case on a text is at most this many backtracking steps
+FEW = 16  # ``re`` matches this many texts in the time of one pyarrow call
+FEW_IN_ALL = 20_000  # ``re`` matches this many texts in the time that importing pyarrow takes
+MISSES_MAX = 200  # the number of misses after which the kernel checks whether its shape cache pays off
+SHORT = 1000  # the longest text, in symbols, in which ``re`` may search for multiple matches
+# The code points used as symbols once ASCII is exhausted. In ``re``, \w matches the first range but not the second.
 _WIDE_WORDS = range(0x4E00, 0xA000)
 _WIDE_OTHERS = range(0xE000, 0xF900)
 _IN_PYTHON = {r"\z": r"\Z", r"\B": r"(?!\b)"}
@@ -50,9 +51,10 @@ def matcher_of(text: str, groups: Sequence[int], limit: int = 1, *, is_python: b
     """Returns a matcher of a pattern that is known to be supported.
 
     Args:
-        groups: the numbers of those whose spans are wanted, ascending; they include 0 unless ``limit`` is 1.
-        limit: of matches in a text; -1: none.
-        is_python: the dialect is that of ``re``, and not that of Polars.
+        text: the pattern.
+        groups: the numbers of the groups to capture, ascending. They must include 0 unless ``limit`` is 1.
+        limit: the maximum number of matches per text, or -1 for no limit.
+        is_python: whether the pattern is in the dialect of ``re`` rather than Polars.
     """
     pattern = python_pattern(text) if is_python else polars_pattern(text)
     assert pattern is not None
@@ -60,34 +62,41 @@ def matcher_of(text: str, groups: Sequence[int], limit: int = 1, *, is_python: b
 
 
 def spans_in(value: str, text: str, groups: tuple[int, ...], limit: int = 1) -> tuple[bytes, list[list[slice | None]]]:
-    """Returns a value in UTF-8, and for each match of a pattern of Polars, where the groups are in that."""
+    """Searches ``value`` for the Polars pattern ``text``.
+
+    Returns:
+        The value in UTF-8, and for each match the byte spans of ``groups``.
+    """
     data = value.encode(errors="surrogatepass")
     return data, _kept_matcher(threading.get_ident(), text, groups, limit).spans(data)
 
 
 @functools.lru_cache(256)
 def _kept_matcher(thread: int, text: str, groups: tuple[int, ...], limit: int) -> Matcher:
+    """Returns a cached matcher. ``thread`` is only part of the cache key, so that threads do not share matchers."""
     return matcher_of(text, groups, limit)
 
 
 class _Edges(NamedTuple):
-    """The sets with which a match of a node can begin and end."""
+    """The indices of the character sets with which a match of a node can begin and end."""
 
     first: frozenset[int] = frozenset()
     last: frozenset[int] = frozenset()
 
 
 class Search:
-    """A search for a pattern; the arguments are those of :func:`matcher_of`.
+    """The analysis and symbol table of one pattern, as the matcher kernel needs them.
+
+    For ``groups`` and ``limit``, see :func:`matcher_of`.
 
     Attributes:
-        required: a text that each match has.
-        is_prefix: each match begins with it.
-        is_literal: it is the whole pattern.
-        is_anchored: a match begins where the text does.
-        has_context: the characters next to a match matter.
-        shortest: the length of the shortest match.
-        misses_max: see ``MISSES_MAX``.
+        required: a literal that every match contains, in UTF-8. It may be empty.
+        is_prefix: whether every match begins with ``required``.
+        is_literal: whether ``required`` is the whole pattern.
+        is_anchored: whether a match must begin at the start of the text.
+        has_context: whether the pattern has anchors, so that the characters next to a match matter.
+        shortest: the minimum length of a match, in characters.
+        misses_max: the number of misses after which the kernel checks whether its shape cache pays off.
     """
 
     def __init__(self, pattern: Pattern, groups: tuple[int, ...], limit: int) -> None:
@@ -96,7 +105,8 @@ class Search:
         self.limit = limit
         parts = list(_sequence(pattern.tree))
         self.shortest = min(shortest(pattern.tree), 1 << 30)
-        literals = [one.literal if isinstance(one, Leaf) else "" for one in parts if not isinstance(one, Anchor)]
+        # The required literal is the longest run of literal characters in the top-level concatenation.
+        literals = [part.literal if isinstance(part, Leaf) else "" for part in parts if not isinstance(part, Anchor)]
         runs = ["".join(run) for _, run in itertools.groupby(literals, bool)]
         required = max(runs, key=len, default="")
         self.is_prefix = bool(required) and runs[0] == required
@@ -106,11 +116,12 @@ class Search:
         self.has_context = bool(pattern.anchors)
         self._has_words = not pattern.anchors.isdisjoint((r"\b", r"\B"))
         self._has_lines = not pattern.anchors.isdisjoint(("$", "(?m:^)", "(?m:$)"))
-        self._next: list[tuple[frozenset[int], frozenset[int]]] = []  # one of the second sets may follow a first one
-        # sets in leaves without * or +, and with lazy ones
+        # Pairs (before, after): a character of a set in ``after`` may directly follow one of a set in ``before``.
+        self._next: list[tuple[frozenset[int], frozenset[int]]] = []
+        # The sets that occur anywhere other than directly under * or +, and the sets directly under *? or +?.
         self._counted = set[int]()
         self._lazy = set[int]()
-        # bound the steps of backtracking; see _is_cheap()
+        # The number of paths through alternatives, and of unbounded loops. _is_cheap() bounds backtracking with them.
         self._ways = 1
         self._loops = 0
         self._edges = self._analyze(pattern.tree)
@@ -120,13 +131,17 @@ class Search:
         self._wide = {True: iter(_WIDE_WORDS), False: iter(_WIDE_OTHERS)}
         self._has_wide = False
         self._asked = 0
-        self._sets: dict[int, int] = {}  # of each symbol, as bits
+        self._sets: dict[int, int] = {}  # for each symbol, a bit mask of the sets that contain it
         self.misses_max = MISSES_MAX
         self._written: dict[tuple[bool, bool], str] = {}
 
     # ---- symbols ------------------------------------------------------------------------------------
 
     def _analyze(self, node: Node) -> _Edges:
+        """Returns the first and last sets of a node, as in the construction of a Glushkov automaton.
+
+        Also records which sets may follow each other, and counts the alternatives and loops.
+        """
         if isinstance(node, Anchor):
             return _Edges()
         if isinstance(node, Leaf):
@@ -138,19 +153,21 @@ class Search:
         first = set[int]()
         last = set[int]()
         for branch in node.branches:
+            # The sets with which the branch may end so far, and whether it may still be empty.
             before = frozenset[int]()
             may_begin = True
-            for one in branch:
-                edges = self._analyze(one)
-                may_lack = not shortest(one)
+            for child in branch:
+                edges = self._analyze(child)
+                may_be_empty = not shortest(child)
                 self._next.append((before, edges.first))
                 first |= edges.first if may_begin else set()
-                before = before | edges.last if may_lack else edges.last
-                may_begin = may_begin and may_lack
+                before = before | edges.last if may_be_empty else edges.last
+                may_begin = may_begin and may_be_empty
             last |= before
         return _Edges(frozenset(first), frozenset(last))
 
     def _analyze_repeat(self, node: Repeat) -> _Edges:
+        """Returns the first and last sets of a repetition, and adds its cost to the bound on backtracking."""
         if isinstance(node.body, Leaf) and node.least <= 1 and node.most is None:
             self._loops += 1
             self._lazy |= {node.body.set} if node.is_lazy else set()
@@ -163,11 +180,15 @@ class Search:
         elif node.most is not None and (node.most <= 1 or isinstance(node.body, Leaf)):
             self._ways *= node.most - node.least + 1
         else:
+            # A repeated group may take exponential time, so it never counts as cheap.
             self._ways *= STEPS_MAX + 1
         return edges
 
     def classify(self, point: int) -> tuple[int, int]:
-        """Returns the symbol of a code point, and its flags; see ``csrc/expr/mr_shapes.h``."""
+        """Returns the symbol and flags of a code point (see ``csrc/expr/mr_shapes.h``).
+
+        The first character of each equivalence class allocates a new symbol.
+        """
         character = chr(point)
         leaves = frozenset([number for number, test in enumerate(self._pattern.sets) if test(character)])
         is_word = self._has_words and bool(self._pattern.is_word(character))
@@ -183,27 +204,36 @@ class Search:
         return self._classes[key]
 
     def sets_of(self, symbol: int) -> int:
-        """Returns a bit for each set that has a symbol; see ``csrc/expr/mr_backtrack.h``."""
+        """Returns a bit mask of the character sets that contain a symbol; see ``csrc/expr/mr_backtrack.h``."""
         return self._sets[symbol]
 
     def program(self) -> list[Instruction]:
-        """Returns the instructions for backtracking; none if the pattern is not fit for that."""
+        """Returns the backtracking program, or an empty list if the backtracker does not support the pattern."""
         return program_of(self._pattern, self.groups) or []
 
     def _new_symbol(self, *, is_word: bool) -> int:
-        """ASCII characters come first, and there are enough symbols in ASCII for all of them."""
+        """Allocates an unused symbol, in ASCII if possible.
+
+        ASCII characters are classified first, so they all get ASCII symbols. If the pattern has word boundaries, the
+        symbol is a word character exactly if ``is_word`` is set.
+        """
         for symbol in sorted(self._free):
             if not self._has_words or is_word == (chr(symbol).isalnum() or symbol == ord("_")):
                 self._free.remove(symbol)
                 return symbol
         self._has_wide = True
         if (wide := next(self._wide[is_word or not self._has_words], None)) is None:
-            raise UsageError("a regular expression tells too many characters apart: use is_in() or a join instead")
+            raise UsageError("a regular expression distinguishes too many characters: use is_in() or a join instead")
         return wide
 
     def _flags(self, leaves: frozenset[int], *, is_line_end: bool) -> int:
-        # The length of a run is irrelevant if only * and + take its characters, and none of them stops inside it.
-        runs = not (
+        """Returns the prefilter flags of the characters that belong to exactly the sets in ``leaves``.
+
+        BEGINS means that a match may begin with such a character, ENDS that no match contains it, and RUNS that a run
+        of such characters can be collapsed into one symbol.
+        """
+        # The length of a run is irrelevant if only * and + consume its characters, and no loop stops inside the run.
+        can_collapse = not (
             is_line_end
             or r"\B" in self._pattern.anchors
             or (not self.shortest and self.limit != 1)
@@ -211,18 +241,26 @@ class Search:
             or leaves & self._lazy & self._edges.last
             or any(leaves & before and leaves & after for before, after in self._next)
         )
-        if not self.shortest:  # it matches anywhere
-            return BEGINS | (RUNS if runs else 0)
-        ends = not leaves and not (is_line_end and "$" in self._pattern.anchors)  # which must see if more text follows
-        return (BEGINS if leaves & self._edges.first else 0) | (ENDS if ends else 0) | (RUNS if runs else 0)
+        if not self.shortest:  # the pattern matches the empty string, so a match may begin anywhere
+            return BEGINS | (RUNS if can_collapse else 0)
+        # An LF must not end the candidate if the pattern has ``$``, which depends on whether more text follows.
+        ends = not leaves and not (is_line_end and "$" in self._pattern.anchors)
+        return (BEGINS if leaves & self._edges.first else 0) | (ENDS if ends else 0) | (RUNS if can_collapse else 0)
 
     def written(self, *, for_re: bool, is_resumed: bool = False) -> str:
-        """Returns the pattern for the symbols so far. A resumed search skips one symbol, which is only context."""
+        """Returns the pattern with each character set replaced by the symbols allocated for it so far.
+
+        Args:
+            for_re: whether to use the syntax of ``re`` rather than RE2.
+            is_resumed: whether the search continues after an earlier match. The pattern then skips the first symbol,
+                which is only context.
+        """
 
         def write(node: Node) -> str:
             if isinstance(node, Leaf):
-                members = [f"\\x{one:02x}" if one < 128 else chr(one) for one in self._members[node.set]]
-                return f"[{''.join(members)}]" if members else "\U000f0000"  # which is no symbol
+                members = [f"\\x{symbol:02x}" if symbol < 128 else chr(symbol) for symbol in self._members[node.set]]
+                # Never used as a symbol, so it matches nothing.
+                return f"[{''.join(members)}]" if members else "\U000f0000"
             if isinstance(node, Anchor):
                 return _IN_PYTHON.get(node.kind, node.kind) if for_re else node.kind
             if isinstance(node, Repeat):
@@ -238,10 +276,15 @@ class Search:
     # ---- libraries ----------------------------------------------------------------------------------
 
     def wants_re(self, count: int, longest: int, ends_line: bool) -> bool:
-        """Whether ``re`` gets some texts of symbols: if RE2 cannot match them, or is slower and has nothing to prevent.
+        """Returns whether to match a batch of symbol strings with ``re`` rather than RE2.
+
+        ``re`` is used if RE2 is unavailable or cannot match the strings, or if ``re`` is faster and cannot backtrack
+        excessively.
 
         Args:
-            ends_line: one of them ends with LF.
+            count: the number of strings.
+            longest: the length of the longest string.
+            ends_line: whether any string ends with LF.
         """
         if (ends_line and "$" in self._pattern.anchors) or (self._has_wide and self._has_words):
             return True
@@ -252,33 +295,44 @@ class Search:
         return (are_few and self._is_cheap(longest)) or not arrow_regex.is_installed()
 
     def _is_cheap(self, size: int) -> bool:
-        """Backtracking tries each start, each way through the alternatives, and each length of each loop."""
+        """Returns whether backtracking on a text of length ``size`` takes at most ``STEPS_MAX`` steps.
+
+        In the worst case it tries every start, every path through the alternatives, and every length of every loop.
+        """
         return bool(self._ways * (size + 1) ** (min(self._loops, 32) + 1) <= STEPS_MAX)
 
     def by_re2(self, data: bytes, bounds: bytes, is_resumed: bool) -> Answer | None:
-        """See :func:`mrcore.formats.arrow.arrow_regex.search`."""
-        written = self.written(for_re=False, is_resumed=is_resumed)
-        return arrow_regex.search(written, data, bounds, has_groups=bool(self.groups))
+        """Returns RE2's first match in each symbol string; see :func:`mrcore.formats.arrow.arrow_regex.search`."""
+        pattern = self.written(for_re=False, is_resumed=is_resumed)
+        return arrow_regex.search(pattern, data, bounds, has_groups=bool(self.groups))
 
     def mark_by_re2(self, data: bytes, bounds: bytes) -> tuple[memoryview | None, memoryview | None] | None:
-        """See :func:`mrcore.formats.arrow.arrow_regex.mark_matches`."""
+        """Returns the bounds and data of the symbol strings with ``MARK`` on both sides of each RE2 match.
+
+        See :func:`mrcore.formats.arrow.arrow_regex.mark_matches`.
+        """
         return arrow_regex.mark_matches(self.written(for_re=False), data, bounds, MARK)
 
     def by_re(self, text: str, start: int) -> list[int] | None:
-        """Returns the start and end of each group in the first match from a byte on; -1 if it has no part in it."""
-        is_plain = text.isascii()
-        start = start if is_plain else len(text.encode()[:start].decode())
-        found = re.compile(self.written(for_re=True)).search(text, start)
-        if found is None:
+        """Searches a symbol string with ``re``, from the byte offset ``start``.
+
+        Returns:
+            The start and end byte offsets of each group in the first match (-1 for a group that did not participate),
+            or None if there is no match.
+        """
+        is_ascii = text.isascii()
+        start = start if is_ascii else len(text.encode()[:start].decode())
+        match = re.compile(self.written(for_re=True)).search(text, start)
+        if match is None:
             return None
-        places = [place for group in range(len(self.groups)) for place in found.span(group + 1)]
-        return places if is_plain else [place if place < 0 else len(text[:place].encode()) for place in places]
+        offsets = [offset for group in range(len(self.groups)) for offset in match.span(group + 1)]
+        return offsets if is_ascii else [offset if offset < 0 else len(text[:offset].encode()) for offset in offsets]
 
 
 def _sequence(node: Node) -> Iterator[Node]:
-    """Yields the parts of a pattern that each match has, in their order."""
+    """Yields the nodes of a pattern's top-level concatenation in order, flattening groups without alternatives."""
     if isinstance(node, Group) and len(node.branches) == 1:
-        for one in node.branches[0]:
-            yield from _sequence(one)
+        for child in node.branches[0]:
+            yield from _sequence(child)
     else:
         yield node

@@ -1,8 +1,8 @@
-"""Reads a pattern into a tree whose leaves are sets of characters.
+"""Parses a regular expression into a tree whose leaves are character sets.
 
-There are two dialects. :func:`polars_pattern` reads that of Polars, which is that of Rust's crate ``regex``.
-:func:`python_pattern` reads those patterns of ``re`` that an automaton matches in the same way, and asks ``re`` itself
-which characters each leaf has.
+There are two dialects. :func:`polars_pattern` parses the syntax of Polars, which uses Rust's ``regex`` crate.
+:func:`python_pattern` parses the subset of ``re`` patterns that an automaton matches exactly as ``re`` does, and uses
+``re`` itself to test which characters belong to each leaf.
 """
 
 from __future__ import annotations
@@ -14,32 +14,32 @@ from typing import NamedTuple
 from mrcore.engine.regex import characters
 from mrcore.engine.regex.characters import Test
 
-DEPTH_MAX = 50  # of groups, classes and repetitions inside each other
-COUNT_MAX = 100_000  # of a repetition
+DEPTH_MAX = 50  # the maximum nesting depth of groups, classes and repetitions
+COUNT_MAX = 100_000  # the largest count in a repetition such as {m,n}
 
 
 class Leaf(NamedTuple):
-    """One character of a set. ``literal`` is its only member, if the pattern spells that out."""
+    """Matches one character of the set with index ``set``. If the leaf is a literal, ``literal`` is its character."""
 
     set: int
     literal: str = ""
 
 
 class Anchor(NamedTuple):
-    """A position: ``\\A``, ``\\z``, ``\\b``, ``\\B``, ``(?m:^)``, ``(?m:$)``, or the ``$`` of ``re``."""
+    """A zero-width assertion: ``\\A``, ``\\z``, ``\\b``, ``\\B``, ``(?m:^)``, ``(?m:$)``, or the ``$`` of ``re``."""
 
     kind: str
 
 
 class Group(NamedTuple):
-    """Alternatives, each a sequence. ``number`` is -1 if the group captures nothing, and 0 for the whole pattern."""
+    """An alternation of node sequences. ``number`` is -1 for a non-capturing group, and 0 for the whole pattern."""
 
     branches: list[list[Node]]
     number: int
 
 
 class Repeat(NamedTuple):
-    """A repetition. ``most`` is None if it has no limit."""
+    """Matches ``body`` between ``least`` and ``most`` times. ``most`` is None if there is no upper bound."""
 
     body: Node
     least: int
@@ -51,15 +51,15 @@ Node = Leaf | Anchor | Group | Repeat
 
 
 class Pattern(NamedTuple):
-    """A regular expression.
+    """A parsed regular expression.
 
     Attributes:
-        sets: of its leaves.
-        names: of its groups, by number; empty for one without a name.
-        anchors: the kinds that it has.
-        is_word: the characters that ``\\b`` tells from the others.
-        repeats_nothing: it repeats something that can match the empty text. Libraries agree whether such a pattern
-            matches, but not on what.
+        sets: the membership test of each character set, indexed by ``Leaf.set``.
+        names: the name of each group by number, or an empty string for an unnamed group.
+        anchors: the kinds of anchors that occur in the pattern.
+        is_word: tests whether a character is a word character for ``\\b``.
+        repeats_nothing: whether the pattern repeats a subexpression that can match the empty string. Libraries agree on
+            whether such a pattern matches, but not on the matched text.
     """
 
     tree: Group
@@ -75,11 +75,11 @@ class Invalid(Exception):
 
 
 class Unsupported(Exception):
-    """The pattern has something that RE2 lacks."""
+    """The pattern uses a feature that RE2 does not support."""
 
 
 def shortest(node: Node) -> int:
-    """Returns how many characters a match has at least."""
+    """Returns the minimum number of characters in a match of a node."""
     if isinstance(node, Group):
         return min(sum(map(shortest, branch)) for branch in node.branches)
     return node.least * shortest(node.body) if isinstance(node, Repeat) else int(isinstance(node, Leaf))
@@ -87,35 +87,36 @@ def shortest(node: Node) -> int:
 
 @functools.lru_cache(256)
 def polars_pattern(text: str) -> Pattern:
-    """Reads a pattern of Polars.
+    """Parses a pattern in the dialect of Polars.
 
     Raises:
-        Invalid, Unsupported: the message says what is wrong.
+        Invalid: the pattern has a syntax error.
+        Unsupported: the pattern uses an unsupported feature.
     """
     return _PolarsParser(text).pattern(characters.is_word)
 
 
 @functools.lru_cache(256)
 def python_pattern(text: str) -> Pattern | None:
-    """Reads a valid pattern of ``re``. Returns None if only ``re`` can match it."""
+    """Parses a valid ``re`` pattern. Returns None if only ``re`` itself can match it."""
     parser = _PythonParser(text)
     try:
-        found = parser.pattern(re.compile(r"\w", parser.ascii).match)
+        pattern = parser.pattern(re.compile(r"\w", parser.ascii).match)
     except Unsupported:
         return None
-    return None if found.repeats_nothing else found
+    return None if pattern.repeats_nothing else pattern
 
 
 def escaped(text: str) -> str:
-    """Returns the pattern of Polars that matches a text."""
+    """Returns a Polars pattern that matches ``text`` literally."""
     return re.sub(r"[\\.+*?()|\[\]{}^$]", r"\\\g<0>", text)
 
 
 class _Parser:
-    """What both dialects share."""
+    """A recursive-descent parser for the syntax that both dialects share: groups, alternation and repetition."""
 
-    COUNT: str  # the braces of a repetition, with groups for the least, the comma, and the most
-    FLAGS: str  # that a group may set
+    COUNT: str  # a regex for {m,n}, with groups for the minimum, the comma and the maximum
+    FLAGS: str  # the flag letters that a group may set
 
     def __init__(self, text: str) -> None:
         self.text = text
@@ -128,39 +129,46 @@ class _Parser:
         self._depth = 0
 
     def pattern(self, is_word: Test) -> Pattern:
+        """Parses the whole text and returns the pattern."""
         tree = self._group(0)
         if self.at < len(self.text):
-            raise Invalid("a ) without a (")
+            raise Invalid("found a ) without a matching (")
         sets = [test for _, test in self._sets.values()]
         return Pattern(tree, sets, self._names, self._anchors, is_word, self._repeats_nothing)
 
     def take(self, form: str) -> re.Match[str] | None:
-        """Reads what comes next, if it has this form."""
-        found = re.compile(form, re.DOTALL).match(self.text, self.at)
-        self.at = found.end() if found else self.at
-        return found
+        """Consumes and returns a match of the regex ``form`` at the current position, or returns None."""
+        match = re.compile(form, re.DOTALL).match(self.text, self.at)
+        self.at = match.end() if match else self.at
+        return match
 
     def skip_blanks(self) -> None:
+        """Skips whitespace and comments if verbose mode (flag ``x``) is on."""
         raise NotImplementedError
 
     def single(self) -> Leaf | Anchor:
-        """Reads a character, a class, or an anchor."""
+        """Parses an atom: a character, a character class or an anchor."""
         raise NotImplementedError
 
     def repeat_again(self) -> None:
-        """Is called for a repetition of a repetition."""
+        """Raises ``Unsupported`` if the dialect does not support a quantifier directly after another one."""
 
     def leaf(self, start: int, test: Test, literal: str = "") -> Leaf:
-        """Returns the leaf that was read from ``start`` on."""
+        """Returns a leaf for the source text from ``start`` to the current position.
+
+        Leaves with equal source text and flags share one character set.
+        """
         number = self._sets.setdefault((self.text[start : self.at], self.flags), (len(self._sets), test))[0]
         return Leaf(number, "" if "i" in self.flags and not literal.isdigit() else literal)
 
     def descend(self, levels: int) -> None:
+        """Adds ``levels`` to the nesting depth, and raises ``Unsupported`` if it exceeds ``DEPTH_MAX``."""
         self._depth += levels
         if self._depth > DEPTH_MAX:
             raise Unsupported(f"nesting deeper than {DEPTH_MAX} levels is not supported")
 
     def _group(self, number: int) -> Group:
+        """Parses alternatives up to the end of the text or a closing parenthesis, which is not consumed."""
         branches: list[list[Node]] = [[]]
         self.descend(1)
         while True:
@@ -174,14 +182,14 @@ class _Parser:
                 branches[-1].append(self._repeated(node))
 
     def _item(self) -> Node | None:
-        """Reads what a repetition may follow. Returns None behind flags."""
+        """Parses an atom or a parenthesized group. Returns None for a group that only sets flags, such as ``(?i)``."""
         if not self.take(r"\("):
-            found = self.single()
-            if isinstance(found, Anchor):
-                self._anchors.add(found.kind)
-            return found
+            atom = self.single()
+            if isinstance(atom, Anchor):
+                self._anchors.add(atom.kind)
+            return atom
         number = len(self._names)
-        outer = self.flags
+        outer_flags = self.flags
         if self.take(r"\?(?:<?[=!]|P=|\()"):
             raise Unsupported("look-around and backreferences are not supported")
         if named := self.take(r"\?P?<([^\W\d][\w.\[\]]*)>"):
@@ -190,43 +198,47 @@ class _Parser:
             self._names.append(named[1])
         elif flags := self.take(rf"\?(?![-)]\)|\))([{self.FLAGS}]*)(?:-([imsxU]+))?([:)])"):
             number = -1
-            self.flags = (outer | set(flags[1])) - set(flags[2] or "")
+            self.flags = (outer_flags | set(flags[1])) - set(flags[2] or "")
             if flags[3] == ")":
                 return None
-        elif other := self.take(r"\?[^):]*"):
-            raise Unsupported(f"({other[0][:12]}...) is not supported")
+        elif extension := self.take(r"\?[^):]*"):
+            raise Unsupported(f"({extension[0][:12]}...) is not supported")
         else:
             self._names.append("")
         group = self._group(number)
         if not self.take(r"\)"):
-            raise Invalid("a ( without a )")
-        self.flags = outer
+            raise Invalid("found a ( without a matching )")
+        self.flags = outer_flags
         return group
 
     def _repeated(self, node: Node) -> Node:
+        """Parses any quantifiers that follow ``node``, and returns the node wrapped in a ``Repeat`` for each."""
         depth = self._depth
         while True:
             self.skip_blanks()
-            if sign := self.take("[*+?]"):
-                least, most = {"*": (0, None), "+": (1, None), "?": (0, 1)}[sign[0]]
+            if quantifier := self.take("[*+?]"):
+                count_min, count_max = {"*": (0, None), "+": (1, None), "?": (0, 1)}[quantifier[0]]
             elif count := self.take(self.COUNT):
-                least = int(count[1] or 0)
-                most = int(count[3]) if count[3] else None if count[2] else least
+                count_min = int(count[1] or 0)
+                count_max = int(count[3]) if count[3] else None if count[2] else count_min
             else:
                 self._depth = depth
                 return node
-            if most is not None and most < least:
-                raise Invalid(f"a repetition from {least} down to {most}")
-            if (most or least) > COUNT_MAX:
+            if count_max is not None and count_max < count_min:
+                raise Invalid(f"a repetition has a minimum of {count_min}, which exceeds its maximum of {count_max}")
+            if (count_max or count_min) > COUNT_MAX:
                 raise Unsupported(f"repetitions of more than {COUNT_MAX:,} are not supported")
             if isinstance(node, Repeat):
                 self.repeat_again()
                 self.descend(1)
-            self._repeats_nothing |= most not in (0, 1) and not shortest(node)
-            node = Repeat(node, least, most, bool(self.take(r"\?")) != ("U" in self.flags))
+            self._repeats_nothing |= count_max not in (0, 1) and not shortest(node)
+            # A trailing ? makes the quantifier lazy. The flag U swaps lazy and greedy.
+            node = Repeat(node, count_min, count_max, bool(self.take(r"\?")) != ("U" in self.flags))
 
 
 class _PythonParser(_Parser):
+    """Parses patterns that ``re`` has already accepted."""
+
     COUNT = r"\{(?!\})([0-9]*)(,?)([0-9]*)\}"
     FLAGS = "imsx"
 
@@ -243,24 +255,28 @@ class _PythonParser(_Parser):
                 raise Unsupported  # a backslash in a comment may escape the end of its line
 
     def repeat_again(self) -> None:
-        raise Unsupported  # a possessive one
+        raise Unsupported  # in ``re``, this is a possessive quantifier such as *+
 
     def single(self) -> Leaf | Anchor:
+        """Parses a character, a character class or an anchor. ``re`` itself provides the membership test."""
         start = self.at
         if self.take(r"\\[0-9B]"):  # \B does not match an empty text before Python 3.14
             raise Unsupported
-        if found := self.take(r"[$^]|\\[AZbz]"):
-            if "m" in self.flags and len(found[0]) == 1:
-                return Anchor(f"(?m:{found[0]})")
-            return Anchor({"^": r"\A", r"\Z": r"\z"}.get(found[0], found[0]))
+        if anchor := self.take(r"[$^]|\\[AZbz]"):
+            if "m" in self.flags and len(anchor[0]) == 1:
+                return Anchor(f"(?m:{anchor[0]})")
+            return Anchor({"^": r"\A", r"\Z": r"\z"}.get(anchor[0], anchor[0]))
+        # Consume a bracketed class, an escape sequence or a single character.
         self.take(r"\[\^?+\]?+(?:\\.|[^\]\\])*\]|\\(?:x..|u.{4}|U.{8}|N\{[^}]*\}|.)|.")
         source = self.text[start : self.at]
-        is_plain = source != "." if len(source) == 1 else len(source) == 2 and not source[1].isalnum()
+        is_literal = source != "." if len(source) == 1 else len(source) == 2 and not source[1].isalnum()
         flags = self.ascii | (re.IGNORECASE if "i" in self.flags else 0) | (re.DOTALL if "s" in self.flags else 0)
-        return self.leaf(start, re.compile(source, flags).match, source[-1] if is_plain else "")
+        return self.leaf(start, re.compile(source, flags).match, source[-1] if is_literal else "")
 
 
 class _PolarsParser(_Parser):
+    """Parses and validates patterns in the syntax of Rust's ``regex`` crate."""
+
     COUNT = r"\{\s*([0-9]{1,10})\s*(?:(,)\s*([0-9]{0,10})\s*)?\}"
     FLAGS = "imsuxU"
 
@@ -269,15 +285,16 @@ class _PolarsParser(_Parser):
             self.take(r"(?:[^\S\x1c-\x1f]|#[^\n]*)*")
 
     def single(self) -> Leaf | Anchor:
+        """Parses a character, a character class or an anchor."""
         start = self.at
-        if found := self.take(r"[*+?{]"):
-            raise Invalid(f"a {found[0]} that repeats nothing: write \\{found[0]} for the character")
-        if found := self.take(r"\\[<>]|\\b\{[a-z-]+\}"):
-            raise Unsupported(f"{found[0]} is not supported, but \\b is")
-        if found := self.take(r"[$^]|\\[AzbB]"):
-            if "m" in self.flags and len(found[0]) == 1:
-                return Anchor(f"(?m:{found[0]})")
-            return Anchor({"^": r"\A", "$": r"\z"}.get(found[0], found[0]))
+        if match := self.take(r"[*+?{]"):
+            raise Invalid(f"the quantifier {match[0]} has nothing to repeat: write \\{match[0]} for the character")
+        if match := self.take(r"\\[<>]|\\b\{[a-z-]+\}"):
+            raise Unsupported(f"{match[0]} is not supported, but \\b is")
+        if match := self.take(r"[$^]|\\[AzbB]"):
+            if "m" in self.flags and len(match[0]) == 1:
+                return Anchor(f"(?m:{match[0]})")
+            return Anchor({"^": r"\A", "$": r"\z"}.get(match[0], match[0]))
         if self.take(r"\."):
             return self.leaf(start, ("" if "s" in self.flags else "\n").__ne__)
         member = self._class() if self.take(r"\[") else self._member()
@@ -286,44 +303,45 @@ class _PolarsParser(_Parser):
         return self.leaf(start, member)
 
     def _cased(self, test: Test, *, is_negated: bool = False) -> Test:
+        """Returns a membership test that ignores case if the flag ``i`` is set, and is then negated if requested."""
         cased = characters.in_any_case(test) if "i" in self.flags else test
         return (lambda character: not cased(character)) if is_negated else cased
 
     def _member(self) -> str | Test:
-        """Reads a character or an escape."""
-        if found := self.take(r"[^\\]|\\[^0-9A-Za-z\x80-\U0010ffff]"):
-            return found[0][-1]
-        if found := self.take(r"\\([afnrtv])"):
-            return "\a\f\n\r\t\v"["afnrtv".index(found[1])]
-        if found := self.take(r"(?a)\\(?:[xuU]\{(\w+)\}|x(\w\w)|u(\w{4})|U(\w{8}))".replace(r"\w", "[0-9a-fA-F]")):
-            point = int(found[found.lastindex or 0], 16)
-            if point > 0x10FFFF or 0xD800 <= point <= 0xDFFF:
-                raise Invalid(f"{found[0]} is no character")
-            return chr(point)
-        if found := self.take(r"\\([dswDSW])"):
-            test = characters.PERL[found[1].lower()]
-            return (lambda character: not test(character)) if found[1].isupper() else test
-        if found := self.take(r"\\([pP])(?:\{([^}]*)\}|(\w))"):
-            if (members := characters.of_property(found[2] or found[3] or "")) is None:
-                raise Unsupported(f"{found[0]} is not supported, but categories (\\p{{Lu}}) and scripts are")
-            return self._cased(members, is_negated=found[1] == "P")
+        """Parses a character or an escape sequence. Returns the character, or a membership test for a class escape."""
+        if match := self.take(r"[^\\]|\\[^0-9A-Za-z\x80-\U0010ffff]"):
+            return match[0][-1]
+        if match := self.take(r"\\([afnrtv])"):
+            return "\a\f\n\r\t\v"["afnrtv".index(match[1])]
+        if match := self.take(r"(?a)\\(?:[xuU]\{(\w+)\}|x(\w\w)|u(\w{4})|U(\w{8}))".replace(r"\w", "[0-9a-fA-F]")):
+            code_point = int(match[match.lastindex or 0], 16)
+            if code_point > 0x10FFFF or 0xD800 <= code_point <= 0xDFFF:
+                raise Invalid(f"{match[0]} is not a valid Unicode character")
+            return chr(code_point)
+        if match := self.take(r"\\([dswDSW])"):
+            test = characters.PERL[match[1].lower()]
+            return (lambda character: not test(character)) if match[1].isupper() else test
+        if match := self.take(r"\\([pP])(?:\{([^}]*)\}|(\w))"):
+            if (members := characters.of_property(match[2] or match[3] or "")) is None:
+                raise Unsupported(f"{match[0]} is not supported, but categories (\\p{{Lu}}) and scripts are")
+            return self._cased(members, is_negated=match[1] == "P")
         if self.take(r"\\[1-9]"):
             raise Unsupported("look-around and backreferences are not supported")
-        written = self.text[self.at : self.at + 2]
-        raise Invalid(f"an unknown escape, {written}" + (": write \\z" if written == r"\Z" else ""))
+        escape = self.text[self.at : self.at + 2]
+        raise Invalid(f"unknown escape sequence {escape}" + (": write \\z" if escape == r"\Z" else ""))
 
     def _class(self) -> Test:
-        """Reads a class behind its bracket."""
+        """Parses a character class whose opening bracket has been consumed, and returns its membership test."""
         self.descend(1)
         self.skip_blanks()
         is_negated = bool(self.take(r"\^"))
         self.skip_blanks()
         leading = self.take(r"-+|\]")
-        parts: list[tuple[str, list[Test]]]  # each with the operator before it
+        parts: list[tuple[str, list[Test]]]  # each operand of the set operations, with the operator before it
         parts = [("", [leading[0][0].__eq__] if leading else [])]
         while self.skip_blanks() or not self.take(r"\]"):  # type: ignore[func-returns-value]
             if self.at == len(self.text):
-                raise Invalid("a [ without a ]")
+                raise Invalid("found a [ without a matching ]")
             if operator := self.take("&&|--|~~"):
                 parts.append((operator[0], []))
             else:
@@ -340,9 +358,9 @@ class _PolarsParser(_Parser):
         return test
 
     def _range(self) -> Test:
-        """Reads an item of a class."""
-        if found := self.take(rf"\[:(\^?)({'|'.join(characters.POSIX)}):\]"):
-            return self._cased(characters.POSIX[found[2]], is_negated=bool(found[1]))
+        """Parses one item of a class (a character, range, POSIX class or nested class) into a membership test."""
+        if posix_class := self.take(rf"\[:(\^?)({'|'.join(characters.POSIX)}):\]"):
+            return self._cased(characters.POSIX[posix_class[2]], is_negated=bool(posix_class[1]))
         if self.take(r"\["):
             return self._class()
         first = self._member()
@@ -354,5 +372,5 @@ class _PolarsParser(_Parser):
         elif not isinstance(first, str):
             return first
         if not isinstance(first, str) or not isinstance(last, str) or first > last:
-            raise Invalid("a range that does not go from one character up to another: write \\- for a hyphen")
+            raise Invalid("a range in [...] needs two single characters in ascending order: write \\- for a hyphen")
         return self._cased(lambda character: first <= character <= last)

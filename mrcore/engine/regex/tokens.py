@@ -1,10 +1,10 @@
 r"""Chooses the fastest way to find the tokens of a pattern, as :mod:`mrcore.engine.text.regex` defines them.
 
-1. A run of one class, such as ``[a-z']+`` or ``\b\w\w+\b``, takes the vector kernel of the Unicode tokenizer.
-2. Other patterns take the backtracker.
-3. ``re`` keeps what that lacks, such as look-around and backreferences.
+1. A run of one character class, such as ``[a-z']+`` or ``\b\w\w+\b``, uses the SIMD kernel of the Unicode tokenizer.
+2. Other patterns use the native backtracker.
+3. Patterns that the backtracker does not support, such as look-around and backreferences, fall back to ``re``.
 
-All three give the same tokens, because the kernels ask ``re`` and ``str.lower`` about each character that they meet.
+All three produce the same tokens, because the kernels classify each new character with ``re`` and ``str.lower``.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ _BOUNDARY = Anchor(r"\b")
 
 
 class _NotRuns(Exception):
-    """The tokens are not the maximal runs of a class."""
+    """Raised when a pattern's tokens are not simply the maximal runs of one character class."""
 
 
 class TokenFinder:
-    """Finds the tokens of a pattern for bytes or for str. One thread at a time may use it."""
+    """Finds the tokens of a bytes or str pattern. It is not thread-safe."""
 
     def __init__(self, compiled: re.Pattern[Any], lower: int, mark_lines: bool) -> None:
         self._findall = compiled.findall
@@ -43,14 +43,15 @@ class TokenFinder:
             self._find = self._match_finder()
 
     def find(self, text: bytes) -> bytes:
-        """Returns the tokens of whole lines, each followed by LF."""
+        """Returns the tokens in a text of complete lines. Each token is followed by LF."""
         try:
             return self._find(text)
-        except _NotRuns:  # a character beyond ASCII has shown it; earlier texts had none such
+        except _NotRuns:  # a non-ASCII character that no earlier text contained rules out the run finder
             self._find = self._match_finder()
         return self._find(text)
 
     def _run_finder(self) -> Callable[[bytes], bytes]:
+        """Returns a function that finds tokens as runs of one character class, or raises ``_NotRuns``."""
         if self._pattern is None or len(self._pattern.sets) != 1:
             raise _NotRuns
         is_member = self._pattern.sets[0]
@@ -63,7 +64,7 @@ class TokenFinder:
         def classify(character: str) -> int:
             if not has_boundaries:
                 return MEMBER if is_member(character) else 0
-            # Between boundaries, a class of word characters matches those whole words that have no other character.
+            # Between word boundaries, the class matches exactly the words that consist only of its members.
             if is_word(character):
                 return MEMBER if is_member(character) else MEMBER | REJECTS
             if is_member(character):
@@ -74,6 +75,7 @@ class TokenFinder:
         return RunFinder(classify, *self._options, lengths).find
 
     def _match_finder(self) -> Callable[[bytes], bytes]:
+        """Returns a function that finds tokens with the native backtracker if possible, and otherwise with ``re``."""
         if self._pattern is not None and not _repeats_capture(self._pattern.tree):
             from mrcore.engine.regex.search import Search
 
@@ -84,19 +86,24 @@ class TokenFinder:
 
 
 def _parse(source: str | bytes) -> Pattern | None:
-    """Returns None if only ``re`` can match the pattern."""
+    """Parses a bytes or str pattern. Returns None if only ``re`` can match it."""
     if isinstance(source, bytes):
         source = "(?a)" + source.decode("latin-1")
     elif (max(source, default="") > "\uffff" or r"\U" in source or r"\N" in source) and re.search(r"\(\?\w*i", source):
-        return None  # some releases of ``re`` ignore the case of such a letter alone, but not among alternatives
-    # The warnings are about syntax that a later Python may read in another way.
+        # Some releases of ``re`` ignore the case of a letter above U+FFFF on its own, but not in an alternation.
+        return None
+    # The warnings are about syntax whose meaning may change in a later Python version.
     with contextlib.suppress(Invalid), warnings.catch_warnings(action="ignore"):
         return python_pattern(source)
     return None
 
 
 def _unwrap(tree: Group) -> tuple[list[Node], bool]:
-    """Returns a pattern without the groups and word boundaries around all of it, and whether it had boundaries."""
+    """Strips the groups and word boundaries that enclose a whole pattern.
+
+    Returns:
+        The remaining nodes, and whether word boundaries were stripped.
+    """
     nodes: list[Node] = [tree]
     has_boundaries = False
     while len(nodes) == 1 and isinstance(nodes[0], Group) and len(nodes[0].branches) == 1:
@@ -108,7 +115,11 @@ def _unwrap(tree: Group) -> tuple[list[Node], bool]:
 
 
 def _run_lengths(nodes: list[Node]) -> tuple[int, int]:
-    """Returns the least and the greatest length of a token of single characters and their greedy repetitions."""
+    """Returns the minimum and maximum length of a token that matches a sequence of nodes.
+
+    Raises:
+        _NotRuns: a node is neither a single character nor a greedy repetition of one.
+    """
     length_min = 0
     length_max = 0
     for node in nodes:
@@ -121,7 +132,7 @@ def _run_lengths(nodes: list[Node]) -> tuple[int, int]:
 
 
 def _repeats_capture(node: Node, *, is_repeated: bool = False) -> bool:
-    """Whether the capturing group is in a loop. There ``re`` may keep what it matched in a round that failed."""
+    """Returns whether a capturing group is inside a loop, where ``re`` may keep a capture from a failed iteration."""
     if isinstance(node, Repeat):
         return _repeats_capture(node.body, is_repeated=is_repeated or node.most != 1)
     if not isinstance(node, Group):

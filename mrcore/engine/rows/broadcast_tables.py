@@ -1,4 +1,4 @@
-"""Gives a task the tables of its broadcast hash joins: it maps their files, or builds small ones from column files."""
+"""Opens the hash tables of a task's broadcast joins: maps table files, or builds small tables from column files."""
 
 from __future__ import annotations
 
@@ -21,77 +21,81 @@ if TYPE_CHECKING:
     from mrcore.kernels.values.columns import Columns
 
 TABLES_SHARE = 2  # all tables together may take half of a task's memory
-COLUMN_FILTER_BYTES = 1 << 20  # which stay in the cache
+COLUMN_FILTER_BYTES = 1 << 20  # the memory limit of the filter on one key column, small enough to stay in the CPU cache
 
 
 def open_tables(joins: Sequence[Lookup], sides: Sequence[RowSource], memory: int, env: TaskEnv) -> list[LookupTable]:
-    """Returns the tables of some joins, by the numbers of their sides.
+    """Returns the table of each broadcast join, ordered by the index of its build side in ``sides``.
 
     Raises:
-        BudgetError: they do not fit into their share of ``memory``.
+        BudgetError: the tables do not fit into their share of ``memory``.
     """
-    left = memory // TABLES_SHARE
-    found = dict[int, "LookupTable"]()
+    memory_left = memory // TABLES_SHARE
+    tables = dict[int, "LookupTable"]()
     for join in joins:
         side = sides[join.side]
         if join.how == "cross":
             from mrcore.engine.rows.cross_sides import CrossSide
 
-            found[join.side] = cast("LookupTable", CrossSide(side, join, left, env))  # only its own step looks at it
+            # The cast is safe because only the cross join step uses this entry.
+            tables[join.side] = cast("LookupTable", CrossSide(side, join, memory_left, env))
             continue
-        table = _mapped(side, join, env) if isinstance(side.form, TableFile) else table_of(side, join, left, env)
+        table = _mapped(side, join, env) if isinstance(side.form, TableFile) else table_of(side, join, memory_left, env)
         if table is None or table.memory_bytes > memory:
-            raise too_large(left)
-        found[join.side] = table
-        left = max(0, left - table.memory_bytes)
+            raise too_large(memory_left)
+        tables[join.side] = table
+        memory_left = max(0, memory_left - table.memory_bytes)
+    # Spend the remaining memory on per-column filters for composite keys.
     for join in joins:
         side = sides[join.side]
         if len(join.on) > 1 and join.how in ("inner", "semi", FILTER) and not isinstance(side.form, TableFile):
-            left -= _add_column_filters(found[join.side], side, join, left, env)
-    return [found[side] for side in sorted(found)]
+            memory_left -= _add_column_filters(tables[join.side], side, join, memory_left, env)
+    return [tables[side] for side in sorted(tables)]
 
 
 def _add_column_filters(table: LookupTable, side: RowSource, join: Lookup, memory: int, env: TaskEnv) -> int:
-    """Gives the table of a composite key a filter for each column of ints or dates; returns the bytes that they take.
+    """Adds a filter for each int or date column of a composite join key to ``table``. Returns the bytes added.
 
-    A scan tests these before it decodes other columns, which is much faster than to encode and hash each key.
+    A scan applies these filters before it decodes other columns, which is much faster than encoding and hashing every
+    key.
     """
     bytes_before = table.memory_bytes
     for position, pair in enumerate(join.on):
-        has_room = table.memory_bytes - bytes_before + 2 * COLUMN_FILTER_BYTES <= memory
-        if has_room and table.key_types[position] in ("int", "date"):
-            single = msgspec.structs.replace(join, on=(pair,), how=FILTER, taken=())
-            keys = table_of(side, single, COLUMN_FILTER_BYTES, env)
-            if keys is not None and keys.key_filter is not None:
-                table.column_filters[position] = keys.key_filter
-                table.memory_bytes += keys.memory_bytes
+        fits_memory = table.memory_bytes - bytes_before + 2 * COLUMN_FILTER_BYTES <= memory
+        if fits_memory and table.key_types[position] in ("int", "date"):
+            column_join = msgspec.structs.replace(join, on=(pair,), how=FILTER, taken=())
+            column_table = table_of(side, column_join, COLUMN_FILTER_BYTES, env)
+            if column_table is not None and column_table.key_filter is not None:
+                table.column_filters[position] = column_table.key_filter
+                table.memory_bytes += column_table.memory_bytes
     return table.memory_bytes - bytes_before
 
 
 def table_of(side: RowSource, join: Lookup, memory: int, env: TaskEnv) -> LookupTable | None:
-    """Builds the table of a join from column files; None if it needs more than ``memory``."""
+    """Builds a join's hash table from column files. Returns None if it needs more than ``memory`` bytes."""
     from mrcore.engine.scan.column_rows import ColumnReader
 
-    known = {column.name: column for column in join.columns}
+    columns_by_name = {column.name: column for column in join.columns}
     keys, values = [[name for _, name in pairs] for pairs in (join.on, join.taken)]
     names = [*dict.fromkeys([*keys, *values])]
 
     def read(with_values: bool) -> Iterator[Columns]:
-        columns = tuple([known[name] for name in (names if with_values else dict.fromkeys(keys))])
+        columns = tuple([columns_by_name[name] for name in (names if with_values else dict.fromkeys(keys))])
         reader = ColumnReader(msgspec.structs.replace(side, columns=columns), lambda count: env.progress(0))
         for span in side.spans:
             yield from reader.batches(msgspec.structs.replace(span, path=env.file(span.path)))
 
-    types = [known[name].type for name in names]
+    types = [columns_by_name[name].type for name in names]
     return build_table(read, types, [*map(names.index, keys)], [*map(names.index, values)], join.how, memory)
 
 
 def too_large(memory: int) -> BudgetError:
-    """Returns the error for a table that had so many bytes."""
+    """Returns the error for a build side that does not fit into ``memory`` bytes."""
     return BudgetError(f"the build side of a join needs more than {memory:,} bytes: raise --memory, or lower -j")
 
 
 def _mapped(side: RowSource, join: Lookup, env: TaskEnv) -> LookupTable:
+    """Returns a join's hash table by memory-mapping its table file."""
     from mrcore.storage.intermediate.table_file import map_table
 
     assert isinstance(side.form, TableFile)

@@ -1,7 +1,8 @@
-"""Gives a task the right input of a cross join, which an earlier stage has left in column files.
+"""Reads the right input of a cross join, which an earlier stage has materialized in column files.
 
-Each left row needs all right rows. Decoding them costs less than any step on the pairs, so a large input is simply read
-again for each left row, and takes no memory. A small one is held, because opening its files would cost more than that.
+Each left row is paired with all right rows. Decoding them costs less than any step on the pairs, so a large input is
+simply read again for each left row, and uses no memory. A small input is cached in memory, because reopening its files
+would cost more than decoding it.
 
 A block nested loop would decode less, but would lose the order of the left rows.
 """
@@ -23,15 +24,16 @@ if TYPE_CHECKING:
     from mrcore.engine.operators.row_spec import Lookup
     from mrcore.engine.spec import RowSource
 
-HELD_BYTES_MAX = 8 << 20  # of values; the files of a larger input are opened once for many batches
-HELD_SHARE = 64  # of the memory that the tables of a task may take, which up to 32 joins share
+# The largest input to cache, in bytes of values; above it, opening a file is amortized over many batches.
+HELD_BYTES_MAX = 8 << 20
+HELD_SHARE = 64  # a cached input may use 1/64 of a task's memory for join tables, which up to 32 joins share
 
 
 class CrossSide:
-    """Stands in the place of a join's hash table.
+    """The right input of a cross join. It takes the place of a hash table in the task's list of join tables.
 
     Attributes:
-        memory_bytes: what it costs a task.
+        memory_bytes: the size of the cached batches, or 0 if the input is read from its files.
     """
 
     def __init__(self, side: RowSource, join: Lookup, memory: int, env: TaskEnv) -> None:
@@ -43,7 +45,7 @@ class CrossSide:
         self.memory_bytes = sum(len(batch) for _, batch in self._held or ())
 
     def product_with(self, types: Sequence[str]) -> CrossProduct:
-        """Returns the step that pairs batches of these types with the rows."""
+        """Returns the operator that pairs left batches of the given column types with all right rows."""
         if self._held is None:
             reader = ColumnReader(self._source)
             return CrossProduct(types, self._types, lambda: self._read_files(reader))
@@ -58,14 +60,20 @@ class CrossSide:
 
         if len(self._held) > 1:
             return CrossProduct(types, self._types, read_held)
+        # A single batch is decoded only once.
         return CrossProduct(types, self._types, next(read_held(), batch))
 
     def _encoded(self, bytes_max: int) -> list[tuple[int, bytes]] | None:
-        """Returns the number of rows and the bytes of full batches; None if the values take more than ``bytes_max``."""
+        """Reads the whole input and re-encodes it in full batches.
+
+        Returns:
+            The row count and the encoded bytes of each batch, or None if the values exceed ``bytes_max``.
+        """
         batches: list[tuple[int, bytes]] = []
 
         def keep(partition: int, rows: int, batch: memoryview) -> None:
-            batches.append((rows, bytes(batch) or b"\0"))  # rows without columns have no bytes, but a decoder needs one
+            # Rows without columns encode to nothing, but the decoder needs at least one byte.
+            batches.append((rows, bytes(batch) or b"\0"))
 
         encoder = BatchEncoder(self._types, keep)
         for batch in self._read_files(ColumnReader(self._source)):
@@ -78,5 +86,5 @@ class CrossSide:
     def _read_files(self, reader: ColumnReader) -> Iterator[Columns]:
         for span in self._source.spans:
             for batch in reader.batches(self._env.located(span)):
-                self._env.progress(0)  # one left batch may make many pairs, and the job may be stopped meanwhile
+                self._env.progress(0)  # check for cancellation, because one left batch may produce many pairs
                 yield batch

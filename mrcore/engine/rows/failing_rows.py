@@ -1,6 +1,6 @@
-"""Finds the rows of a batch on which a native expression fails, such as an int that overflows.
+"""Finds the rows of a batch on which a native expression fails, for example with an integer overflow.
 
-Kernels only say that a batch fails. So it is halved until the failing rows are alone.
+Kernels only report that a batch as a whole has failed, so the batch is bisected until each failing row is isolated.
 """
 
 from __future__ import annotations
@@ -26,15 +26,17 @@ if TYPE_CHECKING:
 
 
 class FailingRows:
-    """Tries steps on batches, without any effect on the pipeline that takes them for real.
+    """Finds failing rows by a dry run of the steps, in a pipeline separate from the task's real one.
 
     Args:
-        steps: those behind the first join or window are not tried.
+        steps: the steps to run. The first join or window and all later steps are ignored.
     """
 
     def __init__(self, columns: tuple[Column, ...], steps: Sequence[RowStep]) -> None:
-        tried = itertools.takewhile(lambda step: isinstance(step, Where | Select | Explode | Clock), steps)
-        stateless = [Clock(one.time, one.multiply, one.divide) if isinstance(one, Clock) else one for one in tried]
+        leading_steps = itertools.takewhile(lambda step: isinstance(step, Where | Select | Explode | Clock), steps)
+        stateless = [
+            Clock(step.time, step.multiply, step.divide) if isinstance(step, Clock) else step for step in leading_steps
+        ]
         self._pipeline = RowPipeline(columns, tuple(stateless))
         self._part = Columns(())
 
@@ -44,10 +46,10 @@ class FailingRows:
         return self._pipeline.may_fail
 
     def find(self, batch: Columns) -> list[tuple[int, str]]:
-        """Returns the index of each failing row, ascending, and the text of its error."""
-        found = []
+        """Bisects a batch, and returns the index and error message of each failing row, in ascending order."""
+        failures = []
         ranges = [(0, batch.rows)]
-        with Findings():  # nobody is told twice of values that become null
+        with Findings():  # discard warnings about values that become null, which the real run reports
             while ranges:
                 start, stop = ranges.pop()
                 try:
@@ -55,13 +57,13 @@ class FailingRows:
                         pass
                 except OverflowError as error:
                     if stop - start == 1:
-                        found.append((start, str(error)))
+                        failures.append((start, str(error)))
                     else:
                         ranges += [((start + stop) // 2, stop), (start, (start + stop) // 2)]
-        return found
+        return failures
 
     def rows_of(self, batch: Columns, start: int, stop: int) -> Columns:
-        """Returns a range of a batch, which is valid until the next call of a method."""
+        """Returns rows ``start`` to ``stop`` of a batch. The result is valid until the next method call."""
         if stop - start == batch.rows:
             return batch
         if self._part.types != batch.types:
@@ -71,10 +73,10 @@ class FailingRows:
 
 
 class SoundRows:
-    """Leaves out the rows of a batch job's task on which the steps of its source fail, as far as the job allows.
+    """Skips the rows on which the steps of a batch task fail, up to the job's limit of skipped rows.
 
     Attributes:
-        skipped: how many.
+        skipped: the number of rows skipped so far.
     """
 
     def __init__(self, source: RowSource, log: SkipLog) -> None:
@@ -85,14 +87,18 @@ class SoundRows:
         self.skipped = 0
 
     def of(self, reader: Reader, span: Span, path: bytes) -> Iterator[Columns]:
-        """Yields the other rows of a span, whose file the user knows by a path.
+        """Yields the batches of a span without their failing rows.
+
+        Args:
+            path: the file's path as the user knows it, for the log of skipped rows.
 
         Raises:
-            OverflowError: one more row fails than may be left out.
+            OverflowError: more rows fail than may be skipped.
         """
         return reader.batches(span) if self._failing is None else self._sound(self._failing, reader, span, path)
 
     def _sound(self, failing: FailingRows, reader: Reader, span: Span, path: bytes) -> Iterator[Columns]:
+        """Yields the slices of each batch between its failing rows, and counts and logs the failing rows."""
         for batch in reader.batches(span):
             start = 0
             for index, reason in failing.find(batch):
@@ -102,10 +108,10 @@ class SoundRows:
                     yield failing.rows_of(batch, start, index)
                 start = index + 1
                 self.skipped = self.skipped + 1
-                at = reader.places()[index]
+                position = reader.places()[index]
                 if not self._log.is_full:
-                    byte = -1 if isinstance(self._source.form, Columnar) else at
+                    byte = -1 if isinstance(self._source.form, Columnar) else position
                     byte, unit = (byte, "row") if span.messages is None else (-1, OFFSET)
-                    self._log.add(SkippedRow(path, at, byte, -1, unit, "", reason, b""))
+                    self._log.add(SkippedRow(path, position, byte, -1, unit, "", reason, b""))
             if start < batch.rows:
                 yield failing.rows_of(batch, start, batch.rows)

@@ -1,4 +1,4 @@
-"""Decides what a group of rows keeps for its aggregates, and how their results are made of that."""
+"""Plans which aggregate states each group stores, and how the result columns are computed from them."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 class Result(NamedTuple):
-    """How a column of the result is made; see ``mr_result`` in ``csrc/groupby/mr_result.h``."""
+    """Describes how one result column is computed; see ``mr_result`` in ``csrc/groupby/mr_result.h``."""
 
     kind: str
     source: int = 0
@@ -21,17 +21,18 @@ class Result(NamedTuple):
     type: str = "int"
     part: int = 0
     whole: int = 1
-    cell_type: str = ""  # of lists that are no JSON
+    cell_type: str = ""  # the column type of a list result that is not stored as JSON
 
 
 class Layout(NamedTuple):
-    """What a group keeps, and what is made of it, in the terms of :mod:`mrcore.kernels.groupby.grouping` and
-    :mod:`mrcore.kernels.groupby.gather`.
+    """The aggregate states and result columns of a grouping.
+
+    It configures :mod:`mrcore.kernels.groupby.grouping` and :mod:`mrcore.kernels.groupby.gather`.
 
     Attributes:
-        states: kind, type, column, the other column of a pair, and how many values.
-        series: kind and column.
-        selected: indices of the series of numbers that only exact quantiles need. Their values need no order.
+        states: for each state, its kind, type, input column, second input column, and the number of values it keeps.
+        series: the kind and input column of each series. A series is the ordered values of a group, as a median needs.
+        selected: the indices of the numeric series that only exact quantiles use. Their values need not be sorted.
     """
 
     states: tuple[tuple[str, str, int, int, int], ...]
@@ -46,12 +47,12 @@ class Layout(NamedTuple):
 
 
 def has_series(aggregates: tuple[RowAggregate, ...]) -> bool:
-    """Whether one of the aggregates needs the values of each group in an order (``csrc/aggregates/mr_series.h``)."""
+    """Returns whether any aggregate needs the ordered values of each group (``csrc/aggregates/mr_series.h``)."""
     return any(aggregate.needs_series for aggregate in aggregates)
 
 
 def is_distributed(grouping: Grouping, overlap: tuple[int, int]) -> bool:
-    """Whether a batch job shuffles the groups in buckets. Otherwise they take sorted runs, as in streams.
+    """Returns whether a batch job shuffles the groups in buckets, rather than in sorted runs as streams do.
 
     Sessions are found while sorted runs are merged. Overlapping windows give each key many states, and a sorted run
     stores the key only once for all of them.
@@ -63,10 +64,11 @@ def is_distributed(grouping: Grouping, overlap: tuple[int, int]) -> bool:
 
 
 def overlap_of(steps: tuple[RowStep, ...], grouping: Grouping) -> tuple[int, int]:
-    """Returns size and distance of windows that overlap, if rows can be grouped before these get their groups.
+    """Returns the size and slide of overlapping windows that can be assigned after grouping, or else (0, 0).
 
-    That takes as long as for one window. Values of a series are records of their own, so they need their windows first.
-    So do the first and the last value if rows have no numbers, because groups are put together in the order of time.
+    Grouping the rows first costs only as much as one window per row. It is impossible for a series (the ordered values
+    of a group), whose values are separate records that each need their window. It is also impossible for ``first`` and
+    ``last`` if rows are not numbered, because partial groups are merged in time order.
     """
     last = steps[-1] if steps else None
     if not isinstance(last, Windows) or last.every == last.size or last.zone or grouping.by[:2] != BOUNDS:
@@ -77,51 +79,59 @@ def overlap_of(steps: tuple[RowStep, ...], grouping: Grouping) -> tuple[int, int
 
 
 def layout_of(grouping: Grouping) -> Layout:
-    """Returns the states and series that the aggregates of a grouping need. Those of one column share them."""
+    """Returns the states and series that a grouping needs. Aggregates of the same column share them."""
     return _Planner(grouping).plan()
 
 
 class _Planner:
-    """Collects states and series."""
+    """Builds a :class:`Layout`, deduplicating the states and series of the aggregates."""
 
     def __init__(self, grouping: Grouping) -> None:
         self._grouping = grouping
-        self._states = {("rows", "int", 0, 0, 0): 0}  # with their indices
+        self._states = {("rows", "int", 0, 0, 0): 0}  # maps each state to its index
         self._series: dict[tuple[str, int], int] = {}
-        self._counted = set[int]()  # series whose values are needed in order, or are few
-        self._number = -1  # of the column by which rows have an order; else they come in it
+        self._counted = set[int]()  # the series whose values are needed in order, or have few distinct values
+        self._number = -1  # the index of the row number column, or -1 if rows arrive in order
         if any(column.name == NUMBER for column in grouping.columns):
             self._number = grouping.index_of(NUMBER)
-        if grouping.is_of_pieces:  # which are merged in the order of their times
+        if grouping.is_of_pieces:  # partial sessions are merged in time order
             within = grouping.index_of(WITHIN)
             self._states |= {("min", "int", within, within, 0): 1, ("max", "int", within, within, 0): 2}
 
     def plan(self) -> Layout:
-        """Returns the layout."""
-        by = {name: index for index, name in enumerate(self._grouping.by)}
-        shown = self._grouping.shown
-        results = [Result("key", by[name]) for name in shown or by]
+        """Returns the layout, whose results are the key columns followed by one column per aggregate."""
+        key_indices = {name: index for index, name in enumerate(self._grouping.by)}
+        output_keys = self._grouping.shown
+        results = [Result("key", key_indices[name]) for name in output_keys or key_indices]
         for aggregate, column in zip(self._grouping.aggregates, self._grouping.results[len(results) :], strict=True):
             results.append(self._result(aggregate)._replace(cell_type=column.type if aggregate.as_cells else ""))
         selected = tuple([number for number in self._series.values() if number not in self._counted])
         return Layout(tuple(self._states), tuple(results), tuple(self._series), selected)
 
     def _state(self, kind: str, column: int, other: int = -1, limit: int = 0) -> int:
-        """Returns the index of a state, which is new if no aggregate had it so far."""
+        """Returns the index of an aggregate state, and adds the state if no earlier aggregate uses it."""
         other = self._number if kind in ("first", "last") else other
-        found = (kind, self._grouping.columns[column].type, column, column if other < 0 else other, limit)
-        return self._states.setdefault(found, len(self._states))
+        state = (kind, self._grouping.columns[column].type, column, column if other < 0 else other, limit)
+        return self._states.setdefault(state, len(self._states))
 
     def _from_series(self, kind: str, order: str, column: int, part: int = 0, whole: int = 1) -> Result:
+        """Returns a result that is computed from a series (a group's ordered values), and adds the series if new.
+
+        Args:
+            part, whole: the numerator and denominator of a quantile. For ``largest``, ``part`` is the number of values.
+        """
         series = self._series.setdefault((order, column), len(self._series))
         nulls = self._state("nulls", column)
-        values = self._grouping.columns[column].type
-        is_bucket = any(one.buckets == self._grouping.columns[column].name for one in self._grouping.aggregates)
-        if kind not in ("at", "between") or values in ("string", "json", "binary") or is_bucket:
+        value_type = self._grouping.columns[column].type
+        is_bucket = any(
+            aggregate.buckets == self._grouping.columns[column].name for aggregate in self._grouping.aggregates
+        )
+        if kind not in ("at", "between") or value_type in ("string", "json", "binary") or is_bucket:
             self._counted.add(series)
-        return Result(kind, series, nulls, (), values, part, whole)
+        return Result(kind, series, nulls, (), value_type, part, whole)
 
     def _result(self, aggregate: RowAggregate) -> Result:
+        """Adds the states or series that an aggregate needs, and returns how its result is computed from them."""
         native = aggregate.definition.native
         argument = aggregate.argument
         if not aggregate.column:
@@ -132,20 +142,20 @@ class _Planner:
         if native.result in ("at", "between"):
             from mrcore.engine.aggregates.value_aggregates import fraction_of
 
-            at = fraction_of(argument or "0.5")
-            found = self._from_series(native.result, native.series, column, at.numerator, at.denominator)
-            return found._replace(more=(1,)) if "nearest" in aggregate.definition.options else found
+            quantile = fraction_of(argument or "0.5")
+            result = self._from_series(native.result, native.series, column, quantile.numerator, quantile.denominator)
+            return result._replace(more=(1,)) if "nearest" in aggregate.definition.options else result
         if aggregate.is_long_top:
             return self._from_series("largest", "sorted", column, int(argument))
         if native.series:
             return self._from_series(native.result, native.series, column)
         nulls = self._state("nulls", column)
         limit = int(argument) if native.result == "top" else 0
-        source, *more = [self._state(kind, column, limit=limit) for kind in native.states] or [0]
-        return Result(native.result, source, nulls, tuple(more))
+        source, *extra_states = [self._state(kind, column, limit=limit) for kind in native.states] or [0]
+        return Result(native.result, source, nulls, tuple(extra_states))
 
     def _of_pairs(self, kind: str, x: int, y: int) -> Result:
-        """Returns a result of the co-moments of the rows in which neither column is null."""
-        more = (self._state("sum", y, x), self._state("squares", x, y), self._state("squares", y, x))
+        """Returns a result that is computed from the co-moments of two columns, over the rows where neither is null."""
+        moments = (self._state("sum", y, x), self._state("squares", x, y), self._state("squares", y, x))
         products = self._state("products", x, y)
-        return Result(kind, self._state("sum", x, y), self._state("nulls", x, y), (*more, products))
+        return Result(kind, self._state("sum", x, y), self._state("nulls", x, y), (*moments, products))

@@ -1,13 +1,15 @@
-"""Groups rows within a budget: a group table in front of a sort buffer, whose sorted runs hold states of aggregates.
+"""Aggregates rows within a memory budget, with a hash table of groups in front of a sort buffer.
 
-It serves streams, sessions and overlapping windows; :mod:`mrcore.stages.aggregate.group_distributor` serves other batch
-jobs.
+It is used for streams, sessions and overlapping windows. Other batch jobs use
+:mod:`mrcore.stages.aggregate.group_distributor`.
 
-When the table is full, its groups go to the sort buffer, and when that is full, it is written as a sorted run. The
-merge folds the states of equal keys, so the budget decides only how a group's states are spread over runs.
+When the table is full, its groups move to the sort buffer. When the buffer is full, it is spilled as a sorted run of
+aggregate states. The merge combines the states of equal keys, so the budget only affects how a group's states are
+spread over runs.
 
-Aggregates such as a median get a *series*: the values of each group, sorted (``csrc/aggregates/mr_series.h``). A second
-table counts equal values before they go to the same buffer. If most values are different, they bypass it for a while.
+Aggregates such as the median need a *series*: the sorted values of each group (``csrc/aggregates/mr_series.h``). A
+second hash table counts duplicate values before they move to the same sort buffer. If most values are distinct, they
+bypass that table for a while.
 """
 
 from __future__ import annotations
@@ -28,11 +30,11 @@ if TYPE_CHECKING:
     from mrcore.kernels.values.columns import Columns
 
 GROUP_BYTES = 24  # approximate size of a group in the buffer
-SERIES_BYTES = 128 << 20  # most memory of the table for series; a larger one would only touch more fresh memory
-VALUE_BYTES = 64  # approximate size of a value in it
-TRIAL_ROWS = 1 << 16  # rows after which it is known whether the table pays off
-DISTINCT_MAX = 0.5  # new values per row that make a full table not pay off
-# rows that then bypass it; doubled if the next trial is no better
+SERIES_BYTES = 128 << 20  # the memory limit of the series table; a larger table would only touch more fresh memory
+VALUE_BYTES = 64  # approximate size of a value in the series table
+TRIAL_ROWS = 1 << 16  # the number of rows after which the number of distinct values is estimated
+DISTINCT_MAX = 0.5  # the series table is bypassed if it fills up with more new values per row than this
+# The number of rows that bypass the series table after a failed trial. It doubles with each consecutive failure.
 BYPASS_ROWS = 1 << 20
 BYPASS_ROWS_MAX = 1 << 24
 
@@ -44,14 +46,15 @@ class GroupScheme(NamedTuple):
     partitions: int
     splitters: tuple[bytes, ...] | None
     memory: int
-    windows: tuple[int, int] = (0, 0)  # as of mrcore.kernels.groupby.grouping.GroupTable
+    # The size and slide of overlapping windows; see mrcore.kernels.groupby.grouping.GroupTable.
+    windows: tuple[int, int] = (0, 0)
 
 
 class SeriesTrial:
-    """Finds out whether the table pays off for a series.
+    """Decides whether a series has enough duplicate values for counting them in a hash table to pay off.
 
     Attributes:
-        bypass: number of rows that are still to bypass the table.
+        bypass: the number of rows that must still bypass the table before the next trial.
     """
 
     def __init__(self, values_max: int) -> None:
@@ -62,16 +65,17 @@ class SeriesTrial:
         self._bypass_next = BYPASS_ROWS
 
     def note(self, rows: int, new: int, *, full: bool) -> bool:
-        """Notes how many of some rows had a new value. Returns True if the next rows are to bypass the table.
+        """Records that ``new`` of ``rows`` values were not in the table yet. Returns whether to start bypassing it.
 
         Args:
-            full: the table was full, and is empty now.
+            full: whether the table filled up and was flushed.
         """
         self._rows += rows
         self._new += new
         fails = full and self._new > DISTINCT_MAX * self._rows
         if self._rows - rows < TRIAL_ROWS <= self._rows:
-            # Of n values that are drawn from N, about n * n / 2N are there already.
+            # A sample of n out of N distinct values has about n * n / 2N duplicates. The trial fails if the N estimated
+            # from this exceeds the table's capacity.
             fails |= self._rows * self._rows > 2 * self._values_max * max(1, self._rows - self._new)
         if fails:
             self.bypass = self._bypass_next
@@ -85,26 +89,28 @@ class SeriesTrial:
 
 
 class Grouper:
-    """Groups the rows of map tasks, one task after the other.
+    """Aggregates the rows of a map task into sorted runs. It is reused for consecutive tasks.
 
     Args:
         scheme: the parameters; ``memory`` is at least :func:`mrcore.engine.least_memory.grouper_least`.
     """
 
     def __init__(self, scheme: GroupScheme) -> None:
-        from mrcore.engine.text.combiner import BUFFER_BYTES  # most jobs on rows need nothing else of text
+        # Imported late, because most row jobs do not need the text modules.
+        from mrcore.engine.text.combiner import BUFFER_BYTES
 
         self.scheme = scheme
-        hashed = scheme.partitions if scheme.splitters is None else 1
-        self._buffer_bytes = min(max(BUFFER_BYTES, bytes_min(hashed)), scheme.memory * 2 // 5)
+        # The sort buffer gets at most 2/5 of the memory, and the series table at most 1/3 of the rest.
+        hash_partitions = scheme.partitions if scheme.splitters is None else 1
+        self._buffer_bytes = min(max(BUFFER_BYTES, bytes_min(hash_partitions)), scheme.memory * 2 // 5)
         grouping = scheme.grouping
         layout = layout_of(scheme.grouping)
-        by = [grouping.index_of(name) for name in grouping.by]
+        key_columns = [grouping.index_of(name) for name in grouping.by]
         memory = scheme.memory - self._buffer_bytes
         series_bytes = min(SERIES_BYTES, memory // 3) if layout.series else 0
         inner = len(PIECE_KEY) if grouping.is_of_pieces else 0
         self._groups = GroupTable(
-            by,
+            key_columns,
             States(layout.states),
             memory - series_bytes,
             apart=bool(layout.series),
@@ -112,10 +118,10 @@ class Grouper:
             inner=inner,
             partials=True,
         )
-        numbers = next((at for at, column in enumerate(grouping.columns) if column.name == NUMBER), -1)
+        row_number_column = next((index for index, column in enumerate(grouping.columns) if column.name == NUMBER), -1)
         self._series = None
         if layout.series:
-            self._series = SeriesTable(by, layout.series, series_bytes, inner=inner, numbers=numbers)
+            self._series = SeriesTable(key_columns, layout.series, series_bytes, inner=inner, numbers=row_number_column)
         self._trials = [SeriesTrial(series_bytes // VALUE_BYTES) for _ in layout.series]
         splitters = None if scheme.splitters is None else list(scheme.splitters)
         self._buffer = SortBuffer(self._buffer_bytes, scheme.partitions, splitters, kind="values")
@@ -126,7 +132,7 @@ class Grouper:
         self.memory_peak = 0
 
     def begin(self, run: Runs, task: int) -> None:
-        """Starts a task whose runs go to ``run``. Numbers of tasks ascend as their input does."""
+        """Starts a task that writes its sorted runs to ``run``. Task numbers ascend in input order."""
         self._run = run
         self._task = task
         self._rows = 0
@@ -148,7 +154,7 @@ class Grouper:
         self._rows += columns.rows
 
     def _add(self, table: GroupTable, columns: Columns) -> bool:
-        """Adds a batch to a table. Returns whether the table was full."""
+        """Adds a batch to a table, flushing the table whenever it fills up. Returns whether it was flushed."""
         added = table.add(columns)
         full = added < columns.rows
         while added < columns.rows:
@@ -157,14 +163,15 @@ class Grouper:
         return full
 
     def _add_to_series(self, index: int, trial: SeriesTrial, columns: Columns) -> None:
+        """Adds a batch's values to series ``index``, through the counting table or directly to the sort buffer."""
         table = self._series
         assert table is not None
         table.choose(index, self._task, self._rows)
         if trial.bypass <= 0:
-            before = table.distinct
+            distinct_before = table.distinct
             full = self._add(table, columns)
-            if trial.note(columns.rows, columns.rows if full else table.distinct - before, full=full):
-                self._empty(table)  # which also chooses the key ranges of an empty buffer
+            if trial.note(columns.rows, columns.rows if full else table.distinct - distinct_before, full=full):
+                self._empty(table)  # this also chooses the key ranges if the sort buffer is empty
             return
         trial.bypass -= columns.rows
         added = table.skip(columns, self._buffer)
@@ -173,16 +180,21 @@ class Grouper:
             added = table.skip(columns, self._buffer, added)
 
     def finish(self) -> None:
-        """Writes what is left, after which the grouper is empty."""
+        """Writes all remaining groups as sorted runs, and leaves the grouper empty."""
         if self._series is not None:
             self._empty(self._series, last=True)
         self._empty(self._groups, last=True)
         self._write_runs()
 
     def _empty(self, table: GroupTable, *, last: bool = False) -> None:
+        """Moves all entries of a table to the sort buffer, spilling the buffer whenever it fills up.
+
+        Args:
+            last: whether the task has no more rows, so that the buffer's key ranges need only be sized for this table.
+        """
         if self._buffer.empty and table.distinct:
-            more = 0 if last else self._buffer_bytes // GROUP_BYTES
-            table.choose_ranges(self._buffer, max(table.distinct, more))
+            expected_groups = 0 if last else self._buffer_bytes // GROUP_BYTES
+            table.choose_ranges(self._buffer, max(table.distinct, expected_groups))
         self._note_memory()
         while not table.move(self._buffer):
             self._spill()

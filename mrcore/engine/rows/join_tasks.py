@@ -1,4 +1,4 @@
-"""The tasks of joins that need no shuffle: one kind writes rows to a column file, and the other builds a table file."""
+"""The tasks of joins without a shuffle: writing rows to a column file, and building a hash table file."""
 
 from __future__ import annotations
 
@@ -28,11 +28,17 @@ if TYPE_CHECKING:
 def run_write_rows(
     spec: TaskSpec, env: TaskEnv, hold: Callable[..., None] | None = None, flush: Callable[..., None] | None = None
 ) -> TaskResult:
-    """Runs a map task that writes its rows after their steps. Or ``hold`` gets these, and then ``flush`` the part."""
+    """Runs a map task that applies the source's steps to its rows and writes them to a part file.
+
+    Args:
+        hold: if given, receives each output batch instead of the part file.
+        flush: if given, is called with the open part file after the last batch.
+    """
     source = spec.source
     target = spec.target
     assert isinstance(source, RowSource) and isinstance(target, PartWrite)
-    if any(not isinstance(side.form, TableFile) for side in source.sides):  # this process builds tables
+    # This process builds hash tables, so free the memory cached from earlier tasks.
+    if any(not isinstance(side.form, TableFile) for side in source.sides):
         env.free_kept()
     memory = spec.memory - held_by_reader(source.form, source.spans, spec.memory)
     tables = tables_of(source.steps, source.sides, memory - held_by_unpacking(source, spec.memory), env)
@@ -43,7 +49,7 @@ def run_write_rows(
     if isinstance(source.form, Parquet):
         results = [column.name for column in columns_after(source.columns, source.steps)]
         pipeline.push_down(reader, None if source.skips else results)
-    sound = SoundRows(source, env.left_out)
+    skipper = SoundRows(source, env.left_out)
     bytes_in = 0
     with open_part(env.output, target, sync=spec.sync, disk=env.disk) as part:
         for span in map(env.located, source.spans):
@@ -51,15 +57,16 @@ def run_write_rows(
             now_reading(span.path if is_input else None)
             pipeline.begin(span.path, continues=span.continues)
             try:
-                with sequential(span, source, env) as text:
-                    for columns in sound.of(reader, text, span.path):
-                        for made in pipeline.run(columns):
-                            (hold or part.add)(made)
-                bytes_in += text.stop - text.start
+                with sequential(span, source, env) as readable_span:
+                    for columns in skipper.of(reader, readable_span, span.path):
+                        for output_batch in pipeline.run(columns):
+                            (hold or part.add)(output_batch)
+                bytes_in += readable_span.stop - readable_span.start
             except OverflowError as error:
                 is_joined = any(isinstance(step, Lookup) and step.how != FILTER for step in source.steps)
-                kind = MrcoreError if is_joined else UserCodeError  # as when the map tasks of a shuffle take the steps
-                raise kind(f"{error}: {shown(span.path)}" if is_input else str(error)) from error
+                # The same error type as when the map tasks of a shuffle run these steps.
+                error_type = MrcoreError if is_joined else UserCodeError
+                raise error_type(f"{error}: {shown(span.path)}" if is_input else str(error)) from error
         if flush is not None:
             flush(part)
     return TaskResult(
@@ -67,11 +74,11 @@ def run_write_rows(
         env.output,
         bytes_in,
         part.size,
-        reader.rows - sound.skipped,
+        reader.rows - skipper.skipped,
         part.rows,
         part.check,
         memory=sum(table.memory_bytes for table in tables),
-        skipped=reader.skipped + sound.skipped,
+        skipped=reader.skipped + skipper.skipped,
         pruned=reader.pruned,
         raw_bytes=part.raw_bytes,
         counters=pipeline.counters(),
@@ -79,14 +86,14 @@ def run_write_rows(
 
 
 def run_build_table(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Runs the task that builds a table file. It leaves no file if the table is too large."""
+    """Runs the task that builds a join's hash table file. It writes no file if the table is too large."""
     source = spec.source
     operator = spec.operator
     assert isinstance(source, RowSource) and isinstance(operator, BuildTable)
     env.drop()
     table = table_of(source, operator.join, min(operator.bytes_max, spec.memory), env)
     if table is None:
-        if operator.bytes_max > spec.memory:  # the limit is that of an earlier run, which had more memory
+        if operator.bytes_max > spec.memory:  # the limit was planned by an earlier run, which had more memory
             raise too_large(spec.memory)
         return TaskResult(spec.task, env.output, 0, 0, 0, 0)
     file = write_table(env.output, table, env.progress, sync=spec.sync, disk=env.disk)
