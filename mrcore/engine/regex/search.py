@@ -160,7 +160,8 @@ class Search:
                 edges = self._analyze(child)
                 may_be_empty = not shortest(child)
                 self._next.append((before, edges.first))
-                first |= edges.first if may_begin else set()
+                if may_begin:
+                    first |= edges.first
                 before = before | edges.last if may_be_empty else edges.last
                 may_begin = may_begin and may_be_empty
             last |= before
@@ -265,7 +266,9 @@ class Search:
                 return _IN_PYTHON.get(node.kind, node.kind) if for_re else node.kind
             if isinstance(node, Repeat):
                 body = write(node.body) if isinstance(node.body, Leaf | Group) else f"(?:{write(node.body)})"
-                return f"{body}{{{node.least},{'' if node.most is None else node.most}}}{'?' if node.is_lazy else ''}"
+                count_max = "" if node.most is None else node.most
+                lazy_suffix = "?" if node.is_lazy else ""
+                return f"{body}{{{node.least},{count_max}}}{lazy_suffix}"
             name = f"P<g{node.number}>" if node.number in self.groups else ":"
             return f"(?{name}{'|'.join([''.join(map(write, branch)) for branch in node.branches])})"
 
@@ -326,7 +329,9 @@ class Search:
         if match is None:
             return None
         offsets = [offset for group in range(len(self.groups)) for offset in match.span(group + 1)]
-        return offsets if is_ascii else [offset if offset < 0 else len(text[:offset].encode()) for offset in offsets]
+        if is_ascii:
+            return offsets
+        return [offset if offset < 0 else len(text[:offset].encode()) for offset in offsets]
 
 
 def _sequence(node: Node) -> Iterator[Node]:

@@ -220,7 +220,12 @@ class _Parser:
                 count_min, count_max = {"*": (0, None), "+": (1, None), "?": (0, 1)}[quantifier[0]]
             elif count := self.take(self.COUNT):
                 count_min = int(count[1] or 0)
-                count_max = int(count[3]) if count[3] else None if count[2] else count_min
+                if count[3]:  # {m,n}
+                    count_max = int(count[3])
+                elif count[2]:  # {m,}
+                    count_max = None
+                else:  # {m}
+                    count_max = count_min
             else:
                 self._depth = depth
                 return node
@@ -349,11 +354,16 @@ class _PolarsParser(_Parser):
         self.descend(-1)
 
         def test(character: str) -> bool:
-            before = False
+            is_member = False
             for sign, members in parts:
-                now = any(member(character) for member in members)
-                before = before and now if sign == "&&" else before and not now if sign == "--" else before != now
-            return before != is_negated
+                in_operand = any(member(character) for member in members)
+                if sign == "&&":
+                    is_member = is_member and in_operand
+                elif sign == "--":
+                    is_member = is_member and not in_operand
+                else:  # the symmetric difference ~~, or the first operand
+                    is_member = is_member != in_operand
+            return is_member != is_negated
 
         return test
 

@@ -76,7 +76,8 @@ def table_of(side: RowSource, join: Lookup, memory: int, env: TaskEnv) -> Lookup
     from mrcore.engine.scan.column_rows import ColumnReader
 
     columns_by_name = {column.name: column for column in join.columns}
-    keys, values = [[name for _, name in pairs] for pairs in (join.on, join.taken)]
+    keys = [name for _, name in join.on]
+    values = [name for _, name in join.taken]
     names = [*dict.fromkeys([*keys, *values])]
 
     def read(with_values: bool) -> Iterator[Columns]:
@@ -100,5 +101,6 @@ def _mapped(side: RowSource, join: Lookup, env: TaskEnv) -> LookupTable:
 
     assert isinstance(side.form, TableFile)
     types = {column.name: column.type for column in join.columns}
-    keys, values = [[types[name] for _, name in pairs] for pairs in (join.on, join.taken)]
-    return map_table(env.file(side.spans[0].path), keys, values, side.form.sharers)
+    key_types = [types[name] for _, name in join.on]
+    value_types = [types[name] for _, name in join.taken]
+    return map_table(env.file(side.spans[0].path), key_types, value_types, side.form.sharers)
