@@ -1,4 +1,4 @@
-"""Gives the planner's samplers, which read files, a file with some messages of a table."""
+"""Exposes a sample of a table's messages as an in-memory file, because the planner's samplers read only files."""
 
 from __future__ import annotations
 
@@ -19,12 +19,13 @@ _samples = weakref.WeakKeyDictionary["MessageInput", Input]()
 
 
 def inputs_to_sample(table: Table) -> list[Input]:
-    """Returns the files of a table, or a file in memory with some of its messages.
+    """Returns the files of a table or, for a message source, an in-memory file with sample messages.
 
-    Followed messages have none, since the plan of a stream must not depend on those that are there when it restarts.
+    Returns no input for followed messages, because a stream's plan must not depend on which messages exist when it
+    restarts.
 
     Raises:
-        InputError: they cannot be read.
+        InputError: the files or messages cannot be read.
     """
     messages = messages_of(table.paths)
     if messages is None:
@@ -41,7 +42,7 @@ def inputs_to_sample(table: Table) -> list[Input]:
 
 
 def _lines_of(messages: MessageInput, table: Table) -> list[bytes]:
-    """Returns the lines of some messages, in which the columns of metadata are null."""
+    """Returns sample messages as lines of text, with null in the metadata columns."""
     from mrcore.connectors.messages.message_input import sample_of
     from mrcore.engine.scan.message_rows import lines_of_sample
 
@@ -51,7 +52,7 @@ def _lines_of(messages: MessageInput, table: Table) -> list[bytes]:
             return lines_of_sample(values, messages.format)
     except Unavailable as error:
         raise InputUnavailableError(str(error)) from None
-    except BadRecordError:  # the job says so
+    except BadRecordError:  # the job reports the bad record when it runs
         return []
     if messages.format.name == "text":
         values = [b'"%b"' % value.replace(b'"', b'""') for value in values]

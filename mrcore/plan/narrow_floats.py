@@ -1,8 +1,9 @@
 """Compares float32 and float16 values with literals at their own width.
 
-Readers widen these values, so a stored 0.7 becomes 0.699999988, which is less than the literal. A comparison therefore
-takes both the literal and its rounded value for that number. For stored values, this is the same as rounding the
-literal. It also holds after ``fill_null(0.7)``, which puts the literal itself among them.
+Readers widen these values to float64, so a stored 0.7 becomes 0.699999988, which is less than the literal 0.7. A
+comparison therefore treats both the literal and its rounded value as equal to the literal. For stored values, this is
+the same as rounding the literal. It also works after ``fill_null(0.7)``, which adds the unrounded literal to the
+column.
 """
 
 from __future__ import annotations
@@ -23,16 +24,19 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.logical_types import Value
 
-_WIDTHS = {"float": "float32", "halffloat": "float16"}  # by their names in Arrow
+_WIDTHS = {"float": "float32", "halffloat": "float16"}  # keyed by Arrow type name
 _STRUCT_FORMATS = {"float32": "<f", "float16": "<e"}
 
 
 def fit_comparison(operation: str, arguments: Sequence[Value]) -> Expression | None:
-    """Returns what replaces a comparison of narrow floats with literals; None if a call is right as it is."""
+    """Rewrites a comparison of float32 or float16 values with literals to allow for rounding.
+
+    Returns the replacement, or None if the call needs no change.
+    """
     if operation not in ("less", "equal", IS_IN, "list.contains"):
         return None
-    if operation in ("less", "equal") and (of_branches := _fit_branches(operation, arguments)) is not None:
-        return of_branches
+    if operation in ("less", "equal") and (branch_comparison := _fit_branches(operation, arguments)) is not None:
+        return branch_comparison
     is_swapped = _number_in(arguments[0].expression) is not None
     values, literal = (arguments[1], arguments[0]) if is_swapped else arguments[:2]
     width = float_width(values.lineage.part(ELEMENTS) if operation == "list.contains" else values.lineage)
@@ -42,28 +46,33 @@ def fit_comparison(operation: str, arguments: Sequence[Value]) -> Expression | N
     rounded = [nearest for number in numbers if (nearest := _rounded(number, width)) is not None]
     if not rounded:
         return None
-    written = Call(operation, tuple([argument.expression for argument in arguments]))
+    original = Call(operation, tuple([argument.expression for argument in arguments]))
     if operation == "less" and is_swapped:
-        fitted = Call("less", (Lit(max(*numbers, *rounded)), values.expression))
+        replacement = Call("less", (Lit(max(*numbers, *rounded)), values.expression))
     elif operation == "less":
-        fitted = Call("less", (values.expression, Lit(min(*numbers, *rounded))))
+        replacement = Call("less", (values.expression, Lit(min(*numbers, *rounded))))
     elif operation == IS_IN:
-        fitted = Call(IS_IN, (values.expression, set_of([*numbers, *rounded])))
+        replacement = Call(IS_IN, (values.expression, set_of([*numbers, *rounded])))
     else:
-        fitted = Call("or", (written, Call(operation, (values.expression, Lit(rounded[0]), *written.arguments[2:]))))
-    return Call(AT_WIDTH, (written, fitted))
+        replacement = Call(
+            "or", (original, Call(operation, (values.expression, Lit(rounded[0]), *original.arguments[2:])))
+        )
+    return Call(AT_WIDTH, (original, replacement))
 
 
 def _fit_branches(operation: str, arguments: Sequence[Value]) -> Expression | None:
-    """Does the same for a threshold that ``when()`` chooses among literals, by rounding both sides."""
+    """Rewrites a comparison of float32 values with a ``when()`` that chooses among literals.
+
+    Returns a comparison that rounds both sides to float32, or None if the call has another form.
+    """
     operands = [argument.expression for argument in arguments]
     for threshold, values in (arguments, arguments[::-1]):
         if not isinstance(threshold.expression, Call) or not threshold.type == values.type == "float":
             continue
         is_narrow = float_width(values.lineage) == "float32"
         if is_narrow and fold(threshold.expression, lambda leaf: isinstance(leaf, Lit), _chooses_literals):
-            fitted = [Call("math.float32", (operand,)) for operand in operands]
-            return Call(AT_WIDTH, (Call(operation, tuple(operands)), Call(operation, tuple(fitted))))
+            rounded_operands = [Call("math.float32", (operand,)) for operand in operands]
+            return Call(AT_WIDTH, (Call(operation, tuple(operands)), Call(operation, tuple(rounded_operands))))
     return None
 
 
@@ -72,7 +81,7 @@ def _chooses_literals(call: Call, are_literals: list[bool]) -> bool:
 
 
 def as_written(expression: Expression) -> Expression:
-    """Undoes :func:`fit_comparison`."""
+    """Returns the expression as the user wrote it, undoing :func:`fit_comparison`."""
 
     def of_call(call: Call, arguments: list[Expression]) -> Expression:
         return arguments[0] if call.operation == AT_WIDTH else Call(call.operation, tuple(arguments))
@@ -81,21 +90,22 @@ def as_written(expression: Expression) -> Expression:
 
 
 def float_width(lineage: Lineage) -> str:
-    """Returns ``float32`` or ``float16`` if all origins of some values have at most that width; else an empty text."""
-    if not _width_of(lineage.first) and not lineage.first.column.is_empty:  # usual, and there may be many origins
+    """Returns ``float32`` or ``float16`` if all origins in the lineage have at most that width, otherwise ""."""
+    # Fast path: avoid listing the origins, which may be many.
+    if not _width_of(lineage.first) and not lineage.first.column.is_empty:
         return ""
     widths = {_width_of(origin) for origin in lineage.origins if not origin.column.is_empty}
     return "" if "" in widths else max(widths, default="")
 
 
 def with_width_of(lineage: Lineage, column: Column, path: tuple[str | None, ...] = ()) -> Column:
-    """Returns a column that has some values at a path and remembers their width, but keeps its type in output."""
+    """Returns the column with the float width of ``lineage`` recorded at ``path``. Its output type is unchanged."""
     width = float_width(lineage)
     return replace(column, stored_types=(StoredType(path, width),)) if width else column
 
 
 def narrow_lineage(operation: str, arguments: Sequence[Value]) -> Lineage | None:
-    """Returns the lineage of a call that gives only narrow floats, with either sign, and literals; else None."""
+    """Returns the lineage of a call that outputs only narrow floats (possibly negated) and literals, otherwise None."""
     is_negation = operation == "multiply" and arguments[1].expression == Lit(-1)
     if operation in ("choose", SAME_WIDTH):
         arguments = arguments[1:]
@@ -108,6 +118,7 @@ def narrow_lineage(operation: str, arguments: Sequence[Value]) -> Lineage | None
 
 
 def _width_of(origin: Origin) -> str:
+    """Returns ``float32`` or ``float16`` if the origin is stored with that width, otherwise ""."""
     arrow_name = origin.column.arrow
     if origin.list_depth or origin.column.type not in ("float", "json"):
         return ""
@@ -133,7 +144,7 @@ def _number_in(expression: Expression) -> Any:
 
 
 def _rounded(number: Any, width: str) -> float | None:
-    """Returns the nearest float of a width; None if that is the number itself, or the number is out of its range."""
+    """Returns a number rounded to a float of the given width, or None if it is already exact or out of range."""
     if type(number) not in (int, float):
         return None
     try:

@@ -1,8 +1,8 @@
-"""Says what the values of a column are made of, given its lineage: their shape, and their type in Arrow.
+"""Derives the shape (nested structure) and the Arrow type of a column's values from its lineage.
 
-The type ``json`` does not say it, and most jobs never ask. So the input is looked at only when a step takes values
-apart, or writes them to Parquet or Arrow. An origin tells it by its type in Arrow, by its objects, or by the first rows
-of its JSON files, which also decided the types of their columns.
+The type ``json`` carries no structure, and most jobs never need it. The input is therefore inspected only when a step
+extracts nested values or writes them to Parquet or Arrow. The structure comes from an origin's Arrow type, from its
+in-memory objects, or from the first rows of its JSON files, which schema inference also used.
 """
 
 from __future__ import annotations
@@ -33,14 +33,14 @@ if TYPE_CHECKING:
     from mrcore.plan.schemas import Lineage, Origin
 
     Shape: TypeAlias = "str | list[Shape] | dict[str, Shape]"
-    """The type of a column, a list with the shape of all elements, or the shapes of an object's values by key."""
+    """A scalar type name, a one-item list with the shape of all elements, or a dict with the shape of each field."""
 
     JsonTypes: TypeAlias = Mapping[Node, Mapping[str, Any]]
-    """For tables of JSON, the types in Arrow of those keys whose values have one shape in all rows."""
+    """For each JSON table, the Arrow types of the keys whose values have the same shape in all rows."""
 
-FIELDS_MAX = 1000  # of an object, because keys may be data
-DEPTH_MAX = 16  # of lists and objects in each other, below which values have the type json
-ITEMS_SEEN = 10_000  # of objects in memory
+FIELDS_MAX = 1000  # fields tracked per object; limited because keys may be data
+DEPTH_MAX = 16  # values that are nested more deeply get the type json
+ITEMS_SEEN = 10_000  # in-memory objects sampled to infer a shape
 _TYPES: dict[type, str] = {
     str: "string",
     bool: "bool",
@@ -56,7 +56,7 @@ _TYPES: dict[type, str] = {
 
 
 def arrow_type_of(lineage: Lineage, json_types: JsonTypes) -> Any:
-    """Returns the type in Arrow that has all values of a column; None if they have only the column's plain type."""
+    """Returns an Arrow type that can hold all values of a column, or None if only its plain type is known."""
     if lineage.is_computed:
         return None
     types = [_arrow_type_of(origin, json_types) for origin in lineage.origins]
@@ -64,12 +64,13 @@ def arrow_type_of(lineage: Lineage, json_types: JsonTypes) -> Any:
 
 
 def is_json_value(origin: Origin) -> bool:
-    """Whether an origin is a key of JSON files that has objects, arrays or values of several types."""
+    """Whether an origin is a column of JSON files that holds objects, arrays or values of mixed types."""
     is_json = isinstance(origin.source, nodes.Table) and isinstance(origin.source.form, JsonLines)
     return is_json and origin.column.type == "json"
 
 
 def _arrow_type_of(origin: Origin, json_types: JsonTypes) -> Any:
+    """Returns the Arrow type of the values taken from one origin, or None if it is unknown."""
     arrow = import_pyarrow()
     column = origin.column
     path = origin.path
@@ -90,7 +91,7 @@ def _arrow_type_of(origin: Origin, json_types: JsonTypes) -> Any:
 
 
 def _as_list_of_entries(arrow_type: Any) -> Any:
-    """Returns the type of maps as that of lists of structs; any other as it is."""
+    """Returns a map type as a list of key-value structs, and any other type unchanged."""
     arrow = import_pyarrow()
     if not isinstance(arrow_type, arrow.MapType):
         return arrow_type
@@ -101,22 +102,23 @@ def _as_list_of_entries(arrow_type: Any) -> Any:
 
 
 def shape_of(lineage: Lineage) -> Shape:
-    """Returns the shape of a column's values. Origins whose objects lack the field that was taken do not count."""
+    """Returns the shape of a column's values, ignoring origins whose objects lack the extracted field."""
     shapes = [shape for shape in map(_shape_of_origin, lineage.origins) if shape is not None]
     return _common(shapes or ["json"])
 
 
 def type_of_shape(shape: Shape) -> str:
-    """Returns the type of a column with such values."""
+    """Returns the column type for a shape: the scalar type itself, or ``json`` for lists and objects."""
     return shape if isinstance(shape, str) else "json"
 
 
 def shape_of_elements(shape: Shape) -> Shape:
-    """Returns the shape of the elements of such lists."""
+    """Returns the element shape of a list shape, or ``json`` for any other shape."""
     return shape[0] if isinstance(shape, list) else "json"
 
 
 def _shape_of_origin(origin: Origin) -> Shape | None:
+    """Returns the shape of the values taken from one origin, or None if its objects lack the extracted field."""
     column = origin.column
     source = origin.source
     path = origin.path
@@ -128,7 +130,7 @@ def _shape_of_origin(origin: Origin) -> Shape | None:
     elif source is not None and is_json_value(origin):
         shape = _of_json_files(source)
         path = (*(column.path or (column.name,)), *path)
-    elif column.arrow.startswith(LIST_OF):  # which needs no pyarrow
+    elif column.arrow.startswith(LIST_OF):  # this case avoids importing pyarrow
         shape = [column.arrow.removeprefix(LIST_OF)]
     else:
         wide = {stored.path: stored.kind for stored in column.stored_types if stored.kind != "ordered"}
@@ -143,14 +145,14 @@ def _shape_of_origin(origin: Origin) -> Shape | None:
     return shape
 
 
-def _values_in(items: Iterable[Any], name: str, place: int) -> list[Any]:
-    """Returns the values that ``named()`` takes of elements for a column."""
+def _values_in(items: Iterable[Any], name: str, position: int) -> list[Any]:
+    """Returns the values that ``named()`` reads for a column: by name from dicts, and by position from tuples."""
     by_name = [item.get(name) for item in items if isinstance(item, dict)]
-    return by_name + [item[place] for item in items if isinstance(item, tuple) and place < len(item)]
+    return by_name + [item[position] for item in items if isinstance(item, tuple) and position < len(item)]
 
 
 def _common(shapes: Sequence[Shape]) -> Shape:
-    """Returns a shape that has the values of all of these."""
+    """Returns a shape that can represent the values of all given shapes."""
     if all(isinstance(shape, list) for shape in shapes):
         return [_common([shape_of_elements(shape) for shape in shapes])]
     if objects := [shape for shape in shapes if isinstance(shape, dict)]:
@@ -163,13 +165,14 @@ def _common(shapes: Sequence[Shape]) -> Shape:
 
 
 def _of_arrow(arrow_type: Any, path: ValuePath, wide_types: Mapping[ValuePath, str]) -> Shape:
+    """Returns the shape of the Arrow type at ``path``. ``wide_types`` overrides the types of leaves by path."""
     types = import_pyarrow().types
     arrow_type = _as_list_of_entries(arrow_type)
     if types.is_list(arrow_type) or types.is_large_list(arrow_type) or types.is_fixed_size_list(arrow_type):
         return [_of_arrow(arrow_type.value_type, (*path, ELEMENTS), wide_types)]
     if types.is_struct(arrow_type):
         return {field.name: _of_arrow(field.type, (*path, field.name), wide_types) for field in arrow_type}
-    if path in wide_types and not types.is_floating(arrow_type):  # other files may have floats, or more places
+    if path in wide_types and not types.is_floating(arrow_type):  # other files may store floats, or more decimal places
         is_decimal = types.is_decimal(arrow_type) and wide_types[path] != "json"
         return WIDE_DECIMALS[arrow_type.scale] if is_decimal else wide_types[path]
     return kind if (kind := type_of_array(types, arrow_type)) in PLAIN_TYPES else "json"
@@ -177,7 +180,7 @@ def _of_arrow(arrow_type: Any, path: ValuePath, wide_types: Mapping[ValuePath, s
 
 @nodes.cached_in_nodes(lambda node: ())
 def _of_json_files(table: Node) -> Shape:
-    """Returns the shape of the first rows. Whoever reads the files reports what is wrong with them."""
+    """Returns the shape of the sampled rows of a JSON table. Input errors are left for the job to report."""
     from mrcore.formats.csv.csv_schema import FILES_MAX
     from mrcore.formats.discovery.inputs import sampled
     from mrcore.formats.discovery.paths import options_of
@@ -210,20 +213,23 @@ def _of_json_files(table: Node) -> Shape:
 
 
 def _examples_of(values: Sequence[Any], depth: int = 0) -> list[Any]:
-    """Returns a few values of JSON that have the same shape as many, so that no more need be held."""
-    kinds = {(type(value), type(value) is int and value.bit_length()): value for value in values}
-    if depth < DEPTH_MAX and (list, False) in kinds:
+    """Returns a few JSON values that together have the same shape as ``values``, to bound memory use."""
+    example_by_type = {(type(value), type(value) is int and value.bit_length()): value for value in values}
+    if depth < DEPTH_MAX and (list, False) in example_by_type:
         elements = [element for value in values if type(value) is list for element in value]
-        kinds[list, False] = _examples_of(elements, depth + 1)
-    if depth >= DEPTH_MAX or (dict, False) not in kinds:
-        return list(kinds.values())
-    kinds[dict, False] = {}
+        example_by_type[list, False] = _examples_of(elements, depth + 1)
+    if depth >= DEPTH_MAX or (dict, False) not in example_by_type:
+        return list(example_by_type.values())
+    example_by_type[dict, False] = {}
     fields = _fields_of(values)
-    return [*kinds.values(), *[{key: value} for key in fields for value in _examples_of(fields[key], depth + 1)]]
+    return [
+        *example_by_type.values(),
+        *[{key: value} for key in fields for value in _examples_of(fields[key], depth + 1)],
+    ]
 
 
 def _fields_of(values: Sequence[Any]) -> dict[str, list[Any]]:
-    """Returns the values that each key has in those of some values that are dicts."""
+    """Returns the field values of all dicts in ``values``, grouped by key."""
     fields: dict[str, list[Any]] = {}
     for key, value in itertools.chain.from_iterable(fields.items() for fields in values if type(fields) is dict):
         if key in fields or (len(fields) < FIELDS_MAX and type(key) is str):
@@ -232,14 +238,14 @@ def _fields_of(values: Sequence[Any]) -> dict[str, list[Any]]:
 
 
 def _of_values(values: Sequence[Any], depth: int = 0) -> Shape:
-    """Returns the shape of some objects. Lists and dicts count before other values, which are faults among them."""
+    """Returns the common shape of Python objects. Scalars mixed in with lists or dicts are ignored as bad data."""
     classes = [cls for cls in dict.fromkeys(map(type, values)) if cls is not type(None)]
     if (list in classes or tuple in classes) and depth < DEPTH_MAX and (not depth or dict not in classes):
         lists = [value for value in values if type(value) in (list, tuple)]
         return [_of_values(list(itertools.chain.from_iterable(lists)), depth + 1)]
     if dict in classes and depth < DEPTH_MAX:
-        return {key: _of_values(some, depth + 1) for key, some in _fields_of(values).items()}
-    largest = 1 << 53 if float in classes else INT_MAX  # beyond which the type does not have all ints
+        return {key: _of_values(field_values, depth + 1) for key, field_values in _fields_of(values).items()}
+    largest = 1 << 53 if float in classes else INT_MAX  # the column type cannot represent every larger int
     if int in classes and any(type(value) is int and not -largest - 1 <= value <= largest for value in values):
         return "json"
     return _common([_TYPES.get(cls, "json") for cls in classes] or ["json"])

@@ -63,7 +63,7 @@ class Postings(msgspec.Struct, frozen=True):
 
 
 class Hooks(msgspec.Struct, frozen=True):
-    """Functions of a job's class that each task calls once, before and after its work, with the task's ``ctx``."""
+    """The functions of a job class that each task calls with its ``ctx``, once before and once after its work."""
 
     setup: Callable[[Any], Any] | None = None
     teardown: Callable[[Any], Any] | None = None
@@ -83,24 +83,33 @@ class Node(Digested, frozen=True, eq=False, kw_only=True, dict=True):
         return ()
 
     def reading(self, inputs: tuple[Node, ...]) -> Node:
-        """Returns this node with other inputs."""
+        """Returns this node with its inputs replaced."""
         return self
 
     def __reduce__(self) -> Any:
-        """Pickles a plan as a list of nodes, because a pickler needs the stack for each level of nested objects."""
+        """Pickles a plan as a flat list of nodes, because pickling a deeply nested plan would overflow the stack."""
         if not self.inputs:
             return super().__reduce__()
         nodes = walk(self)
-        places = {node.digest: index for index, node in enumerate(nodes)}
-        alone = [super(Node, node.reading((Node(),) * len(node.inputs))).__reduce__() for node in nodes]
-        return _connected, (alone, [[places[one.digest] for one in node.inputs] for node in nodes])
+        index_by_digest = {node.digest: index for index, node in enumerate(nodes)}
+        detached_nodes = [super(Node, node.reading((Node(),) * len(node.inputs))).__reduce__() for node in nodes]
+        return _connected, (
+            detached_nodes,
+            [[index_by_digest[source.digest] for source in node.inputs] for node in nodes],
+        )
 
 
-def _connected(alone: list[Any], inputs: list[list[int]]) -> Node:
-    made = list[Node]()
-    for (make, arguments), places in zip(alone, inputs, strict=True):
-        made.append(make(*arguments).reading(tuple([made[index] for index in places])))
-    return made[-1]
+def _connected(detached_nodes: list[Any], inputs: list[list[int]]) -> Node:
+    """Rebuilds a plan that :meth:`Node.__reduce__` flattened, and returns its root.
+
+    Args:
+        detached_nodes: the constructor and arguments of each node, in topological order.
+        inputs: the indexes of each node's inputs.
+    """
+    nodes = list[Node]()
+    for (constructor, arguments), input_indexes in zip(detached_nodes, inputs, strict=True):
+        nodes.append(constructor(*arguments).reading(tuple([nodes[index] for index in input_indexes])))
+    return nodes[-1]
 
 
 # ---- sources
@@ -109,7 +118,7 @@ def _connected(alone: list[Any], inputs: list[list[int]]) -> Node:
 class Scan(Node, frozen=True, eq=False):
     """The lines of text files: bytes, or str if an encoding is given.
 
-    With ``form``, the text is the values of a column of rows, without nulls. Only :class:`Tokens` reads it then.
+    If ``form`` is set, the text is the non-null values of ``column`` instead. Only :class:`Tokens` reads such a scan.
     """
 
     paths: tuple[str | bytes, ...]
@@ -121,7 +130,7 @@ class Scan(Node, frozen=True, eq=False):
 
 
 class DelimitedScan(Scan, frozen=True, eq=False, kw_only=True):
-    """The records of text files, as bytes, if they end with ``delimiter`` instead of LF.
+    """The records, as bytes, of text files in which each record ends with ``delimiter`` instead of LF.
 
     Its only reader is an :class:`Apply` of :class:`mrcore.engine.functions.decoded.Record`, so it is never fused.
     """
@@ -153,7 +162,7 @@ class FollowedTable(Table, frozen=True, eq=False):
     """An unbounded table: the rows of growing and new files.
 
     Attributes:
-        listener: the listener whose spool the files are; None if another program writes them.
+        listener: the listener that spools to these files; None if another program writes them.
         given: names and types of the columns that are declared, not inferred.
         arguments: see :class:`mrcore.streaming.planner.kept_schema.KeptSchema`.
     """
@@ -202,9 +211,9 @@ class Step(Node, frozen=True, eq=False):
         return (self.input,)
 
     def reading(self, inputs: tuple[Node, ...]) -> Node:
-        """Returns this node with another input."""
-        (found,) = inputs
-        return self if found is self.input else msgspec.structs.replace(self, input=found)
+        """Returns this node with its input replaced."""
+        (new_input,) = inputs
+        return self if new_input is self.input else msgspec.structs.replace(self, input=new_input)
 
 
 class Tokens(Step, frozen=True, eq=False):
@@ -215,7 +224,7 @@ class Tokens(Step, frozen=True, eq=False):
 
 
 class Apply(Step, frozen=True, eq=False):
-    """Calls a UDF for each element or, with ``map_partitions``, for an iterator of those of each task."""
+    """Calls a UDF for each element or, with ``map_partitions``, once per task with an iterator over its elements."""
 
     kind: str  # map, filter, flat_map, key_by, map_partitions; map_record: a flat_map whose function also gets ctx
     code: Callable[..., Any]
@@ -233,7 +242,7 @@ class RowBatches(Step, frozen=True, eq=False):
     """Calls a vectorized UDF with Arrow record batches."""
 
     code: BatchFunction
-    inner: tuple[Column, ...] = ()  # the fields of the objects that it leaves alone
+    inner: tuple[Column, ...] = ()  # the nested fields of the columns that the UDF returns unchanged
 
 
 class Where(Step, frozen=True, eq=False):
@@ -250,15 +259,15 @@ class Select(Step, frozen=True, eq=False):
 
 
 class InnerSelect(Select, frozen=True, eq=False):
-    """A projection that a method needs around its operator, and that the text of a plan does not show."""
+    """A projection that an API method inserts around its operator. It is omitted when the plan is printed."""
 
 
 class SelectRemaining(Select, frozen=True, eq=False):
-    """A projection that names the columns of its input, where the program has named only those to drop or rename."""
+    """A projection that lists the remaining input columns, where the user named only those to drop or rename."""
 
 
 class SelectWithFields(Select, frozen=True, eq=False):
-    """Keeps some columns as they are, and with them the fields inside their objects. Only rewrites insert it."""
+    """A projection that keeps columns unchanged, including their nested fields. Only rewrites insert it."""
 
 
 class Explode(Step, frozen=True, eq=False):
@@ -272,7 +281,7 @@ class Order(Step, frozen=True, eq=False):
     """A stable sort of rows. ``by`` has pairs of a column and whether it is descending."""
 
     by: tuple[tuple[str, bool], ...]
-    names: tuple[str, ...] = ()  # of all columns; set by state_columns()
+    names: tuple[str, ...] = ()  # the names of all columns; set by state_columns()
     columns: tuple[Column, ...] = ()  # the schema, if rows have no other columns
 
 
@@ -283,7 +292,7 @@ class FirstOfOrder(Order, frozen=True, eq=False, kw_only=True):
 
 
 class PositionOrder(Order, frozen=True, eq=False):
-    """A sort whose key ends in the positions of its rows, as of :class:`RowPosition`. No two rows tie in it."""
+    """A sort whose last key is a row number from :class:`RowPosition`, so that no two rows tie."""
 
 
 class Best(Step, frozen=True, eq=False):
@@ -291,7 +300,7 @@ class Best(Step, frozen=True, eq=False):
 
     Attributes:
         by: the grouping columns.
-        order: as ``by`` of :class:`Order`.
+        order: the sort key within each group, in the format of ``Order.by``.
         names, columns: as in :class:`Order`.
     """
 
@@ -306,11 +315,12 @@ class Limit(Step, frozen=True, eq=False):
     """The first ``limit`` elements, in the order of :class:`Collect`."""
 
     limit: int
-    columns: tuple[Column, ...] = ()  # of many rows that column files can hold; set by choose_tiers()
+    # The schema, if the limit is large and column files can hold the rows; set by choose_tiers().
+    columns: tuple[Column, ...] = ()
 
 
 class Slice(Step, frozen=True, eq=False):
-    """The rows ``[start:stop]`` of its input, as of a list; with ``is_reversed``, these from the last to the first."""
+    """The rows ``[start:stop]`` of its input, sliced like a list, and in reverse order if ``is_reversed``."""
 
     start: int = 0
     stop: int | None = None
@@ -319,12 +329,12 @@ class Slice(Step, frozen=True, eq=False):
 
     @property
     def rows_read(self) -> int | None:
-        """How many first rows of the input decide the result; None if all do."""
+        """The number of leading input rows that determine the result, or None if all rows are needed."""
         return self.stop if self.start >= 0 and self.stop is not None and self.stop >= 0 else None
 
 
 class RowIndex(Step, frozen=True, eq=False):
-    """The rows with a first column that counts them from ``offset``; see :mod:`mrcore.plan.row_index`."""
+    """Prepends a column that numbers the rows, starting at ``offset``; see :mod:`mrcore.plan.row_index`."""
 
     name: str
     offset: int = 0
@@ -332,7 +342,7 @@ class RowIndex(Step, frozen=True, eq=False):
 
 
 class RowPosition(RowIndex, frozen=True, eq=False):
-    """A row index that the program has not asked for, but that later steps of the same method use and drop."""
+    """A temporary row index that an API method adds for its own later steps, and then drops."""
 
 
 class Sample(Step, frozen=True, eq=False):
@@ -346,7 +356,8 @@ class Curate(Step, frozen=True, eq=False):
     """Removes, changes or reorders documents by a step of :mod:`mrcore.corpus.steps`."""
 
     step: Any
-    # Cuts the whole plan at such steps, whose package the planner cannot import. Only lowering uses the result.
+    # Splits the whole plan at its corpus steps. It is a callback because the planner cannot import the corpus package.
+    # Only lowering uses the result.
     lower: Callable[[Node], Any]
     against: Node | None = None  # the reference documents
 
@@ -359,9 +370,9 @@ class Group(Step, frozen=True, eq=False):
         combine: ``combine(key, values, ctx)`` yields pairs of the same key; it may be called any number of times.
         reduce: ``reduce(key, values, ctx)`` yields the output elements.
         partitioner: ``partitioner(key, partitions)`` returns the partition of a key; by default keys are hashed.
-        partitions: their number; None: the engine chooses.
+        partitions: the number of partitions; None: the engine chooses.
         early: map tasks pre-aggregate, so that less is shuffled; see :func:`mrcore.plan.rewrite.rules.lift`.
-        order: of the keys in a secondary sort.
+        order: the order of the keys in a secondary sort.
     """
 
     aggregate: Any = None
@@ -377,7 +388,7 @@ class Group(Step, frozen=True, eq=False):
 class GroupBy(Step, frozen=True, eq=False):
     """Aggregates rows: one row of the key and the aggregates for each group, sorted by key.
 
-    Without keys it is a *scalar aggregate*, which has exactly one row, also if its input has none.
+    Without keys it is a *scalar aggregate*, which outputs exactly one row even if its input is empty.
     """
 
     by: tuple[str, ...]
@@ -396,14 +407,15 @@ class Repartition(Step, frozen=True, eq=False):
     partitions: int | None = None
     partitioner: Callable[[Any, int], int] | None = None
     hooks: Hooks = Hooks()
-    order: KeyOrder | None = None  # as of Group
+    order: KeyOrder | None = None  # as in Group
 
 
 class Sort(Step, frozen=True, eq=False):
     """The ``limit`` pairs with the largest numbers, largest first; pairs with equal numbers are sorted by key.
 
     Attributes:
-        checks_keys: the pairs are counts that the user has not asked for; see :mod:`mrcore.plan.counted_top`.
+        checks_keys: ``top()`` counted the elements implicitly, so check whether the user meant to rank them; see
+            :mod:`mrcore.plan.counted_top`.
     """
 
     limit: int
@@ -411,17 +423,17 @@ class Sort(Step, frozen=True, eq=False):
 
 
 class SortLines(Step, frozen=True, eq=False):
-    """The elements, which are lines of text, in a total order: also across part files."""
+    """Sorts lines of text in a total order, which also holds across part files."""
 
     order: LineOrder
 
 
 class SortBy(Step, frozen=True, eq=False):
-    """A stable sort of any elements, in a total order: also across part files.
+    """A stable sort of arbitrary elements in a total order, which also holds across part files.
 
     Attributes:
-        key: returns what an element is compared by; None: the element itself.
-        limit: only so many elements are read, the first ones (top-N), and it may produce more; None: all are read.
+        key: returns the sort key of an element; None compares the elements themselves.
+        limit: the number of leading elements that are read (top-N), though the sort may produce more; None: all.
     """
 
     key: Callable[[Any], Any] | None = None
@@ -434,7 +446,7 @@ class Enumerate(Step, frozen=True, eq=False):
 
 
 class Reduce(Step, frozen=True, eq=False):
-    """One element, which is the aggregate of all; none if the input has none. ``aggregate`` is as of :class:`Group`."""
+    """Aggregates all elements into one, or none if the input is empty. ``aggregate`` is as in :class:`Group`."""
 
     aggregate: Any
 
@@ -466,22 +478,22 @@ class Branches(Node, frozen=True, eq=False):
         return self.branches
 
     def reading(self, inputs: tuple[Node, ...]) -> Node:
-        """Returns this node with other branches."""
+        """Returns this node with its branches replaced."""
         return self if all(map(operator.is_, inputs, self.branches)) else type(self)(inputs)
 
 
 class CoGroup(Branches, frozen=True, eq=False):
-    """Brings the values of each key together from several datasets of pairs, sorted by key.
+    """Groups the values of several datasets of pairs by key. The output is sorted by key.
 
     Attributes:
-        how: the kind of join that is made of them, as of :class:`Join`; empty: a key gets a list for each branch.
-            ``cross`` takes any elements, and pairs each with each.
+        how: the kind of join to compute, as in :class:`Join`; if empty, each key gets one list per branch. ``cross``
+            accepts arbitrary elements and outputs their Cartesian product.
     """
 
     how: str = ""
 
     def reading(self, inputs: tuple[Node, ...]) -> Node:
-        """Returns this node with other branches."""
+        """Returns this node with its branches replaced."""
         return self if all(map(operator.is_, inputs, self.branches)) else CoGroup(inputs, self.how)
 
 
@@ -519,7 +531,7 @@ class Join(Node, frozen=True, eq=False):
     held: bool = False  # a broadcast hash join of the right side; see mrcore.plan.rewrite.broadcast_joins
     first: str = ""  # the build side of a runtime filter, if any; see mrcore.plan.rewrite.build_sides
     table_bytes: int = 0  # unused; the pickled plans of mrcore 0.9.0 have it
-    is_unordered: bool = False  # no result shows the order of its rows, so the run may choose the strategy
+    is_unordered: bool = False  # no result depends on the row order, so the strategy may be chosen at run time
     maintain_order: str = ""  # left or right: the rows are in the order of that input, and then of the other
     refresh: int = 0  # microseconds after which a stream reads the right side again; 0: never
 
@@ -534,7 +546,7 @@ class Join(Node, frozen=True, eq=False):
         return (self.left, self.right)
 
     def reading(self, inputs: tuple[Node, ...]) -> Node:
-        """Returns this node with other sides."""
+        """Returns this node with its left and right inputs replaced."""
         left, right = inputs
         if left is self.left and right is self.right:
             return self
@@ -542,11 +554,11 @@ class Join(Node, frozen=True, eq=False):
 
 
 class Over(Node, frozen=True, eq=False):
-    """The rows of its first input in their order, with the results of window functions or the columns of a partner.
+    """Extends the rows of its first input, in order, with window function results or the columns of a matching row.
 
     Attributes:
-        branches: the rows; for a join also the right ones, such as the groups of an aggregation.
-        columns: the schema of each of them; set by state_columns().
+        branches: the input rows and, for a join, the right input, such as the groups of an aggregation.
+        columns: the schema of each branch; set by state_columns().
     """
 
     branches: tuple[Node, ...]
@@ -559,21 +571,21 @@ class Over(Node, frozen=True, eq=False):
         return self.branches
 
     def reading(self, inputs: tuple[Node, ...]) -> Node:
-        """Returns this node with other branches."""
+        """Returns this node with its branches replaced."""
         return self if all(map(operator.is_, inputs, self.branches)) else msgspec.structs.replace(self, branches=inputs)
 
 
 class Keyed(Node, frozen=True, eq=False):
-    """Takes the rows of each key in the order of their times: ``process()``, or a join by time.
+    """Processes the rows of each key in event-time order: ``process()``, or a join by time.
 
-    :mod:`mrcore.plan.keyed` makes it. Its rows have hidden columns, which the step behind it leaves out.
+    :mod:`mrcore.plan.keyed` builds this node. Its output has hidden columns, which the next step drops.
 
     Attributes:
-        branches: the inputs of the step, whose rows have their times.
+        branches: the inputs, which carry the event-time columns.
         code: the user's :class:`mrcore.KeyedProcess`, if the step has one.
-        name: by which a stream finds its state; empty: it is named by its kind and place.
+        name: identifies the operator's state in a stream; if empty, its kind and position are used.
         columns: the schema of each input; set by state_columns().
-        is_serial: a batch job evaluates all keys in one partition, so its rows come in the order of a stream's.
+        is_serial: a batch job evaluates all keys in one partition, so that rows come in the same order as in a stream.
     """
 
     branches: tuple[Node, ...]
@@ -589,7 +601,7 @@ class Keyed(Node, frozen=True, eq=False):
         return self.branches
 
     def reading(self, inputs: tuple[Node, ...]) -> Node:
-        """Returns this node with other branches."""
+        """Returns this node with its branches replaced."""
         return self if all(map(operator.is_, inputs, self.branches)) else msgspec.structs.replace(self, branches=inputs)
 
 
@@ -604,7 +616,7 @@ class Checkpoint(Step, frozen=True, eq=False):
 
 
 class Materialized(Checkpoint, frozen=True, eq=False):
-    """Rows in column files, which last until their last reader is done. Only rewrites insert it.
+    """Stores rows in column files, which are kept until their last reader finishes. Only rewrites insert it.
 
     Attributes:
         partition_by: rows with equal values of these columns share a partition. Their order is lost.
@@ -618,7 +630,7 @@ class SortedRows(Checkpoint, frozen=True, eq=False):
 
 
 class EvenRowParts(SortedRows, frozen=True, eq=False, kw_only=True):
-    """Does for rows what :class:`EvenParts` does for elements, without making Python objects of them."""
+    """Divides sorted rows evenly among part files, like :class:`EvenParts` but without creating Python objects."""
 
     parts: int
 
@@ -634,7 +646,7 @@ class Cached(Node, frozen=True, eq=False):
     """Reads the elements that an earlier job has stored in a cache cell."""
 
     stored: Any  # a mrcore.plan.physical.scans.Stored
-    type: str | None = None  # of its elements, as mrcore.plan.properties.element_type() returns it
+    type: str | None = None  # the element type, as returned by mrcore.plan.properties.element_type()
     has_numbers: bool = False
 
 
@@ -662,7 +674,7 @@ class Changes(Step, frozen=True, eq=False):
 
     Attributes:
         every: the minimum interval between two updates, in microseconds.
-        name: as of :class:`Keyed`.
+        name: as in :class:`Keyed`.
     """
 
     every: int
@@ -674,7 +686,7 @@ class EventTime(Step, frozen=True, eq=False):
 
     Attributes:
         is_text: the column has text, such as ``2026-01-31T12:30:00Z``.
-        format: of that text; see :mod:`mrcore.formats.schemas.time_formats`.
+        format: the time format of that text; see :mod:`mrcore.formats.schemas.time_formats`.
         counts: the text is a number in the clock's unit.
     """
 
@@ -691,7 +703,7 @@ class Clocked(Step, frozen=True, eq=False):
 
 
 class Delayed(Select, frozen=True, eq=False, kw_only=True):
-    """Ends the steps that give an operator's rows other times, which may be earlier by ``delay`` microseconds."""
+    """The last step in assigning new event times to an operator's output, up to ``delay`` microseconds earlier."""
 
     delay: int
 
@@ -703,7 +715,7 @@ class InWindows(Step, frozen=True, eq=False):
 
     Attributes:
         shown: the windows as the user wrote them.
-        name: as of :class:`Keyed`.
+        name: as in :class:`Keyed`.
     """
 
     step: Windows
@@ -719,14 +731,14 @@ class LateForDays(Step, frozen=True, eq=False):
 
 
 class InSessions(Step, frozen=True, eq=False):
-    """Assigns session windows: emits the rows that have an event time by session, with its start and end.
+    """Assigns session windows: emits the rows that have an event time, each with its session's start and end.
 
     Attributes:
         by: the key columns; each key has its own sessions.
         gap, grace: the session gap and the allowed lateness, in microseconds; see :mod:`mrcore.windowing.sessions`.
         early: as in :class:`mrcore.engine.operators.row_spec.Windows`.
         close_delay: see :data:`mrcore.windowing.times.CLOSE_DELAY`.
-        name: as of :class:`Keyed`.
+        name: as in :class:`Keyed`.
     """
 
     by: tuple[str, ...]
@@ -767,7 +779,7 @@ class Write(End, frozen=True, eq=False):
 
 
 class Store(Write, frozen=True, eq=False):
-    """Leaves the elements, in order, as an intermediate file for corpus steps. Only their planner inserts it."""
+    """Writes the elements, in order, to an intermediate file for corpus steps. Only the corpus planner inserts it."""
 
 
 class Collect(End, frozen=True, eq=False):
@@ -821,14 +833,14 @@ def cached_in_nodes(
 
         @functools.wraps(compute)
         def cached(node: Node) -> T:
-            left = [node]
+            stack = [node]
             while name not in node.__dict__:
-                if name in left[-1].__dict__:
-                    left.pop()
-                elif missing := [one for one in needs(left[-1]) if name not in one.__dict__]:
-                    left += missing
+                if name in stack[-1].__dict__:
+                    stack.pop()
+                elif missing := [source for source in needs(stack[-1]) if name not in source.__dict__]:
+                    stack += missing
                 else:
-                    left[-1].__dict__[name] = compute(left[-1])
+                    stack[-1].__dict__[name] = compute(stack[-1])
             return node.__dict__[name]  # type: ignore[no-any-return]
 
         return cached
@@ -838,7 +850,7 @@ def cached_in_nodes(
 
 @cached_in_nodes()
 def _is_bounded(node: Node) -> bool:
-    return all(one.is_bounded for one in node.inputs)
+    return all(source.is_bounded for source in node.inputs)
 
 
 def first_source(node: Node) -> Node:
@@ -868,7 +880,7 @@ def walk(plan: Node) -> list[Node]:
 
 
 def on_top_of(node: Node, steps: Sequence[Node]) -> Node:
-    """Returns a chain of steps with another node below it. The last step comes first in ``steps``."""
+    """Returns ``steps`` applied to ``node``. The steps are listed last step first."""
     for step in reversed(steps):
         node = step.reading((node,))
     return node
@@ -876,9 +888,10 @@ def on_top_of(node: Node, steps: Sequence[Node]) -> Node:
 
 def rebuild(plan: Node, change: Callable[[Node], Node]) -> Node:
     """Returns the plan with ``change`` applied to each node, inputs first. Equal nodes become one object."""
-    made: dict[bytes, Node] = {}
+    rebuilt_nodes: dict[bytes, Node] = {}
     for node in walk(plan):
-        old = node.reading(tuple([made[one.digest] for one in node.inputs]))
+        old = node.reading(tuple([rebuilt_nodes[source.digest] for source in node.inputs]))
         new = change(old)
-        made[node.digest] = old if new.digest == old.digest else new  # the old one has cached its properties
-    return made[plan.digest]
+        # Prefer the old node, whose properties are cached.
+        rebuilt_nodes[node.digest] = old if new.digest == old.digest else new
+    return rebuilt_nodes[plan.digest]

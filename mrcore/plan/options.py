@@ -17,18 +17,18 @@ ATTEMPTS_MAX = 1000
 REPLICAS_MAX = 3
 VERIFY_TASKS_MAX = 5
 TIMEOUT_MAX_S = 10_000_000
-COUNT_MAX = (1 << 63) - 1  # of a minimum count or a top: the kernels count in int64
+COUNT_MAX = (1 << 63) - 1  # the largest min_count or top(n), because the kernels count in int64
 
 
 class RetryPolicy(NamedTuple):
-    """What a job does about failures.
+    """How a job handles failures.
 
     Attributes:
-        attempts_max: attempts of a task before the job fails.
-        skip_bad: how many records the job may leave out, each after it has failed twice; the answer is without them.
+        attempts_max: the number of attempts of a task before the job fails.
+        skip_bad: the number of records that the job may omit from its result, each after it has failed twice.
         speculate: start second attempts of slow tasks.
-        timeout_s: seconds without a byte read after which an attempt is ended; 0: never.
-        skip_rate: which share of its records a stage may leave out, if the user has named a rate.
+        timeout_s: an attempt is killed after this many seconds without reading a byte; 0: never.
+        skip_rate: the fraction of its records that a stage may skip, if the user specified a rate.
     """
 
     attempts_max: int = 4
@@ -38,10 +38,10 @@ class RetryPolicy(NamedTuple):
     skip_rate: SkipLimit = SkipLimit()
 
     def skipping(self, skip_bad: object) -> RetryPolicy:
-        """Returns the policy with a number or a rate of bad records, as the user has written it.
+        """Returns a copy of the policy with the user's ``skip_bad`` argument applied.
 
         Raises:
-            UsageError: it is neither.
+            UsageError: ``skip_bad`` is neither a number of records nor a rate.
         """
         limit = parse_skip_bad(skip_bad)
         if limit.per_million:
@@ -50,11 +50,11 @@ class RetryPolicy(NamedTuple):
 
 
 class TaskResources(NamedTuple):
-    """What each running task takes of the machine.
+    """The resources reserved for each running task.
 
     Attributes:
-        memory: bytes of the job's budget; None: each worker has an equal share.
-        cpu: processors.
+        memory: bytes of the job's memory budget; None: each worker has an equal share.
+        cpu: the number of CPUs.
     """
 
     memory: int | None = None
@@ -62,16 +62,16 @@ class TaskResources(NamedTuple):
 
 
 class ClusterPlace(NamedTuple):
-    """The cluster that runs a job.
+    """The settings for running a job on an mrcore cluster.
 
     Attributes:
-        coordinator: its addresses, with commas between them.
-        token_file: has a token for drivers; None: it is in one of the usual places.
-        pin: the certificate that the coordinator must have, as it prints it; empty: any.
-        detaches: whether the driver leaves as soon as the cluster has a step that is not done yet.
-        replicas: how many workers are to have each output that others read.
-        hedge: whether readers ask others for outputs that are late.
-        verify_tasks: how many further workers run each task, and have to agree.
+        coordinator: the comma-separated addresses of the coordinator.
+        token_file: the path of the driver token; None: search the default locations.
+        pin: the certificate pin that the coordinator must match, as the coordinator prints it; empty: accept any.
+        detaches: whether the driver exits as soon as the cluster has accepted an unfinished step.
+        replicas: the number of workers that store each intermediate output.
+        hedge: whether a reader also asks another worker when an output is slow to arrive.
+        verify_tasks: the number of additional workers that run each task and must agree on its result.
     """
 
     coordinator: str
@@ -84,12 +84,12 @@ class ClusterPlace(NamedTuple):
 
 
 class EnginePlace(NamedTuple):
-    """Another engine whose workers run a job.
+    """The settings for running a job on Dask or Ray.
 
     Attributes:
         engine: ``dask`` or ``ray``.
-        address: of its scheduler.
-        client: the program's Dask client, which has the TLS keys. Unlike these, it cannot be pickled.
+        address: the address of the engine's scheduler.
+        client: the program's Dask client, which holds the TLS keys. Unlike the keys, it cannot be pickled.
     """
 
     engine: str
@@ -98,7 +98,7 @@ class EnginePlace(NamedTuple):
 
 
 class Options(NamedTuple):
-    """How a job is to be run; see the module."""
+    """The execution settings of a job. Only ``retries.skip_bad`` can change its result."""
 
     workers: int | None = None  # None: one per core, or none for a small native job; 0: run in this process
     split: int | None = None  # bytes; 0: one task per file
@@ -107,14 +107,14 @@ class Options(NamedTuple):
     tmp_limit: int | None = None  # bytes of intermediate files
     retries: RetryPolicy = RetryPolicy()
     task: TaskResources = TaskResources()
-    skipped: bytes | None = None  # a file that lists what the job left out
+    skipped: bytes | None = None  # a file that lists the skipped records
     cluster: ClusterPlace | EnginePlace | None = None  # None: this machine runs the job
     attachments: Attachments | None = None  # variables and data files
     uploads: bool = False  # tasks upload parts to a store; the driver sets it
 
 
 def check_options(options: Options) -> None:
-    """Refuses options that make no sense.
+    """Validates the options of a job.
 
     Raises:
         UsageError: the message names the value and what to write instead.
@@ -134,8 +134,8 @@ def check_options(options: Options) -> None:
             raise UsageError(f"hedge must be True or False, got {options.cluster.hedge!r}")
         check_number("verify_tasks", options.cluster.verify_tasks, 0, VERIFY_TASKS_MAX)
         if options.cluster.verify_tasks and retries.skip_bad:
-            why = "a worker's claim that a record is bad cannot be verified"
-            raise UsageError(f"result verification cannot be combined with skipping records: {why}: remove one")
+            reason = "a worker's claim that a record is bad cannot be verified"
+            raise UsageError(f"result verification cannot be combined with skipping records: {reason}: remove one")
     if not 0 < task.cpu <= WORKERS_MAX:
         raise UsageError(f"CPUs out of range: {task.cpu}: write more than 0, up to {WORKERS_MAX}")
     if task.memory is not None and task.memory < 1:
@@ -143,7 +143,7 @@ def check_options(options: Options) -> None:
 
 
 def check_reducers(reducers: object) -> None:
-    """Refuses an invalid number of part files; None leaves the number to the engine.
+    """Validates a number of part files. None is valid and lets the engine choose.
 
     Raises:
         UsageError: the message names the number.
@@ -152,22 +152,22 @@ def check_reducers(reducers: object) -> None:
         check_number("reducers", reducers, 1, config.PARTITIONS_LIMIT)
 
 
-def check_number(name: str, number: object, least: int, most: int) -> None:
-    """Refuses a value that is not a whole number from ``least`` to ``most``.
+def check_number(name: str, number: object, minimum: int, maximum: int) -> None:
+    """Checks that the option ``name`` is an integer from ``minimum`` to ``maximum``.
 
     Raises:
         UsageError: the message names the value and the range.
     """
     if isinstance(number, bool) or not isinstance(number, int):
         raise UsageError(f"{name} must be an integer, got {number!r}")
-    if not least <= number <= most:
-        raise UsageError(f"{name} out of range: {number}: write {least} to {most}")
+    if not minimum <= number <= maximum:
+        raise UsageError(f"{name} out of range: {number}: write {minimum} to {maximum}")
 
 
 def most_workers(options: Options, memory: int) -> int:
-    """Returns how many tasks may run at the same time, given what each of them takes.
+    """Returns how many tasks may run at once, given the CPUs and memory that each task reserves.
 
-    On a cluster, what a worker has decides that.
+    On a cluster no limit is imposed here, because each worker's own resources determine it.
 
     Raises:
         BudgetError: a single task needs more memory than the job has.
@@ -179,19 +179,19 @@ def most_workers(options: Options, memory: int) -> int:
     cores = resources.cores()
     if task.cpu > max(cores, options.workers or 0):
         raise UsageError(f"a task needs {task.cpu:g} CPUs, but this machine has {cores}: lower resources")
-    most = WORKERS_MAX if task.cpu == 1 else max(1, int(max(cores, options.workers or 0) / task.cpu))
+    limit = WORKERS_MAX if task.cpu == 1 else max(1, int(max(cores, options.workers or 0) / task.cpu))
     if task.memory is not None:
         if task.memory > memory:
             raise BudgetError(
                 f"a task needs {config.show_size(task.memory)} and the job has {config.show_size(memory)}: "
                 "raise --memory, or lower resources"
             )
-        most = min(most, memory // task.memory)
-    return most
+        limit = min(limit, memory // task.memory)
+    return limit
 
 
 def parse_split(split: int | str | None) -> int | None:
-    """Returns the bytes of a split; 0 for ``"file"``.
+    """Returns the split size in bytes: 0 for ``"file"``, and None for None.
 
     Raises:
         UsageError: it is not a size, or is less than one byte.

@@ -1,7 +1,7 @@
-"""Marks the steps that compute something for each partition of rows on its own, as ``unique()`` does.
+"""Marks a sequence of steps that processes each partition of rows independently, as ``unique()`` does.
 
-Such a method expands to row numbers, groups, joins and sorts, and no rule could tell from these that a predicate on the
-partition keys may be applied before them. The two markers change no row, and
+Such a method expands to row numbers, aggregations, joins and sorts. No rule could deduce from those steps that a
+predicate on the partition keys can be pushed below them. The two marker nodes do not change any row, and
 :mod:`mrcore.plan.rewrite.predicate_pushdown` removes them.
 """
 
@@ -16,24 +16,24 @@ if TYPE_CHECKING:
 
 
 class PartitionsBegin(Select, frozen=True, eq=False, kw_only=True):
-    """The input of the steps. Nothing else reads it, and ``label`` pairs it with its :class:`PartitionsEnd`."""
+    """Marks the input of partition-wise steps, its only consumers. ``label`` matches its :class:`PartitionsEnd`."""
 
     label: bytes
 
 
 class PartitionsEnd(Select, frozen=True, eq=False, kw_only=True):
-    """The output of the steps, in which the columns ``keys`` have the values that they had in the input."""
+    """Marks the output of partition-wise steps, in which the columns ``keys`` still have their input values."""
 
     label: bytes
     keys: tuple[str, ...]
 
 
 def partition_wise(rows: Node, keys: Iterable[str], purpose: object, add_steps: Callable[[Node], Node]) -> Node:
-    """Returns ``add_steps(rows)`` between markers.
+    """Returns ``add_steps(rows)`` between a :class:`PartitionsBegin` and a :class:`PartitionsEnd`.
 
     Args:
-        keys: removing all rows with some values of these columns must remove their results, and change no others.
-        purpose: differs between calls that add different steps to the same rows.
+        keys: the partition columns. Removing a partition from the input must remove its results and change no others.
+        purpose: any value that distinguishes calls which add different steps to the same rows.
     """
     label = digest_of([rows, purpose])
     begin = PartitionsBegin(rows, (), keeps=True, label=label)
