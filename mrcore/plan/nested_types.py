@@ -161,7 +161,9 @@ def _common(shapes: Sequence[Shape]) -> Shape:
     kinds = {type_of_shape(shape) for shape in shapes}
     if not kinds.isdisjoint(WIDE_TYPES):
         return common_wide(kinds) or "json"
-    return kinds.pop() if len(kinds) == 1 else "float" if kinds == {"int", "float"} else "json"
+    if len(kinds) == 1:
+        return kinds.pop()
+    return "float" if kinds == {"int", "float"} else "json"
 
 
 def _of_arrow(arrow_type: Any, path: ValuePath, wide_types: Mapping[ValuePath, str]) -> Shape:
