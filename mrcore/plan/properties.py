@@ -1,6 +1,6 @@
-"""What follows from a node: the type, order and partitions of its elements, and whether native code makes them.
+"""Derives the properties of a plan node: element type, schema, partitioning, and whether it runs natively.
 
-These functions compute it when they are called. What depends on a whole chain is cached in the nodes.
+Properties are computed on demand. Those that depend on a whole chain of nodes are cached in the nodes.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from mrcore.plan.schemas import Schema
 
-_SAME = (  # nodes that leave elements as they are
+_SAME = (  # nodes that do not modify elements
     nodes.Verify,
     nodes.Checkpoint,
     nodes.Cache,
@@ -40,7 +40,7 @@ _SAME = (  # nodes that leave elements as they are
 )
 _KEEPS_TYPE = nodes.Distinct | nodes.SortLines
 _TIMED = nodes.Clocked | nodes.InWindows | nodes.InSessions
-_OF_ROWS = (  # rows from rows
+_OF_ROWS = (  # nodes that read rows and output rows
     nodes.RowIndex
     | nodes.Select
     | nodes.Explode
@@ -52,15 +52,16 @@ _OF_ROWS = (  # rows from rows
     | nodes.Over
     | nodes.Keyed
 )
-NATIVE_ENCODINGS = ("utf-8", "ascii")  # sorting and writing the bytes of such text gives the same as decoding it
+NATIVE_ENCODINGS = ("utf-8", "ascii")  # such text can be sorted and written as bytes, without decoding
 
 
 def maker_of(node: Node) -> Node:
-    """Returns the node that made the elements, below filters, checkpoints and others that do not change them."""
+    """Returns the node that produced the elements, skipping filters, checkpoints and other pass-through nodes."""
     return _maker_below(node) if _leaves_alone(node) else node
 
 
 def _leaves_alone(node: Node) -> bool:
+    """Whether a node outputs its input elements unmodified, though it may drop or reorder them."""
     return isinstance(node, _SAME) or (isinstance(node, nodes.Apply) and node.kind == "filter")
 
 
@@ -71,85 +72,93 @@ def _maker_below(node: Node) -> Node:
 
 def element_type(node: Node) -> str | None:
     """Returns ``bytes``, ``str`` or ``pairs``, or None where only the user's functions determine the type."""
-    maker = maker_of(node)
-    while isinstance(maker, _KEEPS_TYPE) or (isinstance(maker, nodes.Tokens) and not maker.document):
-        maker = maker_of(maker.input)
-    if isinstance(maker, nodes.Cached):
-        return maker.type
-    if isinstance(maker, nodes.Scan):
-        return "bytes" if maker.encoding is None else "str"
-    code = maker.code if isinstance(maker, nodes.Apply) else None
-    if type(code).__module__.startswith("mrcore.engine.functions.") and (stated := getattr(code, "element_type", "")):
-        return stated
-    is_key_by = isinstance(maker, nodes.Apply) and maker.kind == "key_by"
-    if is_key_by or isinstance(maker, nodes.Tokens | nodes.Repartition | nodes.Sort | nodes.CoGroup | nodes.Enumerate):
+    producer = maker_of(node)
+    while isinstance(producer, _KEEPS_TYPE) or (isinstance(producer, nodes.Tokens) and not producer.document):
+        producer = maker_of(producer.input)
+    if isinstance(producer, nodes.Cached):
+        return producer.type
+    if isinstance(producer, nodes.Scan):
+        return "bytes" if producer.encoding is None else "str"
+    code = producer.code if isinstance(producer, nodes.Apply) else None
+    if type(code).__module__.startswith("mrcore.engine.functions.") and (
+        declared_type := getattr(code, "element_type", "")
+    ):
+        return declared_type
+    is_key_by = isinstance(producer, nodes.Apply) and producer.kind == "key_by"
+    if is_key_by or isinstance(
+        producer, nodes.Tokens | nodes.Repartition | nodes.Sort | nodes.CoGroup | nodes.Enumerate
+    ):
         return "pairs"
-    return "pairs" if isinstance(maker, nodes.Group) and maker.reduce is None else None
+    return "pairs" if isinstance(producer, nodes.Group) and producer.reduce is None else None
 
 
 def was_text(plan: Node) -> bool:
-    """Whether the elements are lines of text that was kept, so that nothing is known any more of the files' ends."""
-    kept = plan
-    while isinstance(kept, nodes.Checkpoint | nodes.Cache):
-        kept = kept.input
-    return kept is not plan and isinstance(kept, nodes.Scan)
+    """Whether the plan is a checkpointed or cached text scan, whose file boundaries are no longer known."""
+    source = plan
+    while isinstance(source, nodes.Checkpoint | nodes.Cache):
+        source = source.input
+    return source is not plan and isinstance(source, nodes.Scan)
 
 
 def has_numbers(node: Node) -> bool:
-    """Whether the elements are pairs of a key and its number, or of a key and what an aggregate made of its values."""
-    maker = maker_of(node)
-    while isinstance(maker, nodes.Repartition):
-        maker = maker_of(maker.input)
-    if isinstance(maker, nodes.Group):
-        return maker.reduce is None and not isinstance(maker.aggregate, nodes.Postings) and maker.aggregate is not None
-    return isinstance(maker, nodes.Sort) or (isinstance(maker, nodes.Cached) and maker.has_numbers)
+    """Whether the elements are pairs of a key and its count or other aggregate result."""
+    producer = maker_of(node)
+    while isinstance(producer, nodes.Repartition):
+        producer = maker_of(producer.input)
+    if isinstance(producer, nodes.Group):
+        return (
+            producer.reduce is None
+            and not isinstance(producer.aggregate, nodes.Postings)
+            and producer.aggregate is not None
+        )
+    return isinstance(producer, nodes.Sort) or (isinstance(producer, nodes.Cached) and producer.has_numbers)
 
 
 def has_groups(node: Node) -> bool:
-    """Whether the elements are the pairs of ``group_by_key()``, whose values are iterators that cannot be kept."""
+    """Whether the elements are the pairs of ``group_by_key()``, whose values are iterators that cannot be stored."""
     while isinstance(node, nodes.Verify) or (isinstance(node, nodes.Apply) and node.kind == "filter"):
         node = node.input
     return isinstance(node, nodes.Group) and node.aggregate is node.reduce is None
 
 
 def columns_of(node: Node) -> tuple[Column, ...] | None:
-    """Returns the columns of rows; None if the elements are no rows, or only the user's functions know them."""
-    known = schema_of(node)
-    return None if known is None else known.columns
+    """Returns a node's columns, or None if its elements are not rows or a user function determines the columns."""
+    schema = schema_of(node)
+    return None if schema is None else schema.columns
 
 
 def fields_of(node: Node) -> tuple[Column, ...] | None:
-    """Returns the columns by which rows can be grouped: those of the rows, and those inside their values."""
-    known = schema_of(node)
-    return None if known is None else known.columns + known.inner
+    """Returns a node's columns and nested fields, all of which can be grouping keys, or None if they are unknown."""
+    schema = schema_of(node)
+    return None if schema is None else schema.columns + schema.inner
 
 
 def _rows_read(node: Node) -> Sequence[Node]:
-    """Returns the inputs from whose schemas that of a node follows."""
+    """Returns the inputs whose schemas are needed to derive the node's schema."""
     makes_rows = isinstance(node, nodes.Apply) and hasattr(node.code, "columns")  # as a RowMaker does
-    is_of_rows = makes_rows or isinstance(node, _OF_ROWS | nodes.RowBatches | nodes.Mixture)
-    return node.inputs if is_of_rows or _leaves_alone(node) else ()
+    outputs_rows = makes_rows or isinstance(node, _OF_ROWS | nodes.RowBatches | nodes.Mixture)
+    return node.inputs if outputs_rows or _leaves_alone(node) else ()
 
 
 @nodes.cached_in_nodes(_rows_read)
 def schema_of(node: Node) -> Schema | None:
-    """Returns the same as :func:`fields_of` by name, with logical types and lineage.
+    """Returns a node's columns and nested fields with their logical types and lineage, or None if they are unknown.
 
-    Its cost does not grow with the columns that a step keeps.
+    The cost does not grow with the number of columns that a step passes through.
     """
     if _leaves_alone(node) and not (isinstance(node, nodes.Curate) and node.step.new_columns):
         return schema_of(node.inputs[0])
     inputs = _rows_read(node)
     if not inputs and not isinstance(node, nodes.Table):
         return None
-    from mrcore.plan.schema_inference import infer_schema  # which jobs on text do not load
+    from mrcore.plan.schema_inference import infer_schema  # imported lazily, because text jobs do not need it
 
     return infer_schema(node, [schema_of(rows) for rows in inputs])
 
 
 @nodes.cached_in_nodes()
 def has_all_columns(node: Node) -> bool:
-    """Whether the known columns of rows are all that they have. JSON may have more keys behind the first MiB."""
+    """Whether the schema lists every column of the rows. JSON may have more keys after the sampled first MiB."""
     if isinstance(node, nodes.Table):
         return not isinstance(node.form, JsonLines) or bool(node.steps)
     if isinstance(node, nodes.GroupBy | nodes.Keyed) or (isinstance(node, nodes.Select) and not node.keeps):
@@ -160,51 +169,54 @@ def has_all_columns(node: Node) -> bool:
 
 
 def partitioned_by(node: Node) -> str | None:
-    """Returns ``key`` or ``element`` if a hash put equal ones into one partition, where they occur once; else None."""
+    """Returns ``key`` or ``element`` if the output is hash-partitioned by it and unique in it, otherwise None."""
     while isinstance(node, _SAME):
         if isinstance(node, nodes.Order | nodes.Best | nodes.Limit | nodes.SortBy):
             return None
         node = node.input
-    maker = node
-    while _leaves_alone(maker) and not isinstance(maker, nodes.SortBy):
-        maker = maker.inputs[0]
-    if isinstance(maker, nodes.Distinct):
+    producer = node
+    while _leaves_alone(producer) and not isinstance(producer, nodes.SortBy):
+        producer = producer.inputs[0]
+    if isinstance(producer, nodes.Distinct):
         return "element"
-    by_hash = isinstance(maker, nodes.Group) and maker.partitioner is None
-    return "key" if by_hash and isinstance(maker, nodes.Group) and maker.reduce is None else None
+    by_hash = isinstance(producer, nodes.Group) and producer.partitioner is None
+    return "key" if by_hash and isinstance(producer, nodes.Group) and producer.reduce is None else None
 
 
 def is_native(node: Node) -> bool:
-    """Whether native code makes these elements, or runs this end. Looks at a few nodes, however long the plan is."""
+    """Whether native code runs this node or sink. Inspects only a few nodes, however long the plan is."""
     if isinstance(node, nodes.Table):
         return True
     if isinstance(node, nodes.Scan):
         return node.encoding is None or codecs.lookup(node.encoding).name in NATIVE_ENCODINGS
-    below = node.inputs[0] if node.inputs else node
-    if isinstance(node, nodes.GroupBy) and not isinstance(below, nodes.Table):
+    source = node.inputs[0] if node.inputs else node
+    if isinstance(node, nodes.GroupBy) and not isinstance(source, nodes.Table):
         return groups_left_rows(node)
-    if isinstance(node, nodes.GroupBy) and (wide := {one.name for one in node.columns if one.type in WIDE_TYPES}):
-        return wide.isdisjoint(columns_used(node.by, node.aggregates))
-    if isinstance(node, nodes.SortLines) and getattr(getattr(below, "paths", ()), "decoding", None):
-        # The native sort takes the bytes of files as they are, except that the command converts whole files first.
-        return isinstance(below, nodes.Scan) and isinstance(below.paths, Operands)
-    if isinstance(node, nodes.Write) and isinstance(below, nodes.Distinct):
-        return _writes_distinct_keys(node, below)
-    if not isinstance(below, _TAKES.get(type(node), ())):
+    if isinstance(node, nodes.GroupBy) and (
+        wide_names := {column.name for column in node.columns if column.type in WIDE_TYPES}
+    ):
+        return wide_names.isdisjoint(columns_used(node.by, node.aggregates))
+    if isinstance(node, nodes.SortLines) and getattr(getattr(source, "paths", ()), "decoding", None):
+        # The native sort reads raw bytes, so it applies only to the CLI command, which transcodes whole files first.
+        return isinstance(source, nodes.Scan) and isinstance(source.paths, Operands)
+    if isinstance(node, nodes.Write) and isinstance(source, nodes.Distinct):
+        return _writes_distinct_keys(node, source)
+    if not isinstance(source, _TAKES.get(type(node), ())):
         return False
     if isinstance(node, nodes.Group) and not isinstance(node.aggregate, nodes.Counting | nodes.Postings):
         return False
-    if (isinstance(node, nodes.Sort) and not has_numbers(below)) or (
-        isinstance(node, nodes.Write) and node.format not in _WRITES.get(type(below), ("tsv",))
+    if (isinstance(node, nodes.Sort) and not has_numbers(source)) or (
+        isinstance(node, nodes.Write) and node.format not in _WRITES.get(type(source), ("tsv",))
     ):
         return False
-    return is_native(below)
+    return is_native(source)
 
 
 def _writes_distinct_keys(write: nodes.Write, distinct: nodes.Distinct) -> bool:
     """Whether the reduce tasks of ``distinct()`` write the output themselves.
 
-    Part files need a further stage, whose tasks decide their number. So do str from files, which it has to decode.
+    Writing part files needs another stage, whose tasks determine the number of files. Text that must be decoded to str
+    needs another stage too.
     """
     if write.format != "text" or not write.single or isinstance(write, nodes.Store) or not write.is_bounded:
         return False
@@ -215,18 +227,18 @@ def _writes_distinct_keys(write: nodes.Write, distinct: nodes.Distinct) -> bool:
 
 
 def groups_left_rows(node: nodes.GroupBy) -> bool:
-    """Whether native code groups rows that functions make: their columns are known, and CSV has their types."""
-    used = columns_used(node.by, node.aggregates)
-    found = [column for column in node.columns if column.name in used]
-    return bool(node.columns) and len(found) == len(used) and can_materialize(found)
+    """Whether native code can aggregate the output of user functions: the columns used are known and storable."""
+    used_names = columns_used(node.by, node.aggregates)
+    used_columns = [column for column in node.columns if column.name in used_names]
+    return bool(node.columns) and len(used_columns) == len(used_names) and can_materialize(used_columns)
 
 
 def before_steps(node: Node) -> Node | None:
-    """Returns what a chain of steps on rows begins with, if native code takes all of them; else None."""
+    """Returns the input of a chain of projections, filters and explodes, or None if any of them is not native."""
     while isinstance(node, nodes.Select | nodes.Where | nodes.Explode):
-        computed = [node.condition] if isinstance(node, nodes.Where) else []
-        computed += [one for _, one in node.columns] if isinstance(node, nodes.Select) else []
-        if not all(map(expressions.is_native, computed)):
+        step_expressions = [node.condition] if isinstance(node, nodes.Where) else []
+        step_expressions += [value for _, value in node.columns] if isinstance(node, nodes.Select) else []
+        if not all(map(expressions.is_native, step_expressions)):
             return None
         node = node.input
     return node
@@ -239,7 +251,7 @@ def can_materialize(columns: Iterable[Column]) -> bool:
 
 ROW_FORMATS = (*FORMATS, "tabs")
 _WRITES: dict[type[Node], tuple[str, ...]] = {nodes.GroupBy: ROW_FORMATS, nodes.SortLines: ("text",)}
-_TAKES: dict[type[Node], tuple[type[Node], ...]] = {  # for each node that native code runs, the inputs that it takes
+_TAKES: dict[type[Node], tuple[type[Node], ...]] = {  # the input nodes that each native node accepts
     nodes.Tokens: (nodes.Scan,),
     nodes.Group: (nodes.Scan, nodes.Tokens),
     nodes.GroupBy: (nodes.Table,),
@@ -254,18 +266,18 @@ _TAKES: dict[type[Node], tuple[type[Node], ...]] = {  # for each node that nativ
 
 
 def part_types(node: Node) -> tuple[str | None, ...] | None:
-    """Returns the types of an element's parts, as columns have them.
+    """Returns the column types of an element's parts: one type for text, and two for a pair.
 
-    A type is None, and so are all together, where only the user's functions know them.
+    A type, or the whole result, is None if a user function determines it.
     """
     kind = element_type(node)
-    maker = maker_of(node)
+    producer = maker_of(node)
     if kind != "pairs":
         return None if kind is None else ("string",)
-    while isinstance(maker, nodes.Sort | nodes.Repartition):
-        maker = maker_of(maker.input)
-    if not isinstance(maker, nodes.Group):
+    while isinstance(producer, nodes.Sort | nodes.Repartition):
+        producer = maker_of(producer.input)
+    if not isinstance(producer, nodes.Group):
         return None, None
-    if isinstance(maker.aggregate, nodes.Counting):
-        return "string" if element_type(maker.input) in ("bytes", "str") else None, "int"
-    return None, {"Count": "int", "Mean": "float"}.get(type(maker.aggregate).__name__)
+    if isinstance(producer.aggregate, nodes.Counting):
+        return "string" if element_type(producer.input) in ("bytes", "str") else None, "int"
+    return None, {"Count": "int", "Mean": "float"}.get(type(producer.aggregate).__name__)

@@ -1,6 +1,7 @@
-"""Rewrites messages for users whose own code calls the reader: ``--type id=float`` becomes ``types={'id': 'float'}``.
+"""Translates CLI flags in messages to Python arguments: ``--type id=float`` becomes ``types={'id': 'float'}``.
 
-Readers word their remedies for verbs such as ``convert``. ``mrcore run`` and streams do not have those flags.
+Readers word their remedies for commands such as ``convert``. With ``mrcore run`` and streams, the user's own code calls
+the reader, and those flags do not exist.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ _SWITCHES = {
 _RENAMED = {"type": "types", "null": "nulls", "skip-lines": "skip_lines"}
 _WITH_VALUE = "type|null|skip-lines|header|schema|encoding|delimiter|quote|escape|comment|decimal|thousands|duplicates"
 _WITH_VALUE += "|errors|format"
-# A value as a shell takes it. Words with which a sentence goes on behind a bare flag are none.
+# A flag's value in shell syntax. "or", "for" and "if" continue the sentence after a bare flag, so they are not values.
 _VALUE = r"""(?:'[^']*'|"'")+|(?!(?:or|for|if) )[^\s'(]+?(?=[,:;]?(?:\s|$)|\. )"""
 _FLAG = rf"(?<!\S)--(?:({'|'.join(_SWITCHES)})|({_WITH_VALUE})(?![\w-])(?:[ =]({_VALUE}))?)(?![\w-])"
 _OR_SCHEMA = ". If the reader has a schema=, state the type there"
@@ -31,21 +32,23 @@ _OR_SCHEMA = ". If the reader has a schema=, state the type there"
 
 def as_arguments(text: str) -> str:
     """Returns a message with the reader's arguments in place of flags."""
-    made = re.sub(rf"{_FLAG}(?: {_FLAG})*", _arguments, text)
-    if made == text:
+    translated = re.sub(rf"{_FLAG}(?: {_FLAG})*", _arguments, text)
+    if translated == text:
         return text
-    # Many messages had both forms.
-    return re.sub(r"(?<!\S)(\w+=.*?)(?: \(\1\)|,? or \1)", r"\1", made)
+    # Many messages give both the flag and the argument, so remove the resulting duplicate.
+    return re.sub(r"(?<!\S)(\w+=.*?)(?: \(\1\)|,? or \1)", r"\1", translated)
 
 
 def _arguments(flags: re.Match[str]) -> str:
+    """Returns the comma-separated Python arguments for a matched sequence of flags."""
     return ", ".join(map(_argument, re.finditer(_FLAG, flags[0])))
 
 
-def _argument(found: re.Match[str]) -> str:
+def _argument(match: re.Match[str]) -> str:
+    """Returns the Python keyword argument for one match of ``_FLAG``."""
     import shlex
 
-    switch, flag, word = found.groups()
+    switch, flag, word = match.groups()
     if switch:
         return _SWITCHES[switch]
     name = _RENAMED.get(flag, flag)
@@ -61,7 +64,7 @@ def _argument(found: re.Match[str]) -> str:
 
 @contextlib.contextmanager
 def naming_arguments() -> Iterator[None]:
-    """Applies :func:`as_arguments` to the notes and errors of a block."""
+    """Translates CLI flags to Python arguments in the notes and errors of a ``with`` block."""
     try:
         with rewritten_notes(as_arguments):
             yield
@@ -71,15 +74,17 @@ def naming_arguments() -> Iterator[None]:
 
 
 def name_arguments(error: MrcoreError) -> None:
-    """Applies :func:`as_arguments` to the message of an error."""
+    """Translates CLI flags to Python arguments in the message of an error, in place."""
     if error.args and isinstance(text := error.args[0], str) and not isinstance(error, UserCodeError):
         error.args = (as_arguments(text) + (_OR_SCHEMA if " --type " in text else ""), *error.args[1:])
 
 
 def note_arguments(error: MrcoreError) -> None:
-    """Adds a note to an error with the arguments for those of its flags that it does not translate itself."""
+    """Adds a note to an error with the Python equivalent of each flag, unless the message already gives it."""
     text = str(error)
-    found = {flag[0]: _argument(flag) for flag in re.finditer(_FLAG, text)}
-    found |= {"--skip-bad": "executor=mr.Local(skip_bad=N)"} if "--skip-bad" in text and "skip_bad" not in text else {}
-    if missing := [f"{flag} is {argument}" for flag, argument in found.items() if argument not in text]:
+    argument_by_flag = {flag[0]: _argument(flag) for flag in re.finditer(_FLAG, text)}
+    argument_by_flag |= (
+        {"--skip-bad": "executor=mr.Local(skip_bad=N)"} if "--skip-bad" in text and "skip_bad" not in text else {}
+    )
+    if missing := [f"{flag} is {argument}" for flag, argument in argument_by_flag.items() if argument not in text]:
         error.add_note(f"In Python, {'; '.join(missing)}.")

@@ -1,7 +1,7 @@
-"""Plans ``map_batches`` of rows: which columns the function returns, and which of them it leaves alone.
+"""Plans ``map_batches`` on rows: determines which columns the function returns, and which are unchanged.
 
-The trial call has no rows, because the schema is needed before the job runs, and a call with real rows could have side
-effects.
+The function is tried on an empty batch, because the schema is needed before the job runs and a call with real rows
+could have side effects.
 """
 
 from __future__ import annotations
@@ -34,60 +34,81 @@ if TYPE_CHECKING:
     from mrcore.plan.schemas import Field, Schema
 
 
-def map_row_batches(rows: Node, function: Callable[..., Any], given: Schema, batch_rows: int, stated: Any) -> Node:
+def map_row_batches(
+    rows: Node, function: Callable[..., Any], input_schema: Schema, batch_rows: int, declared_schema: Any
+) -> Node:
     """Returns the node of :meth:`mrcore.Dataset.map_batches`.
 
     Args:
-        given: the schema of the rows.
-        stated: the types of the returned columns by name, or a ``pyarrow.Schema``; None: a trial call shows them.
+        declared_schema: the output types by column name, or a ``pyarrow.Schema``; None: infer them by a trial call.
     """
     import_pyarrow()
-    stored = _stored_schema(rows, given.columns)
-    if stated is None:
-        made, names = _tried(rows, function, given, arrow_types.schema_of(given.columns) if stored is None else stored)
+    stored_schema = _stored_schema(rows, input_schema.columns)
+    if declared_schema is None:
+        output_columns, input_names = _tried(
+            rows,
+            function,
+            input_schema,
+            arrow_types.schema_of(input_schema.columns) if stored_schema is None else stored_schema,
+        )
     else:
-        made = record_batches.columns_stated(stated)
-        names = {one.name: one.name for one in made if one.name in given and one.type == given[one.name].type == "json"}
-    fields = {name: given.field(given_name) for name, given_name in names.items()}
-    if stored is None and stated is None:  # the function has returned text for nested values
+        output_columns = record_batches.columns_stated(declared_schema)
+        input_names = {
+            column.name: column.name
+            for column in output_columns
+            if column.name in input_schema and column.type == input_schema[column.name].type == "json"
+        }
+    fields = {name: input_schema.field(input_name) for name, input_name in input_names.items()}
+    if stored_schema is None and declared_schema is None:  # the function has returned text for nested values
         nested = {name: field.column for name, field in fields.items() if field.column.type == "json"}
-        made = tuple([_renamed(nested[one.name], one.name) if one.name in nested else one for one in made])
-    kept = [
-        _kept(name, old)
-        for name, old in fields.items()
-        if old.column.type == "json" or old.logical != PLAIN or float_width(old.lineage)
+        output_columns = tuple(
+            [
+                _renamed(nested[column.name], column.name) if column.name in nested else column
+                for column in output_columns
+            ]
+        )
+    unchanged_columns = [
+        _kept(name, field)
+        for name, field in fields.items()
+        if field.column.type == "json" or field.logical != PLAIN or float_width(field.lineage)
     ]
-    if rows.is_bounded and not isinstance(rows, Table):  # directly after a scan, the UDF reports other keys
-        rows = without_others(rows, given.columns)
-    inner = given.renamed_inner_fields({given_name: name for name, given_name in names.items()})
-    made_names = {column.name for column in made}
-    code = BatchFunction(function, batch_rows, given.columns, made, stored is not None, tuple(kept))
-    return RowBatches(rows, code, tuple([field.column for field in inner if field.name not in made_names]))
+    # Directly after a scan, the UDF step itself reports extra JSON keys.
+    if rows.is_bounded and not isinstance(rows, Table):
+        rows = without_others(rows, input_schema.columns)
+    inner = input_schema.renamed_inner_fields({input_name: name for name, input_name in input_names.items()})
+    output_names = {column.name for column in output_columns}
+    code = BatchFunction(
+        function, batch_rows, input_schema.columns, output_columns, stored_schema is not None, tuple(unchanged_columns)
+    )
+    return RowBatches(rows, code, tuple([field.column for field in inner if field.name not in output_names]))
 
 
 def _tried(
-    rows: Node, function: Callable[..., Any], given: Schema, arrow_schema: Any
+    rows: Node, function: Callable[..., Any], input_schema: Schema, arrow_schema: Any
 ) -> tuple[tuple[Column, ...], dict[str, str]]:
-    """Calls a function without rows. Returns its columns, and the old names of those that it leaves alone."""
+    """Calls the user function on an empty batch to infer its output.
+
+    Returns the output columns, and a dict from output name to input name for the columns that it returns unchanged.
+    """
     arrow = import_pyarrow()
     batch = marked_batch(arrow_schema)
     with state_restored(function):
-        returned = record_batches.trial_result(function, batch)
-    made = record_batches.columns_of(returned.schema)
-    names = kept_names(batch, returned)
-    same_names = [column for column in made if column.name in arrow_schema.names]
-    is_rebuilt = not names and len(same_names) > 1
+        result = record_batches.trial_result(function, batch)
+    output_columns = record_batches.columns_of(result.schema)
+    input_names = kept_names(batch, result)
+    same_names = [column for column in output_columns if column.name in arrow_schema.names]
+    is_rebuilt = not input_names and len(same_names) > 1
     for column in same_names:
-        given_type = arrow_schema.field(column.name).type
-        returned_type = returned.schema.field(column.name).type
-        if column.name in names or given[column.name].type != "json":
+        input_type = arrow_schema.field(column.name).type
+        returned_type = result.schema.field(column.name).type
+        if column.name in input_names or input_schema[column.name].type != "json":
             continue
-        if given_type != arrow.string():  # it got the values themselves
-            if returned_type == given_type:
-                names[column.name] = column.name
+        if input_type != arrow.string():  # the function received nested values instead of JSON text
+            if returned_type == input_type:
+                input_names[column.name] = column.name
         elif column.type == "string" and (is_rebuilt or returned_type != arrow.string()):
-            # pandas and Polars keep no marks, and return other types of strings. Then only the name tells.
-            names[column.name] = column.name
+            # pandas and Polars drop the batch's marks and return other string types, so match the column by name.
+            input_names[column.name] = column.name
         elif column.type == "string":
             note_once(
                 rows,
@@ -95,16 +116,17 @@ def _tried(
                 f"for it stays text: state its type with schema={{{column.name!r}: 'json', ...}} to keep it nested, or "
                 "as str",
             )
-    return made, names
+    return output_columns, input_names
 
 
 def _renamed(column: Column, name: str) -> Column:
-    """Returns a nested column under a new name. Native code must not take it for lists that it has made itself."""
+    """Returns a nested column under a new name, without the Arrow tag that marks lists built by native code."""
     arrow_name = "" if column.arrow.startswith(arrow_types.LIST_OF) else column.arrow
     return replace(column, name=name, path=(), arrow=arrow_name)
 
 
 def _kept(name: str, field: Field) -> KeptColumn:
+    """Describes an input field that the user function returns unchanged as column ``name``."""
     if field.column.type != "json":
         return KeptColumn(name, field.column)
     return KeptColumn(name, replace(field.column, arrow=arrow_types.name_of(arrow_type_of(field.lineage, {}), "")))

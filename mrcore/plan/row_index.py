@@ -1,11 +1,11 @@
 """Numbers rows in the order of ``collect()``.
 
-A task cannot know how many rows the tasks before it keep. So a stage leaves the rows in column files, in order, and the
-tasks of the next stage add up the rows of the files before theirs (:mod:`mrcore.engine.scan.column_rows`). Rows that
-column files cannot hold, such as those with lists, go through them as pickles.
+A task cannot know how many rows the tasks before it output. One stage therefore writes the rows to column files in
+order, and each task of the next stage sums the row counts of the files before its own
+(:mod:`mrcore.engine.scan.column_rows`). Rows that column files cannot hold, such as rows with lists, are pickled first.
 
-A first job that counts the rows of each split would read and filter the input twice, and call functions twice. Numbers
-made of a task and a position, like Spark's ``monotonically_increasing_id``, would depend on the splits.
+A separate job that counts the rows of each split would read and filter the input twice, and call user functions twice.
+Numbers derived from a task and a position, like Spark's ``monotonically_increasing_id``, would depend on the splits.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ from mrcore.plan.nodes import Node, Operate, RowIndex, Slice
 from mrcore.plan.properties import schema_of
 from mrcore.plan.schemas import unused_name
 
-OFFSET_MAX = 1 << 62  # so that no index leaves int64
+OFFSET_MAX = 1 << 62  # so that no index overflows int64
 
 
 def with_row_index(rows: Node, name: str = "index", offset: int = 0) -> Node:
-    """Returns the rows with their number as the first column.
+    """Returns a plan that prepends a column of row numbers.
 
     Raises:
-        UsageError: they are a stream's, their columns are unknown, or an argument is invalid.
+        UsageError: the input is a stream, its columns are unknown, or an argument is invalid.
     """
     if not isinstance(name, str) or not name:
         raise UsageError(f"with_row_index() needs the name of a column, such as 'index', got {name!r}")
@@ -37,22 +37,22 @@ def with_row_index(rows: Node, name: str = "index", offset: int = 0) -> Node:
             "with_row_index() cannot number a stream, whose files have no order among them: remove follow=True, or "
             "number the stream's output"
         )
-    if (known := schema_of(rows)) is None:
+    if (schema := schema_of(rows)) is None:
         from mrcore.plan.unions import check_one_schema
 
         check_one_schema("with_row_index", rows)
         raise UsageError(
             "with_row_index() needs rows whose columns are known: call it before map(), or declare them with named()"
         )
-    if name in known:
+    if name in schema:
         raise UsageError(f"with_row_index(): the column {name!r} exists: pass another name, as in name='{name}_2'")
     return RowIndex(rows, name, offset)
 
 
 def through_pickles(node: RowIndex | Slice) -> Node:
-    """Returns the same rows, of which only one binary column is numbered or sliced."""
-    index = node.name if isinstance(node, RowIndex) else ""
-    column = Column(unused_name("row", (index,)), "binary")
+    """Returns an equivalent plan that pickles each row into one binary column, applies the node, and unpickles."""
+    index_name = node.name if isinstance(node, RowIndex) else ""
+    column = Column(unused_name("row", (index_name,)), "binary")
     pickled = Operate(node.input, Builtin("map", "PickleRow", (column.name,)))
-    chosen = replace(node, input=pickled, columns=(column,))
-    return Operate(chosen, Builtin("map", "UnpickleRow", (column.name, index)))
+    on_pickles = replace(node, input=pickled, columns=(column,))
+    return Operate(on_pickles, Builtin("map", "UnpickleRow", (column.name, index_name)))

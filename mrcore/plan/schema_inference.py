@@ -48,14 +48,14 @@ if TYPE_CHECKING:
     from mrcore.engine.operators.row_spec import RowAggregate
 
 _NO_VALUES = computed_lineage("json")
-"""The lineage of nulls that say nothing of a type: of a diagonal ``concat``, and in 0.10.0's plan of ``agg()``."""
+"""The lineage of untyped nulls, as in a diagonal ``concat`` and in the ``agg()`` plans of mrcore 0.10.0."""
 
 
 def infer_schema(node: nodes.Node, inputs: Sequence[Schema | None]) -> Schema | None:
-    """Returns the schema of a node's rows; None if only the user's functions know their columns.
+    """Returns the output schema of a node, or None if a user function determines its columns.
 
     Raises:
-        UsageError: an expression does not fit the columns, or the columns of a join have the same name.
+        UsageError: an expression is invalid for the input columns, or a join has duplicate column names.
     """
     if isinstance(node, nodes.Table):
         return _of_table(node)
@@ -74,8 +74,10 @@ def infer_schema(node: nodes.Node, inputs: Sequence[Schema | None]) -> Schema | 
             if node.keeps and node.columns and all(_only_retypes(name, value) for name, value in node.columns):
                 return Schema(schemas[0].with_fields(fields).fields, schemas[0].inner_fields)
             if isinstance(node, nodes.SelectWithFields):
-                kept = dict(node.columns)
-                return Schema(fields, [field for field in schemas[0].inner_fields if field.column.path[0] in kept])
+                selected_columns = dict(node.columns)
+                return Schema(
+                    fields, [field for field in schemas[0].inner_fields if field.column.path[0] in selected_columns]
+                )
             return schemas[0].with_fields(fields) if node.keeps else Schema(fields)
         case nodes.Union():
             return _of_union(schemas)
@@ -109,53 +111,59 @@ def infer_schema(node: nodes.Node, inputs: Sequence[Schema | None]) -> Schema | 
 
 
 def _of_table(table: nodes.Table) -> Schema:
+    """Returns the output schema of a table scan, after any steps that are fused into it."""
     if table.steps:
         return Schema(map(computed_field, columns_after((*table.columns, *table.inner), table.steps)))
-    # The node holds its schema. If the schema held the node, temporary files would wait for the garbage collector.
+    # The node caches its schema, so refer to a copy. A reference cycle would keep temporary files alive until the
+    # garbage collector runs.
     source = replace(table)
     fields = [_read_field(column, source) for column in table.columns]
     return Schema(fields, [_read_field(column, source) for column in table.inner])
 
 
 def _read_field(column: Column, source: nodes.Table | None = None) -> Field:
+    """Returns the field for a column that originates in ``source``, or in a user function if that is None."""
     return Field(column, logical_type_of_column(column), Lineage(Origin(column, source)))
 
 
-def _of_batch_function(node: nodes.RowBatches, given: Schema) -> Schema:
-    """Columns have the types that the function returns, unless it leaves them alone."""
+def _of_batch_function(node: nodes.RowBatches, input_schema: Schema) -> Schema:
+    """Returns the output schema of ``map_batches``. Unchanged columns keep the logical type of their input."""
     fields = {column.name: _read_field(column) for column in node.code.made}
-    for kept in node.code.kept:
-        if kept.given.name in given:
-            old = given.field(kept.given.name)
-            new = fields[kept.name]
+    for unchanged in node.code.kept:
+        if unchanged.given.name in input_schema:
+            old = input_schema.field(unchanged.given.name)
+            new = fields[unchanged.name]
             lineage = (
                 old.lineage if new.column.type == "json" else Lineage(Origin(with_width_of(old.lineage, new.column)))
             )
-            fields[kept.name] = Field(new.column, old.logical, lineage)
+            fields[unchanged.name] = Field(new.column, old.logical, lineage)
     return Schema(fields.values(), [_part(column, fields[column.path[0]], column.path[1:]) for column in node.inner])
 
 
-def _of_row_maker(node: nodes.Apply, given: Schema) -> Schema | None:
-    """A row maker states its columns. Those that it has no function or expression for come from the rows it gets."""
+def _of_row_maker(node: nodes.Apply, input_schema: Schema) -> Schema | None:
+    """Returns the schema that a ``RowMaker`` function declares, or None if the function declares no columns.
+
+    Columns without a function or expression of their own are copied from the input.
+    """
     from mrcore.engine.functions.row_makers import Named, RowMaker
 
     maker = node.code
     if not isinstance(maker, RowMaker) or maker.columns is None:
         return None
     if isinstance(node.input, nodes.Items):
-        return Schema([_field_of_items(node.input, column, at) for at, column in enumerate(maker.columns)])
+        return Schema([_field_of_items(node.input, column, position) for position, column in enumerate(maker.columns)])
     expressions = dict(getattr(maker, "made", ()))
 
     def field_of(column: Column) -> Field:
         expression = expressions.get(column.name, Col(column.name))
         if not isinstance(expression, Col | Lit | Call):
             return computed_field(column)
-        value = evaluate(given, expression)
+        value = evaluate(input_schema, expression)
         if value.type != column.type:
             return computed_field(column)
-        if isinstance(maker, Named) and column.type != "json":  # the declared type replaces that of the files
+        if isinstance(maker, Named) and column.type != "json":  # the declared type overrides the type in the files
             return computed_field(column, value.logical)
-        # Lists that Python has made or checked are JSON text in Parquet and Arrow output.
+        # Lists that Python code built or checked are written to Parquet and Arrow as JSON text.
         is_text = column.type == "json" and (isinstance(maker, Named) or isinstance(expression, Call))
         is_text = is_text and value.logical.unit != TIMEDELTA
         return Field(column, value.logical, value.lineage.as_computed() if is_text else value.lineage)
@@ -164,6 +172,7 @@ def _of_row_maker(node: nodes.Apply, given: Schema) -> Schema | None:
 
 
 def _field_of_items(items: nodes.Items, column: Column, position: int) -> Field:
+    """Returns the field for a column of in-memory objects. A lone null or empty list is treated as untyped."""
     if len(items.items) == 1 and isinstance(row := items.items[0], dict):
         value = row.get(column.name)
         if value is None or (type(value) is list and not value):
@@ -174,18 +183,20 @@ def _field_of_items(items: nodes.Items, column: Column, position: int) -> Field:
 # ---- steps with one input
 
 
-def _selected_fields(given: Schema, named: Sequence[tuple[str, Expression]]) -> list[Field]:
+def _selected_fields(input_schema: Schema, projection: Sequence[tuple[str, Expression]]) -> list[Field]:
+    """Returns the output fields of a projection, given its ``(name, expression)`` pairs."""
     fields = []
-    for column, (_, expression) in zip(columns_made(given, named), named, strict=True):
-        if isinstance(expression, Col):  # most are, in the projections that rules insert
-            copied = given.field(expression.name)
-            fields.append(Field(column, copied.logical, copied.lineage))
+    for column, (_, expression) in zip(columns_made(input_schema, projection), projection, strict=True):
+        if isinstance(expression, Col):  # fast path: the common case in projections that rules insert
+            input_field = input_schema.field(expression.name)
+            fields.append(Field(column, input_field.logical, input_field.lineage))
             continue
-        value = evaluate(given, expression)
-        if column.name == TIMES[0]:  # the time of a window's row, which keeps the zone for the next windows
-            fields.append(computed_field(column, given.logical_type(BOUNDS[1])))
+        value = evaluate(input_schema, expression)
+        if column.name == TIMES[0]:  # the event time of a window's result keeps the time zone for later windows
+            fields.append(computed_field(column, input_schema.logical_type(BOUNDS[1])))
         elif isinstance(expression, Call) and column.arrow and expression.operation != "list.padded_slice":
-            # Native code makes lists, and the column says of what. Those of top_k() keep the stored type.
+            # For lists built by native code, the column records the element type. The lists of top_k() keep their
+            # stored type instead.
             origin = Origin(with_width_of(value.lineage.part(ELEMENTS), column, (ELEMENTS,)))
             fields.append(Field(column, value.logical, Lineage(origin)))
         elif column.type == "json" and isinstance(expression, Lit) and expression.value is None:
@@ -196,81 +207,96 @@ def _selected_fields(given: Schema, named: Sequence[tuple[str, Expression]]) -> 
 
 
 def _only_retypes(name: str, value: Expression) -> bool:
-    """Whether a column gets its own values as cells or as objects, so that the fields inside them stay."""
+    """Whether the expression only converts column ``name`` to cells or objects, which preserves its nested fields."""
     is_retyped = isinstance(value, Call) and value.operation in (ON_CELLS, "cells.objects")
     return is_retyped and cast("Call", value).arguments[0] == Col(name)
 
 
-def _of_groups(node: nodes.GroupBy, given: Schema) -> Schema | None:
-    if not given:
+def _of_groups(node: nodes.GroupBy, input_schema: Schema) -> Schema | None:
+    """Returns the output schema of an aggregation, or None if its input columns are unknown."""
+    if not input_schema:
         return None
-    columns = Grouping(given.columns + given.inner, node.by, node.aggregates, node.shown).results
-    keys = [given.field(column.name)._replace(column=column) for column in columns[: len(node.by)]]
+    columns = Grouping(input_schema.columns + input_schema.inner, node.by, node.aggregates, node.shown).results
+    keys = [input_schema.field(column.name)._replace(column=column) for column in columns[: len(node.by)]]
     pairs = zip(node.aggregates, columns[len(node.by) :], strict=True)
-    return Schema([*keys, *[_aggregated_field(given, aggregate, column) for aggregate, column in pairs]])
+    return Schema([*keys, *[_aggregated_field(input_schema, aggregate, column) for aggregate, column in pairs]])
 
 
-def _aggregated_field(given: Schema, aggregate: RowAggregate, column: Column) -> Field:
-    returns = aggregate.definition.returns
-    if returns == "int" or aggregate.definition.takes_two_columns or aggregate.column not in given:
+def _aggregated_field(input_schema: Schema, aggregate: RowAggregate, column: Column) -> Field:
+    """Returns the field for ``column``, which holds the result of ``aggregate``."""
+    result_kind = aggregate.definition.returns
+    if result_kind == "int" or aggregate.definition.takes_two_columns or aggregate.column not in input_schema:
         return computed_field(column)
-    values = given.field(aggregate.column)
-    is_timedelta = values.logical.unit == TIMEDELTA
-    if returns == "value":
-        return values._replace(column=column)
-    if returns == "list":
-        computed = with_width_of(values.lineage, Column("", values.column.type))
-        elements = Lineage(Origin(computed)) if values.lineage.is_computed else values.lineage
-        return Field(column, PLAIN if is_timedelta else values.logical, elements.collected())
-    if is_timedelta:  # their mean is a timedelta too, and no float
-        return Field(replace(column, type="json"), values.logical, TIMEDELTA_LINEAGE)
-    if aggregate.function.startswith(("median", "quantile")) and float_width(values.lineage):  # often one of the values
-        return Field(column, values.logical, values.lineage.as_computed())
-    is_squared = aggregate.function == "var" and bool(values.logical.unit)
-    return computed_field(column, power_of(values.logical) if is_squared else values.logical)
+    input_field = input_schema.field(aggregate.column)
+    is_timedelta = input_field.logical.unit == TIMEDELTA
+    if result_kind == "value":
+        return input_field._replace(column=column)
+    if result_kind == "list":
+        element_column = with_width_of(input_field.lineage, Column("", input_field.column.type))
+        elements = Lineage(Origin(element_column)) if input_field.lineage.is_computed else input_field.lineage
+        return Field(column, PLAIN if is_timedelta else input_field.logical, elements.collected())
+    if is_timedelta:  # the mean of timedeltas is a timedelta, not a float
+        return Field(replace(column, type="json"), input_field.logical, TIMEDELTA_LINEAGE)
+    # The result is often an input value, so keep its float width.
+    if aggregate.function.startswith(("median", "quantile")) and float_width(input_field.lineage):
+        return Field(column, input_field.logical, input_field.lineage.as_computed())
+    is_squared = aggregate.function == "var" and bool(input_field.logical.unit)
+    return computed_field(column, power_of(input_field.logical) if is_squared else input_field.logical)
 
 
-def _of_explode(node: nodes.Explode, given: Schema) -> Schema:
-    exploded = given.with_fields([_part(column, given.field(column.name), [ELEMENTS]) for column in node.step.columns])
+def _of_explode(node: nodes.Explode, input_schema: Schema) -> Schema:
+    """Returns the output schema of ``explode()``."""
+    exploded = input_schema.with_fields(
+        [_part(column, input_schema.field(column.name), [ELEMENTS]) for column in node.step.columns]
+    )
     inner = [_part(column, exploded.field(column.path[0]), column.path[1:]) for column in node.inner]
     return Schema(exploded.fields, (*exploded.inner_fields, *inner))
 
 
 def _part(column: Column, outer: Field, path: Sequence[str | None]) -> Field:
-    """Returns the field of a column with the values that a path leads to inside of another."""
+    """Returns the field for ``column``, which holds the values at ``path`` inside ``outer``."""
     return Field(column, *part_of(outer.logical, outer.lineage, column.type, path))
 
 
-def _of_event_time(node: nodes.Clocked | nodes.InWindows | nodes.InSessions, given: Schema) -> Schema:
-    """The hidden column of event times takes the zone of the time column, and hands it on to the window's bounds."""
+def _of_event_time(node: nodes.Clocked | nodes.InWindows | nodes.InSessions, input_schema: Schema) -> Schema:
+    """Returns the output schema of a node that adds event times or window bounds.
+
+    The hidden event-time column inherits the time zone of the user's time column and passes it on to the bounds.
+    """
     step = row_spec.Windows(1, 1) if isinstance(node, nodes.InSessions) else node.step
-    added, time_name = (TIMES, node.step.time) if isinstance(node, nodes.Clocked) else (BOUNDS, TIMES[0])
-    time = given.logical_type(time_name)
+    added_names, time_name = (TIMES, node.step.time) if isinstance(node, nodes.Clocked) else (BOUNDS, TIMES[0])
+    time_type = input_schema.logical_type(time_name)
     fields = [
-        computed_field(column, time if time.zone else PLAIN) if column.name in added else given.field(column.name)
-        for column in columns_after(given.columns, (step,))
+        computed_field(column, time_type if time_type.zone else PLAIN)
+        if column.name in added_names
+        else input_schema.field(column.name)
+        for column in columns_after(input_schema.columns, (step,))
     ]
-    return Schema(fields, given.inner_fields)
+    return Schema(fields, input_schema.inner_fields)
 
 
 # ---- steps with several inputs
 
 
 def _of_union(branches: Sequence[Schema]) -> Schema | None:
+    """Returns the schema of a union, or None if its branches differ in column names or types."""
     types = [[(column.name, column.type) for column in branch.columns] for branch in branches]
     if any(branch_types != types[0] for branch_types in types):
         return None
-    fields = [_merged(alike[0].column, alike) for alike in zip(*[branch.fields for branch in branches], strict=True)]
+    fields = [
+        _merged(same_name[0].column, same_name)
+        for same_name in zip(*[branch.fields for branch in branches], strict=True)
+    ]
     inner_by_name: dict[str, list[Field]] = {}
     for branch in branches:
         for field in branch.inner_fields:
             inner_by_name.setdefault(field.name, []).append(field)
     inner = []
-    for alike in inner_by_name.values():
-        column = alike[0].column
-        if any(field.column.type != column.type for field in alike):
+    for same_name in inner_by_name.values():
+        column = same_name[0].column
+        if any(field.column.type != column.type for field in same_name):
             column = Column(column.name, "json", path=column.path)
-        inner.append(_merged(column, alike))
+        inner.append(_merged(column, same_name))
     return _with_visible_inner_fields(fields, inner)
 
 
@@ -292,22 +318,22 @@ def _of_join(node: nodes.Join, left: Schema, right: Schema) -> Schema:
 
 
 def _of_keyed(step: AnyKeyedStep, inputs: Sequence[Schema]) -> Schema:
-    """Returns the schema of an operator's rows, given that of each input."""
+    """Returns the output schema of a keyed operator, given the schemas of its inputs."""
     from mrcore.engine.keyed.steps import LEFT, Process, right_name
 
-    of_sides = [inputs[step.input_sides.index(number)] for number in range(len(step.sides))]
+    side_schemas = [inputs[step.input_sides.index(number)] for number in range(len(step.sides))]
     fields = {column.name: computed_field(column) for column in step.results}
-    for number, (side, known) in enumerate(zip(step.sides, of_sides, strict=True)):
+    for number, (side, schema) in enumerate(zip(step.sides, side_schemas, strict=True)):
         for column in () if isinstance(step, Process) else side.columns:
-            field = known.field(column.name)
+            field = schema.field(column.name)
             name = right_name(column.name) if number else column.name
             fields[name] = field._replace(column=replace(field.column, name=name, path=()))
-    fields[EVENT_TIME] = computed_field(Column(EVENT_TIME, "int"), of_sides[LEFT].logical_type(TIMES[0]))
+    fields[EVENT_TIME] = computed_field(Column(EVENT_TIME, "int"), side_schemas[LEFT].logical_type(TIMES[0]))
     return Schema(fields.values())
 
 
 def _merged(column: Column, fields: Sequence[Field]) -> Field:
-    """Returns the field of a column that has the values of all of these."""
+    """Returns the field for a column that receives the values of all ``fields``, as in a union."""
     if len(fields) == 1:
         return Field(column, fields[0].logical, fields[0].lineage)
     logical = common_logical_type([field.logical for field in fields])
@@ -321,7 +347,7 @@ def _merged(column: Column, fields: Sequence[Field]) -> Field:
 
 
 def _with_visible_inner_fields(fields: Sequence[Field], inner: Sequence[Field]) -> Schema:
-    """Returns a schema without the inner fields that no object can have, or whose names are those of columns."""
+    """Builds a schema, omitting nested fields that a column shadows, or all of them if no column holds objects."""
     if all(logical_type(field.column.type) != "json" for field in fields):
         return Schema(fields)
     names = {field.name for field in fields}

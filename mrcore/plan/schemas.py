@@ -1,16 +1,18 @@
 """The schema of a node: its columns, each with its logical type and its lineage.
 
-A :class:`~mrcore.formats.row_form.Column` has what a task needs, above all the physical type. The planner knows more:
+A :class:`~mrcore.formats.row_form.Column` holds the information that a task needs, chiefly the physical type. The
+planner tracks two more properties:
 
-* The **logical type** says what the values mean: that an int counts days, or that a timestamp has a time zone.
-* The **lineage** says where they were read. It lets the planner look at the input when a step needs more than types,
-  such as the format of a text, and gives output columns the exact types of their input.
+* The **logical type** gives the meaning of the values: that an int counts days, or that a timestamp has a time zone.
+* The **lineage** records where the values were read. It lets the planner inspect the input when a step needs more than
+types, such as the format of a text column, and it gives output columns the exact types of their input.
 
-:mod:`mrcore.plan.schema_inference` derives both from the inputs of a node, so nothing walks back through a plan.
-Neither is part of a node's digest, of a pickled plan or of a task's spec.
+:mod:`mrcore.plan.schema_inference` derives both from a node's inputs, so nothing has to walk back through a plan.
+Neither is part of a node's digest, a pickled plan or a task spec.
 
-They are not in ``Column``, because columns are stored: in task specs, column files, stream states and pickled plans.
-The lineage of a union refers to those of its branches, since copying their origins would take quadratic time in a loop.
+They are kept out of ``Column`` because columns are stored: in task specs, column files, stream states and pickled
+plans. The lineage of a union refers to the lineages of its branches, since copying their origins would take quadratic
+time when unions are built in a loop.
 """
 
 from __future__ import annotations
@@ -28,26 +30,27 @@ if TYPE_CHECKING:
 
     from mrcore.plan.nodes import Items, Table
 
-CHANGES_MAX = 64  # columns by which a schema may differ from the table that it shares with those before it
+CHANGES_MAX = 64  # a derived schema shares its parent's dict of fields until more than this many columns differ
 DAYS = "days"
 SECONDS = "seconds"
 TIMEDELTA = "timedelta"
 ELEMENTS = None  # in the path of an origin: the elements of a list
 SORT_KEY_END = "\x1f\x1e"
-"""Stands between a sort key and the time in text that follows it, which keeps its lineage. No ordinary text has it."""
+"""Separates a sort key from the original time string after it, whose lineage is kept. Ordinary text never has it."""
 
 
 class LogicalType(NamedTuple):
-    """What the values of a column mean, or the elements of its lists.
+    """The meaning of a column's values, or of the elements of its lists.
 
     Attributes:
-        unit: of a duration. :data:`DAYS` and :data:`SECONDS` are numbers, which subtracting dates or timestamps makes.
-            A :data:`TIMEDELTA` is a Python object in a column of type ``json``, as Parquet and Arrow give them.
+        unit: the unit of a duration. :data:`DAYS` and :data:`SECONDS` are numbers that result from subtracting dates or
+            timestamps. A :data:`TIMEDELTA` is a Python object in a ``json`` column, as read from Parquet and Arrow.
         is_rescaled: the program has converted the unit itself, as in ``days * 24``, so it is not converted again.
-        zone: of a timestamp. Its values are in UTC all the same.
-        is_zone_ignored: the zone is the one that a file has stored. Expressions use UTC, and print a note.
+        zone: the time zone of a timestamp. The values are still stored in UTC.
+        is_zone_ignored: the zone comes from a file's metadata. Expressions use UTC instead, and print a note.
         scale: the product of the constants that days were multiplied by, or seconds divided by; 0 for powers.
-        is_mixed: days and seconds have met in a third unit, as in ``days * 24 + seconds / 3600``. Only notes use it.
+        is_mixed: days and seconds were combined in a third unit, as in ``days * 24 + seconds / 3600``. Only notes use
+            it.
     """
 
     unit: str = ""
@@ -62,13 +65,13 @@ PLAIN = LogicalType()
 
 
 class Origin(NamedTuple):
-    """A column from which values come.
+    """A source column from which values are derived.
 
     Attributes:
-        source: the files or objects that have it; None if a step has made it.
-        position: of the column, for objects that are tuples.
-        path: leads from a value of the column to the part that was taken: keys of objects, and :data:`ELEMENTS`.
-        list_depth: how often these parts were then collected into lists.
+        source: the table or in-memory objects that contain the column; None if a step computed it.
+        position: the index of the column, for objects that are tuples.
+        path: the path to the nested values that were extracted, as object keys and :data:`ELEMENTS`.
+        list_depth: how many times the extracted values were then collected into lists.
     """
 
     column: Column
@@ -79,18 +82,18 @@ class Origin(NamedTuple):
 
     @property
     def stored_kinds(self) -> list[str]:
-        """The kinds of those ``stored_types`` of the column that describe the part which was taken."""
+        """The kinds that the column's ``stored_types`` record for the values at ``path``."""
         return [stored.kind for stored in self.column.stored_types if stored.path == self.path]
 
 
 class Lineage(msgspec.Struct, frozen=True, eq=False):
-    """The origins of a column. There are several behind a union or an outer join. It is compared by identity.
+    """The origins of a column, of which a union or outer join has several. Compared by identity.
 
     Attributes:
         first: the first origin.
-        merged: if there are several, the lineages that have them. Listing the origins in each step would take quadratic
-            time for a chain of unions.
-        is_computed: a step has computed some of the values, so that output has the plain type of the column.
+        merged: the lineages that were combined, if there are several origins. Listing the origins at every step would
+            take quadratic time for a chain of unions.
+        is_computed: a step has computed some of the values, so output files use the column's plain type.
     """
 
     first: Origin
@@ -112,7 +115,7 @@ class Lineage(msgspec.Struct, frozen=True, eq=False):
         return list(origins)
 
     def as_computed(self) -> Lineage:
-        """Returns the lineage of values that a step has computed from these."""
+        """Returns a copy of this lineage that is marked as computed."""
         return Lineage(self.first, self.merged, is_computed=True)
 
     def part(self, key: str | None) -> Lineage:
@@ -135,12 +138,12 @@ class Lineage(msgspec.Struct, frozen=True, eq=False):
 
 
 def computed_lineage(kind: str) -> Lineage:
-    """Returns the lineage of values of a type that a step computes."""
+    """Returns the lineage of computed values of type ``kind``, which have no source column."""
     return Lineage(Origin(Column("", kind)), is_computed=True)
 
 
 class Field(NamedTuple):
-    """A column, with what the planner knows of it."""
+    """A column with its logical type and lineage."""
 
     column: Column
     logical: LogicalType
@@ -148,7 +151,7 @@ class Field(NamedTuple):
 
     @property
     def name(self) -> str:
-        """That of the column."""
+        """The name of the column."""
         return self.column.name
 
 
@@ -158,13 +161,14 @@ def computed_field(column: Column, logical: LogicalType = PLAIN) -> Field:
 
 
 class Schema(Mapping[str, Column]):
-    """The columns of rows and those inside their values, by name. It never changes.
+    """An immutable mapping from names to the columns of rows and their nested fields.
 
-    A chain of steps that add one column each has as many schemas as columns. They share what they have in common.
+    A chain of steps that each add one column has as many schemas as columns. These schemas share one dict of fields,
+    and each stores only its changes.
 
     Attributes:
-        inner_fields: of the values inside objects, such as ``user.name``.
-        inner: their columns.
+        inner_fields: the fields nested inside objects, such as ``user.name``.
+        inner: the columns of ``inner_fields``.
     """
 
     def __init__(self, fields: Iterable[Field], inner_fields: Iterable[Field] = ()) -> None:
@@ -175,18 +179,19 @@ class Schema(Mapping[str, Column]):
         self.inner_fields = tuple(inner_fields)
         self.inner = tuple([field.column for field in self.inner_fields])
         self._inner = {field.name: field for field in self.inner_fields}
+        # Adding or replacing a column with one of these names invalidates a nested field.
         self._hiding = {name for column in self.inner for name in (column.name, *column.path[:1])}
 
     @property
     def fields(self) -> tuple[Field, ...]:
-        """The fields of the rows themselves."""
+        """The top-level fields."""
         if self._fields is None:
             self._fields = tuple((self._shared | self._changed).values())
         return self._fields
 
     @property
     def columns(self) -> tuple[Column, ...]:
-        """The columns of the rows themselves."""
+        """The top-level columns."""
         if self._columns is None:
             self._columns = tuple([field.column for field in self.fields])
         return self._columns
@@ -196,11 +201,11 @@ class Schema(Mapping[str, Column]):
         return self._inner.get(name) or self._changed.get(name) or self._shared[name]
 
     def logical_type(self, name: str) -> LogicalType:
-        """Returns the logical type of a column; the plain one if there is no such column."""
+        """Returns the logical type of a column, or ``PLAIN`` if there is no such column."""
         return self.field(name).logical if name in self else PLAIN
 
     def renamed_inner_fields(self, new_names: Mapping[str, str]) -> list[Field]:
-        """Returns the fields inside some columns, given the new names of these by their old ones."""
+        """Returns the renamed nested fields of the columns in ``new_names``, which maps old names to new names."""
         fields = []
         for field in self.inner_fields:
             column = field.column
@@ -210,7 +215,7 @@ class Schema(Mapping[str, Column]):
         return fields
 
     def with_fields(self, fields: Sequence[Field]) -> Schema:
-        """Returns the schema with more columns, or with others in their places. What was inside those is gone."""
+        """Returns a schema with ``fields`` added or replaced. The nested fields of replaced columns are dropped."""
         changed = self._changed | {field.name: field for field in fields}
         if len(changed) > CHANGES_MAX or any(field.name in self._hiding for field in fields):
             names = {field.name for field in fields}
@@ -238,7 +243,7 @@ NO_COLUMNS = Schema(())
 
 
 def unused_name(name: str, names: Container[str]) -> str:
-    """Returns a name for one more column."""
+    """Returns ``name``, with underscores appended until it is not in ``names``."""
     while name in names:
         name += "_"
     return name

@@ -1,7 +1,7 @@
 """Estimates the fraction of rows for which a condition is true.
 
-Values are taken to be uniform within the bounds of their column, and columns to be independent. Without bounds, the
-defaults are those of Selinger et al., "Access Path Selection in a Relational Database Management System", SIGMOD 1979,
+Values are assumed to be uniform within the bounds of their column, and columns to be independent. Without bounds, the
+defaults come from Selinger et al., "Access Path Selection in a Relational Database Management System", SIGMOD 1979,
 table 1.
 """
 
@@ -22,17 +22,17 @@ if TYPE_CHECKING:
 EQUAL = 0.1
 LESS = 1 / 3
 UNKNOWN = 0.5
-EQUAL_MIN = 0.001  # a wide range may have few values, as that of dates written as 20260131
+EQUAL_MIN = 0.001  # a wide range may hold few values, as with dates written as 20260131
 _WHOLE = (0.0, 1.0)
 
 
 class _Share(NamedTuple):
-    """The rows that pass a condition.
+    """The estimated fraction of rows that satisfy a condition.
 
     Attributes:
-        intervals: for the columns that it compares with constants, the part of their range that passes, from 0 to 1.
-            They are kept apart, because the two ends of ``between`` are not independent.
-        rest: the fraction that passes its other terms.
+        intervals: for each column that is compared with constants, the matching part of its range, scaled to 0..1.
+            These are tracked separately because the two bounds of ``between`` are not independent.
+        rest: the fraction of rows that satisfy the other terms.
     """
 
     rest: float
@@ -44,7 +44,7 @@ class _Share(NamedTuple):
 
 
 def selectivity(condition: Expression, bounds_of: Callable[[str], Bounds | None] = lambda name: None) -> float:
-    """Returns the estimate for a typed condition, given the bounds of columns by name."""
+    """Returns the estimated fraction of rows that satisfy a typed condition, given the bounds of columns by name."""
 
     def of_leaf(leaf: Col | Lit) -> _Share:
         return _Share(UNKNOWN if isinstance(leaf, Col) else float(bool(leaf.value)), {})
@@ -69,6 +69,7 @@ def selectivity(condition: Expression, bounds_of: Callable[[str], Bounds | None]
 
 
 def _both(first: _Share, second: _Share) -> _Share:
+    """Returns the selectivity of ``first AND second``."""
     intervals = dict(first.intervals)
     for name, (start, stop) in second.intervals.items():
         other_start, other_stop = intervals.get(name, _WHOLE)
@@ -77,6 +78,7 @@ def _both(first: _Share, second: _Share) -> _Share:
 
 
 def _opposite(share: _Share) -> _Share:
+    """Returns the selectivity of the negated condition."""
     if share.rest == 1 and len(share.intervals) == 1:
         ((name, (start, stop)),) = share.intervals.items()
         if start == 0 or stop == 1:
@@ -85,19 +87,21 @@ def _opposite(share: _Share) -> _Share:
 
 
 def _less(operands: Sequence[Expression], bounds_of: Callable[[str], Bounds | None]) -> _Share:
+    """Returns the selectivity of a ``<`` comparison."""
     is_upper_limit = isinstance(operands[0], Col)
     column, limit = operands if is_upper_limit else operands[::-1]
     if not isinstance(column, Col) or not isinstance(limit, Lit) or type(limit.value) is not int:
         return _Share(LESS, {})
     if (bounds := bounds_of(column.name)) is None:
         return _Share(LESS, {})
-    least, most = bounds
-    values_below = limit.value - least + (not is_upper_limit)
-    position = min(1.0, max(0.0, values_below / (most - least + 1)))
+    minimum, maximum = bounds
+    values_below = limit.value - minimum + (not is_upper_limit)
+    position = min(1.0, max(0.0, values_below / (maximum - minimum + 1)))
     return _Share(1.0, {column.name: (0.0, position) if is_upper_limit else (position, 1.0)})
 
 
 def _equal(operands: Sequence[Expression], bounds_of: Callable[[str], Bounds | None]) -> float:
+    """Returns the selectivity of an equality comparison."""
     columns = [operand for operand in operands if not isinstance(operand, Lit)]
     bounds = bounds_of(columns[0].name) if len(columns) == 1 and isinstance(columns[0], Col) else None
     return EQUAL if bounds is None else max(EQUAL_MIN, 1 / (bounds[1] - bounds[0] + 1))

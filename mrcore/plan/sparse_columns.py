@@ -1,9 +1,9 @@
-"""Finds out whether a CSV column has numbers if its sample has only empty fields or markers such as ``NA``.
+"""Determines whether a CSV column is numeric when its sample has only empty fields or markers such as ``NA``.
 
-Such a column is text. Many files have columns that are empty throughout, so the planner reads beyond the sample only
-when a step needs to know: a sort, an aggregate, a test for null or a typed output.
+Such a *sparse* column is read as text. Many files have columns that are empty throughout, so the planner reads beyond
+the sample only when a step needs the type: a sort, an aggregate, a null test or a typed output.
 
-The planner also reads on before it gives numbers with markers a type in a job that could not start again.
+The planner also reads ahead before it assigns a type to numbers mixed with markers in a job that cannot be restarted.
 """
 
 from __future__ import annotations
@@ -25,51 +25,51 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Node
     from mrcore.plan.schemas import Schema
 
-SEARCH_BYTES = 256 << 20  # of all files together, which one process reads in about a second
+SEARCH_BYTES = 256 << 20  # the read-ahead limit over all files; one process reads this much in about a second
 
 
 def with_later_numbers(schema: Schema, names: Iterable[str]) -> dict[str, Column]:
-    """Returns those of some columns that are sparse and have numbers later on, as text that stands for numbers."""
-    wanted: dict[Table, dict[str, str]] = {}  # the name in the files, by that in the schema
+    """Returns the named columns that are empty in the sample but have numbers later, marked as numeric text."""
+    names_by_table: dict[Table, dict[str, str]] = {}  # maps each schema name to the name in the files
     for name in names:
         if name not in schema or schema[name].type != "string":
             continue
         lineage = schema.field(name).lineage
         column, table, *_ = lineage.first
         if _is_sparse(column) and not (lineage.merged or lineage.is_computed) and isinstance(table, Table):
-            wanted.setdefault(table, {})[name] = column.name
+            names_by_table.setdefault(table, {})[name] = column.name
     numeric = {}
-    for table, names_in_files in wanted.items():
-        known = _inferred_so_far(table)
-        if new_names := [name for name in dict.fromkeys(names_in_files.values()) if name not in known]:
-            known |= dict.fromkeys(new_names) | _infer(table, new_names)
+    for table, names_in_files in names_by_table.items():
+        cache = _inferred_so_far(table)
+        if new_names := [name for name in dict.fromkeys(names_in_files.values()) if name not in cache]:
+            cache |= dict.fromkeys(new_names) | _infer(table, new_names)
         for name, name_in_files in names_in_files.items():
-            if (later := known[name_in_files]) is not None:
-                numeric[name] = replace(later, name=name)
+            if (numeric_column := cache[name_in_files]) is not None:
+                numeric[name] = replace(numeric_column, name=name)
     return numeric
 
 
 def output_types_of_all_rows(schema: Schema, names: Iterable[str]) -> dict[str, str]:
-    """Returns the ``output_type`` that all rows give some columns of numbers in text; empty if they have other text.
+    """Returns the ``output_type`` of each named numeric text column, inferred from all rows instead of the sample.
 
-    It leaves out the columns whose files cannot be read ahead.
+    The type is "" if the column also holds other text. Columns whose files cannot be read ahead are omitted.
     """
-    wanted: dict[Table, dict[str, str]] = {}  # the name in the files, by that in the schema
+    names_by_table: dict[Table, dict[str, str]] = {}  # maps each schema name to the name in the files
     for name in names:
         lineage = schema.field(name).lineage
         column, table, *_ = lineage.first
         if isinstance(table, Table) and _can_read_ahead(table) and not (lineage.merged or column.in_path):
-            wanted.setdefault(table, {})[name] = column.name
-    kinds = {}
-    for table, names_in_files in wanted.items():
+            names_by_table.setdefault(table, {})[name] = column.name
+    output_types = {}
+    for table, names_in_files in names_by_table.items():
         columns = _infer(table, list(dict.fromkeys(names_in_files.values())), reads_all=True)
         for name, name_in_files in names_in_files.items():
-            kinds[name] = columns[name_in_files].output_type if name_in_files in columns else ""
-    return kinds
+            output_types[name] = columns[name_in_files].output_type if name_in_files in columns else ""
+    return output_types
 
 
 def _can_read_ahead(table: Table) -> bool:
-    """Whether a table is of CSV files with rows beyond the sample, which are all there."""
+    """Whether a table consists of complete, rereadable CSV files that have rows beyond the sample."""
     is_pipe = table.size is None
     if not isinstance(table.form, Csv) or is_pipe or not table.is_bounded or table.cut:
         return False
@@ -77,18 +77,23 @@ def _can_read_ahead(table: Table) -> bool:
 
 
 def _is_sparse(column: Column) -> bool:
+    """Whether a column's type was inferred from a sample with only empty fields or missing-value markers."""
     has_only_markers = not column.numbers and bool(column.markers) and is_missing(column.markers[0].encode())
     return column.guessed and not column.in_path and (column.unseen or has_only_markers)
 
 
 @cached_in_nodes(lambda node: ())
 def _inferred_so_far(table: Node) -> dict[str, Column | None]:
-    """Returns the results of :func:`_infer`, with None for the columns that have no numbers."""
+    """Returns the table's mutable cache of :func:`_infer` results, in which None marks a non-numeric column."""
     return {}
 
 
 def _infer(table: Table, names: Sequence[str], *, reads_all: bool = False) -> dict[str, Column]:
-    """Reads on until each column has had values, or all rows, and returns the columns that have numbers."""
+    """Reads beyond the sample and returns the named columns that contain numbers.
+
+    Reading stops after ``SEARCH_BYTES``, or once every column has had a value. With ``reads_all``, only a non-numeric
+    value settles a column.
+    """
     if not _can_read_ahead(table):
         return {}
     form = table.form
@@ -119,7 +124,7 @@ def _infer(table: Table, names: Sequence[str], *, reads_all: bool = False) -> di
 
 
 def _as_text(column: Column, form: Csv) -> Column:
-    """Returns a column of numbers as the scan reads it, whose type the sample has decided."""
+    """Returns a numeric column as numeric text, because the scan keeps the text type inferred from the sample."""
     if column.type not in NUMBERS:
         return column
     (separators,) = form.separators_of([column.name])

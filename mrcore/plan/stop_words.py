@@ -1,4 +1,4 @@
-"""Checks and reads lists of stop words, and has the one that ``"english"`` names."""
+"""Validates and reads lists of stop words, and defines the built-in ``"english"`` list."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 from mrcore.errors import UsageError, shown
 
-# every task spec has the list
+# The list is limited because every task spec includes it.
 WORDS_MAX = 50_000
 BYTES_MAX = 1 << 20
 
@@ -28,35 +28,38 @@ ENGLISH = """
 it never changes."""
 
 
-def checked_words(given: object) -> tuple[bytes, ...]:
-    """Returns stop words as sorted UTF-8, without those that no tokenizer gives: empty ones, or ones with an LF inside.
+def checked_words(words: object) -> tuple[bytes, ...]:
+    """Validates stop words and returns them as sorted UTF-8.
+
+    Empty words and words containing an LF are dropped, because no tokenizer produces them.
 
     Raises:
-        UsageError: they are no collection of text, or too many.
+        UsageError: ``words`` is not a collection of strings, or is too large.
     """
-    if isinstance(given, str) and given == "english":
-        given = ENGLISH.split()
-    if isinstance(given, str | bytes) or not isinstance(given, Iterable):
+    if isinstance(words, str) and words == "english":
+        words = ENGLISH.split()
+    if isinstance(words, str | bytes) or not isinstance(words, Iterable):
         remedy = "pass a list, such as ['the', 'a'] or open(path).read().split(), or 'english'"
-        raise UsageError(f"stop_words is no collection of words: {repr(given)[:60]}: {remedy}")
-    found = set[bytes]()
-    for word in given:
+        raise UsageError(f"stop_words is not a collection of words: {repr(words)[:60]}: {remedy}")
+    encoded_words = set[bytes]()
+    for word in words:
         if not isinstance(word, str | bytes):
             raise UsageError(f"a stop word must be str or bytes, got {repr(word)[:60]}: convert it with str()")
         try:
-            found.add((word.encode() if isinstance(word, str) else bytes(word)).rstrip(b"\r\n"))  # as a file yields it
+            # Lines read from a file end with a newline.
+            encoded_words.add((word.encode() if isinstance(word, str) else bytes(word)).rstrip(b"\r\n"))
         except UnicodeEncodeError:
             raise UsageError(f"a stop word is not Unicode text: {word[:60]!r}: pass its bytes") from None
-    if len(found) > WORDS_MAX or sum(map(len, found)) > BYTES_MAX:
+    if len(encoded_words) > WORDS_MAX or sum(map(len, encoded_words)) > BYTES_MAX:
         raise UsageError(
-            f"too many stop words: {len(found):,} with {sum(map(len, found)):,} bytes, of at most {WORDS_MAX:,} with 1 "
-            "MiB: read them as a dataset, and use join(stop, on='word', how='anti')"
+            f"too many stop words: {len(encoded_words):,} with {sum(map(len, encoded_words)):,} bytes, but the limit "
+            f"is {WORDS_MAX:,} words and 1 MiB: read them as a dataset, and use join(stop, on='word', how='anti')"
         )
-    return tuple(sorted([word for word in found if word and b"\n" not in word]))
+    return tuple(sorted([word for word in encoded_words if word and b"\n" not in word]))
 
 
 def read_words(name: str) -> list[bytes] | str:
-    """Returns the words of a file, between white space; ``english`` stays as it is unless it is a file.
+    """Returns the whitespace-separated words of a file. The name ``english`` is returned as is, unless it is a file.
 
     Raises:
         InputError: the file cannot be read.

@@ -1,7 +1,7 @@
 """Estimates the row count of a table and the ranges of its columns, for the optimizer and for join strategies.
 
-Parquet's come from the footers of a few files; those of other formats from their size. Nothing here may decide a
-result: the files are a sample, and may change before they are read.
+Parquet statistics come from the footers of a few files. Other formats are estimated from their size. Results must never
+depend on these estimates: only some files are sampled, and they may change before they are read.
 """
 
 from __future__ import annotations
@@ -26,19 +26,19 @@ if TYPE_CHECKING:
     T = TypeVar("T")
 
 Bounds = tuple[int, int]
-"""The least and the largest value, as the int64 that a batch has."""
+"""The minimum and maximum value, in the int64 representation that batches use."""
 
-SAMPLE = 3  # files, and row groups of each: the first and the last, which have the ends of sorted data, and one between
-VALUE_BYTES = 8  # assumed of a value in text, with its separator
+SAMPLE = 3  # files sampled, and row groups per file: the first and last (the extremes of sorted data) and one between
+VALUE_BYTES = 8  # the assumed size of a value in a text format, including its separator
 _COUNTED = ("int", "date", "timestamp", *DECIMALS)
 _MICROSECONDS = {"ms": 1000, "us": 1, "ns": 0.001}
 
 
 class TableStatistics:
-    """What is known of some files without reading their rows.
+    """The statistics of a table that are available without reading its rows.
 
     Attributes:
-        rows: None if there is no estimate.
+        rows: the estimated row count, or None if there is no estimate.
     """
 
     def __init__(self, rows: float | None, footers: Sequence[Footer] = ()) -> None:
@@ -47,18 +47,19 @@ class TableStatistics:
         self._bounds: dict[str, Bounds | None] = {}
 
     def bounds(self, column: Column) -> Bounds | None:
-        """Returns about the range of a column of ints, decimals or times; None if it is unknown."""
+        """Returns the approximate range of an int, decimal or time column, or None if it is unknown."""
         if column.name not in self._bounds:
             try:
                 self._bounds[column.name] = self._find_bounds(column) if column.type in _COUNTED else None
             except StoreUnavailableError:
                 raise
-            except InputError:  # the job reports the damage, if it reads that part
+            except InputError:  # the job reports the corruption if it reads that part
                 self._bounds[column.name] = None
         return self._bounds[column.name]
 
     def _find_bounds(self, column: Column) -> Bounds | None:
-        ends: list[int] = []
+        """Returns a column's minimum and maximum over the sampled row groups, or None if they are not recorded."""
+        extremes: list[int] = []
         for footer in self._footers:
             from mrcore.formats.parquet.parquet_statistics import counts_of
 
@@ -67,8 +68,8 @@ class TableStatistics:
                 return None
             for group in _sample_of(footer.row_groups):
                 counts = counts_of(footer.statistics(group, leaf), leaf) or ()
-                ends += [int(count * _MICROSECONDS.get(leaf.unit, 1)) for count in counts]
-        return (min(ends), max(ends)) if ends else None
+                extremes += [int(count * _MICROSECONDS.get(leaf.unit, 1)) for count in counts]
+        return (min(extremes), max(extremes)) if extremes else None
 
 
 def statistics_of_table(table: Table) -> TableStatistics:
@@ -84,7 +85,7 @@ def statistics_of_table(table: Table) -> TableStatistics:
 
 
 def statistics_of_files(inputs: Sequence[Input], form: RowForm) -> TableStatistics:
-    """Returns the statistics in the footers of some inputs; there are none unless these are files of Parquet."""
+    """Returns statistics extrapolated from a sample of Parquet footers, or empty statistics for other inputs."""
     if not isinstance(form, Parquet) or any(source.is_stream for source in inputs):
         return TableStatistics(None)
     from mrcore.formats.parquet.parquet_footer import expect_footers, open_footer
@@ -106,6 +107,7 @@ def statistics_of_files(inputs: Sequence[Input], form: RowForm) -> TableStatisti
 
 
 def _sample_of(items: Sequence[T]) -> Sequence[T]:
+    """Returns up to ``SAMPLE`` evenly spaced items, including the first and the last."""
     if len(items) <= SAMPLE:
         return items
     return [items[index * (len(items) - 1) // (SAMPLE - 1)] for index in range(SAMPLE)]
