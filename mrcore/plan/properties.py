@@ -65,7 +65,7 @@ def _leaves_alone(node: Node) -> bool:
     return isinstance(node, _SAME) or (isinstance(node, nodes.Apply) and node.kind == "filter")
 
 
-@nodes.cached_in_nodes(lambda node: [one for one in node.inputs if _leaves_alone(one)])
+@nodes.cached_in_nodes(lambda node: [source for source in node.inputs if _leaves_alone(source)])
 def _maker_below(node: Node) -> Node:
     return maker_of(node.inputs[0])
 
