@@ -1,5 +1,15 @@
-"""Input and output of user data: one package for each format, and those for what all formats need.
+"""Finds, detects and describes the user's data files, and converts between their formats and the engine's rows.
 
-Start with ``registry``, the table of formats, and ``row_form``, which describes how a file holds its rows.
-``typed_text`` must not move: the pickles in outputs name it, so its name is part of their bytes.
+Start with ``registry``, the table of formats, and ``row_form``, which defines columns and the read options of each
+format. ``table_formats`` detects the format of an input, and ``message_rules`` describes how messages become rows.
+
+* ``csv``, ``json``, ``parquet``, ``arrow`` and ``text`` each cover one format.
+* ``discovery`` expands the user's paths into a list of input files.
+* ``codecs`` detects, reads and writes compressed data.
+* ``schemas`` has the parts of schema inference and validation that the formats share.
+
+``typed_text`` and ``typed_calls`` parse the output of Python jobs. ``typed_text`` must not move, because pickles in
+output files refer to it by name.
+
+The native parsers are in :mod:`mrcore.kernels`. File access and the engine's own files are in :mod:`mrcore.storage`.
 """

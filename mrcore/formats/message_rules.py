@@ -1,4 +1,4 @@
-"""The arguments of a reader that decide which row a message gives. A stream keeps them in its state."""
+"""The reader arguments that control how a message is converted to a row. A stream stores them in its state."""
 
 from __future__ import annotations
 
@@ -7,21 +7,23 @@ from typing import Literal
 import msgspec
 
 HEADER = "header:"
-"""Precedes the name of a Kafka header among the metadata of messages."""
+"""The prefix that marks a metadata name as the name of a Kafka header."""
 ALL_HEADERS = HEADER + "*"
 
 
 class MessageRules(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The defaults are the rules of mrcore 0.11.0.
+    """The rules for converting a message to a row. The defaults give the behaviour of mrcore 0.11.0.
 
     Attributes:
-        metadata: pairs of a column's name and the source's name for its values.
-        key_columns, key_format: the columns that come from the key, which is ``json``, ``text`` or ``avro``.
-        tombstones: the column that marks them; empty: they are skipped.
-        revision: of added columns. In 0, a field of the same name is a duplicate key, text is no number beside JSON,
-            and binary values are base64 beside CSV.
-        resolution: of Avro; see :mod:`mrcore.connectors.kafka.avro_resolution`.
-        schemas: the reader's schemas, newest first. Each is its text, followed by those to which it refers.
+        metadata: pairs of a column name and the name of the message metadata that fills the column.
+        key_columns: the columns that are parsed from the message key.
+        key_format: the format of the key: ``json``, ``text`` or ``avro``.
+        tombstones: the name of the column that marks tombstones. If empty, tombstones are skipped.
+        revision: the version of the rules for added columns. In revision 0, a field with the name of an added column is
+            a duplicate key, text is not parsed as a number in JSON rows, and binary values are base64 in CSV rows.
+        resolution: the mode of Avro schema resolution; see :mod:`mrcore.connectors.kafka.avro_resolution`.
+        schemas: the reader's schemas, newest first. Each entry is the text of a schema, followed by the texts of the
+            schemas that it references.
     """
 
     metadata: tuple[tuple[str, str], ...] = ()

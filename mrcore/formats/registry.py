@@ -1,4 +1,4 @@
-"""The table of file formats. Detection, the command's options, the planner, scans, writers and streams all ask it.
+"""The registry of file formats, used by detection, command-line options, the planner, scans, writers and streams.
 
 CSV and JSON lines are parsed and written by native kernels, so their entries only name them. Every other format is
 *columnar*: a module exchanges its rows with the engine as Arrow record batches. Entries name that module's classes as
@@ -22,27 +22,30 @@ if TYPE_CHECKING:
     from mrcore.formats.parquet.pyarrow_reader import TableFile
     from mrcore.formats.row_form import Column, ColumnarForm
 
-ARROW_MEMORY = 96 << 20  # bytes that pyarrow takes with its buffers, for row groups of the usual size
-SCAN_LEAST = 4 << 20  # bytes that the native Parquet scan may always hold; pages beyond its limit go to a mapped file
-SCAN_SHARE = 3  # it may also hold this fraction of a task's memory
+ARROW_MEMORY = 96 << 20  # bytes that pyarrow and its buffers use for row groups of typical size
+# The native Parquet scan may always hold this many bytes. Pages beyond its limit go to a mapped file.
+SCAN_LEAST = 4 << 20
+SCAN_SHARE = 3  # the scan may also hold a task's memory divided by this number
 FORMATS: dict[str, FileFormat] = {}
 COLUMNAR: dict[str, FileFormat] = {}
-SUFFIXES: dict[bytes, str] = {}  # to the names of formats
+SUFFIXES: dict[bytes, str] = {}  # maps a file suffix to the name of its format
 TRAILERS: list[bytes] = []
 
 
 class FileFormat(NamedTuple):
-    """A format of files of rows.
+    """Describes a file format that stores rows.
 
     Attributes:
         name: the value of ``--format`` and ``--to``, and the suffix of part files. Plans and stream states store it.
-        title: its name in messages.
-        suffixes: of file names, in lower case.
-        method: the ending of its own ``read_`` and ``write_`` functions; empty: it has none.
+        title: the name of the format in messages.
+        suffixes: its file name suffixes, in lower case.
+        method: the suffix of its ``read_`` and ``write_`` functions, or empty if it has no such functions.
         magic: the bytes that a file may begin with; ``?`` matches any byte, but cannot come first.
         trailers: the bytes that a complete file may end with, at most 8.
-        reader, writer: subclasses of ``TableFile``, which also gives the schema of a file, and of ``TableWriter``.
-        complete: a function of a file descriptor that says whether the file is complete; empty: the trailer decides.
+        reader: names a subclass of ``TableFile``, which reads the schema and the rows of a file.
+        writer: names a subclass of ``TableWriter``.
+        complete: names a function that takes a file descriptor and returns whether the file is complete. If empty, a
+            file is complete when it has a trailer.
         is_compressed: the rows are several times as large as the file, which affects the sizes of tasks.
         has_statistics: the reader knows the value ranges of row groups, so the planner pushes predicates down.
     """
@@ -60,10 +63,10 @@ class FileFormat(NamedTuple):
     has_statistics: bool = False
 
     def open(self, fd: int, path: bytes, form: ColumnarForm | None = None) -> TableFile:
-        """Returns a reader of an open file, which the caller closes. A damaged file is an ``InputError``.
+        """Returns a reader of an open file, which the caller closes. Raises ``InputError`` if the file is corrupt.
 
         Args:
-            form: has the user's options, if the format has any.
+            form: the user's read options, if the format has any.
         """
         reader: Callable[..., TableFile] = _load(self.reader)
         return reader(fd, path) if form is None else reader(fd, path, form)
@@ -84,12 +87,13 @@ def has_trailer(fd: int) -> bool:
 
 
 def _load(reference: str) -> Any:
+    """Imports and returns the object that a ``"module:name"`` reference names."""
     module, _, name = reference.partition(":")
     return getattr(importlib.import_module(module), name)
 
 
 def register(entry: FileFormat) -> None:
-    """Adds a format. Other modules derive constants from the table, so all entries precede their import."""
+    """Adds a format. Must be called before importing the modules that derive constants from the registry."""
     FORMATS[entry.name] = entry
     SUFFIXES.update(dict.fromkeys(entry.suffixes, entry.name))
     TRAILERS.extend(entry.trailers)
@@ -107,8 +111,9 @@ register(
         "parquet",
         is_compressed=True,
         has_statistics=True,
+        # Byte 0x15 begins a page header or the footer.
         magic=(b"PAR1\x15", b"PARE\x15"),
-        trailers=(b"PAR1",),  # byte 15 begins a page header or the footer
+        trailers=(b"PAR1",),
         reader="mrcore.formats.parquet.pyarrow_reader:ParquetFile",
         writer="mrcore.formats.arrow.table_writer:ParquetWriter",
     )

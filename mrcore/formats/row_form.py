@@ -1,4 +1,4 @@
-"""What is said of files with rows: their columns, and how they hold them."""
+"""Describes tabular files: their columns, and their *form*, which is a file format together with its read options."""
 
 from __future__ import annotations
 
@@ -19,23 +19,23 @@ BOM = b"\xef\xbb\xbf"
 NUMBERS = ("int", "float")
 FOR_FRAME = "stored:frame:"  # replaces "stored:" in Column.arrow for a result whose file the user never sees
 PLAIN_TYPES = tuple(kind for kind in TYPES if kind != "json")
-"""The types whose values every format has."""
+"""The column types that every format supports."""
 WIDE_DECIMALS = tuple([f"decimal(38,{scale})" for scale in range(39)])
-"""Decimals of Parquet and Arrow that may need more than 64 bits, by their number of places."""
+"""Parquet and Arrow decimal types that may need more than 64 bits, indexed by scale."""
 WIDE_TYPES = frozenset([*WIDE_DECIMALS, "uint64", "uuid"])
-"""Types of Parquet and Arrow whose values need more than 64 bits; the kernels have them as cells."""
+"""Parquet and Arrow types whose values need more than 64 bits. The kernels hold them as cells (encoded bytes)."""
 
 
 def is_native_type(kind: str) -> bool:
-    """Whether the kernels carry the values of a type without loss: plain ones, and cells."""
+    """Whether the kernels can carry values of this type without loss, either directly or encoded as cells."""
     return kind in PLAIN_TYPES or is_cell(kind)
 
 
 def check_type(kind: str, *, is_json: bool = False) -> None:
-    """Checks the type that a user states for a column.
+    """Validates a column type that the user declared.
 
     Raises:
-        UsageError: there is none of this name.
+        UsageError: the type is unknown.
     """
     if kind not in (TYPES if is_json else PLAIN_TYPES):
         names = f"int, float, string, bool, date, timestamp, binary{', json' if is_json else ''}"
@@ -43,10 +43,10 @@ def check_type(kind: str, *, is_json: bool = False) -> None:
 
 
 class StoredType(msgspec.Struct, frozen=True, array_like=True):
-    """What the input says of a column's values, or of values inside them, beyond their type in output.
+    """A detail of the input type of a column, or of values nested in it, that the output type does not record.
 
     Attributes:
-        path: leads to these values. It has the names of fields, and None for the elements of a list or a map.
+        path: the path to the values: field names, with None for the elements of a list or a map.
         kind: ``float32``, ``float16``, ``ordered`` for categories, or the column type of values that exceed 64 bits.
     """
 
@@ -55,29 +55,30 @@ class StoredType(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
-    """A column of rows.
+    """A column of a schema: its name, its type, and what schema inference learned about it.
 
     Attributes:
-        type: one of :data:`mrcore.kernels.values.value.TYPES`; of type ``json`` are values that may be anything, as
+        type: one of :data:`mrcore.kernels.values.value.TYPES`. The type ``json`` holds arbitrary values, such as
             objects and arrays.
-        guessed: the type was chosen by a look at the first rows, and not by the user. Text of Parquet and Arrow counts
-            as that too, because it may stand for times or truth values as in CSV.
-        unseen: the sample had no value of it, and there may be some behind it.
-        path: in files of JSON, the keys that lead to the value; empty if it is the name alone.
-        in_path: its values are the names of the files' folders (:mod:`mrcore.formats.discovery.folders`).
-        format: of a date or timestamp in a schema. Readers find it in the ``formats`` of their form.
-        arrow: its type in Parquet and Arrow output, if ``type`` does not say all of it; else empty.
-        numbers: ``int`` or ``float`` if it is text whose values are such numbers, or one of the ``markers``.
-        markers: texts among these numbers that stand for a missing value, such as ``NA``. Of other text that looks
-            like numbers, values that are none. Of floats, one that a copy writes otherwise, such as ``3.10``.
-        optional: a file of Parquet or Arrow may lack it, and has nulls there.
-        separators: of ``numbers``, the decimal separator and that of thousands, unless they are plain.
-        is_empty: all its values are null, so that it fits any type.
-        is_sampled: its type was guessed by a part of the rows.
-        is_unified: files have its nested values in different types, and ``arrow`` is the one that holds them all.
-        output_type: of text with ``numbers``, its type in typed outputs such as Parquet: that of the numbers if only
-            the markers make it text, and ``string`` if parsing would lose something. It is empty in the schema of a
-            stream that began before mrcore 0.12.0, where markers are null only in steps that need numbers.
+        guessed: the type was inferred from the first rows, not declared by the user. Text columns of Parquet and Arrow
+            also count as inferred, because they may hold times or booleans, as in CSV.
+        unseen: the sample had no value for this column, but later rows may have one.
+        path: in JSON files, the keys that lead to the value. Empty if the only key is the column name.
+        in_path: the values come from the names of partition directories (:mod:`mrcore.formats.discovery.folders`).
+        format: the date or timestamp format given in a schema. Readers take it from the ``formats`` of their form.
+        arrow: the exact type in Parquet and Arrow output. Empty if ``type`` determines it.
+        numbers: ``int`` or ``float`` for a text column in which every value is such a number or one of ``markers``.
+        markers: if ``numbers`` is set, the strings that stand for a missing value, such as ``NA``. For other text that
+            looks numeric, values that are not numbers. For floats, a value that a copy would spell differently, such as
+            ``3.10``.
+        optional: a Parquet or Arrow file may lack the column, which then reads as null.
+        separators: the decimal separator and the thousands separator of ``numbers``. Empty for plain numbers.
+        is_empty: all values are null, so the column is compatible with any type.
+        is_sampled: the type was inferred from only some of the rows.
+        is_unified: the nested type differs between files, and ``arrow`` is their common supertype.
+        output_type: for text with ``numbers``, the type in typed outputs such as Parquet: the numeric type if only the
+            markers make the column text, and ``string`` if parsing would lose information. It is empty in the schema of
+            a stream that began before mrcore 0.12.0, where markers are null only in steps that need numbers.
     """
 
     name: str
@@ -100,53 +101,58 @@ class Column(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True):
 
 
 def logical_column(column: Column) -> Column:
-    """Returns a column with the type that users see, if it has cells (:mod:`mrcore.kernels.values.cell_types`)."""
+    """Returns the column with its user-visible type in place of an internal cell type, if it has one.
+
+    See :mod:`mrcore.kernels.values.cell_types`.
+    """
     return msgspec.structs.replace(column, type=logical_type(column.type)) if is_cell(column.type) else column
 
 
 ROW_NUMBER = Column("\0row number", "int")
-"""The last column of a scan of column files may be this one. No file has it: the reader counts the rows."""
+"""An optional last column in a scan of column files. It is not stored: the reader counts the rows."""
 
 POSITION_PATH = ("\0position",)
-"""The path of a column that ascends with the order of input files and of their rows. Its values depend on the splits.
+"""The path of a virtual column that increases in input order, by file and then by row.
 
-No file has it, so it is ``in_path``, and is added together with the columns of folders.
+Its values depend on the splits. No file stores it, so it is marked ``in_path`` and is added together with the partition
+columns.
 """
-POSITION_BITS = 40  # of such a value are for the place in the file, and the others for the number of the file
+POSITION_BITS = 40  # the low bits of a position locate the row in its file; the high bits are the file number
 
 
 CARRIED_KEYS = Column("\0other keys", "string")
-"""In column files, the keys of JSON that no other column has. Only Python reads a batch in which it has a value."""
+"""In column files, holds the JSON keys that have no column. A batch in which it has a value is read only by Python."""
 
 
 class Csv(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag="csv"):
-    """How CSV files hold rows.
+    """The dialect and read options of CSV files.
 
     Attributes:
         delimiter: one byte.
-        quote: one byte, or empty if no byte quotes.
-        names: of all fields, if the files have no header line; None: they have one.
-        nulls: texts that stand for null if they are not quoted, besides the empty one.
-        encoding: of the files, as Python names it; empty: UTF-8.
-        is_left: unused; stored streams have the fields by their positions.
-        fills: a row may have fewer fields than the others; those that it lacks are null.
-        skip_lines: how many lines at the beginning of each file say nothing of its rows.
+        quote: one byte, or empty to disable quoting.
+        names: the names of all fields if the files have no header line, or None if they have one.
+        nulls: strings that mean null when unquoted, in addition to the empty string.
+        encoding: Python's name for the encoding of the files. Empty means UTF-8.
+        is_left: unused. It remains because stream states store these fields by position.
+        fills: a row may have too few fields, and the missing fields are null.
+        skip_lines: the number of lines to ignore at the start of each file.
         escape, comment, lazy_quotes, skip_spaces, decimal, thousands, drop_empty_rows: see :func:`mrcore.read_csv`.
-        leading, trailing: so many columns at the edges may have no name and no values, and are left out.
-        header: the names that the header line had at planning. It is looked for below titles and comments. If ``names``
-            were detected, it is the first row.
-        title_lines: how many of these lines the file had that was looked at.
-        repeats_header: a line that equals the header is no row.
-        is_tolerant: a first line ``sep=;`` is left out, names that occur twice are numbered, and ``NA`` is null in a
-            column that was guessed to have numbers.
-        row_names: the header lacks the name of the first column, which is the empty one.
-        detected: the names of the fields that were detected, and differ from what options and file names say.
-        formats: the names of dates and timestamps that have one of :mod:`mrcore.formats.schemas.time_formats`, each
-            with it.
+        leading, trailing: how many columns at the left and right edge may be unnamed and empty. They are dropped.
+        header: the names in the header line at planning time. Readers search for this line below titles and comments.
+            If ``names`` were detected, this holds the first row.
+        title_lines: the number of lines above the header in the sampled file.
+        repeats_header: lines that equal the header are skipped.
+        is_tolerant: a first line ``sep=;`` is skipped, duplicate names are numbered, and ``NA`` is null in a column
+            that was inferred to be numeric.
+        row_names: the header has no field for the first column, whose name is the empty string.
+        detected: the attributes whose values were detected, and differ from what the options and file names imply.
+        formats: pairs of the name of a date or timestamp column and its format
+            (:mod:`mrcore.formats.schemas.time_formats`).
         keeps_complete_rows: a line that begins with ``comment`` is a row if it has all fields.
-        separators: by the names of columns, those of their numbers, as :class:`Column` has them. ``decimal`` and
-            ``thousands`` hold for all other columns.
-        implied_header: that of a log, with the lines above it. It holds for a file that names none of its columns.
+        separators: pairs of a column name and its number separators, as in :class:`Column`. ``decimal`` and
+            ``thousands`` apply to all other columns.
+        implied_header: the header line of a log, with the lines above it. It applies to a file that names none of these
+            columns.
     """
 
     delimiter: str = ","
@@ -178,25 +184,25 @@ class Csv(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag=
     separators: tuple[tuple[str, str], ...] = ()
 
     def separators_of(self, names: list[str]) -> list[str]:
-        """Returns the decimal separator of each column's numbers, followed by that of thousands if there is one."""
-        own = dict(self.separators)
-        return [own.get(name, self.decimal + self.thousands) for name in names]
+        """Returns, for each named column, its decimal separator followed by its thousands separator, if any."""
+        by_column = dict(self.separators)
+        return [by_column.get(name, self.decimal + self.thousands) for name in names]
 
     @property
     def is_irregular(self) -> bool:
-        """Whether the number of quotes before a byte does not say if it is inside quotes."""
+        """Whether counting the quotes before a byte is not enough to determine if the byte is in a quoted field."""
         return bool(self.escape or self.comment or self.lazy_quotes)
 
 
 class JsonLines(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag="jsonl"):
-    """Each line of a file is an object of JSON.
+    """The read options of files with one JSON object per line.
 
     Attributes:
-        is_closed: keys that no column has are left out.
-        keeps_last: of a key that an object has twice, the last value counts; else it is a fault.
+        is_closed: keys that match no column are dropped.
+        keeps_last: if an object has a duplicate key, the last value wins. Otherwise a duplicate key is an error.
         nulls: texts that stand for null, as strings or as numbers.
-        has_documents: some files have an array of rows, or objects over several lines; tasks get these as lines.
-        formats: as of :class:`Csv`.
+        has_documents: some files hold an array of rows, or multi-line objects. They are converted to lines for tasks.
+        formats: the date and timestamp formats, as in :class:`Csv`.
     """
 
     is_closed: bool = False
@@ -204,11 +210,11 @@ class JsonLines(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
     nulls: tuple[str, ...] = ()
     has_documents: bool = False
     formats: tuple[tuple[str, str], ...] = ()
-    quote: ClassVar[str] = ""  # no byte quotes a line end
+    quote: ClassVar[str] = ""  # a newline is never quoted
 
     @property
     def encoding(self) -> str:
-        """``json`` if the text has to be turned into lines; else empty."""
+        """``json`` if the input must first be converted to one object per line, otherwise empty."""
         return "json" if self.has_documents else ""
 
 
@@ -217,13 +223,16 @@ IS_MATCHED = "\0matched"
 
 
 class TextLines(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, tag="text"):
-    """Each line of a file is a row. Only :mod:`mrcore.plan.rewrite.line_tables` makes tables of this form.
+    """The read options of text files in which each line is a row.
+
+    Only :mod:`mrcore.plan.rewrite.line_tables` creates tables of this form.
 
     Attributes:
-        pattern: of ``re``, whose named groups are the columns; empty: the only column is the line.
-        types: of the groups that are not text, with the formats of times.
-        decoding: of lines that are not UTF-8, as of :func:`mrcore.formats.text.encodings.decoding_of`; empty: none.
-        is_binary: lines may have any bytes.
+        pattern: a ``re`` pattern whose named groups are the columns. If empty, the whole line is the only column.
+        types: the types of the groups that are not text, including the formats of times.
+        decoding: how to decode lines that are not UTF-8 (:func:`mrcore.formats.text.encodings.decoding_of`). Empty
+            means no decoding.
+        is_binary: lines may contain arbitrary bytes.
     """
 
     pattern: str = ""
@@ -235,19 +244,19 @@ class TextLines(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
 
 
 def show_extract(pattern: str) -> str:
-    """Returns the call that makes rows of lines with a pattern, as messages and the states of streams have it."""
+    """Formats the ``extract()`` call for a pattern, as it appears in messages and in stream states."""
     return f"extract({pattern[:60]!r})"
 
 
 class Columnar(msgspec.Struct, frozen=True, array_like=True):
-    """The files hold columns, which pyarrow reads."""
+    """The base class for the read options of columnar formats, which pyarrow reads."""
 
     encoding: ClassVar[str] = ""
     quote: ClassVar[str] = ""
 
 
 class Parquet(Columnar, frozen=True, array_like=True, omit_defaults=True, tag="parquet"):
-    """The files are Parquet. The attributes are arguments of :func:`mrcore.read_parquet`."""
+    """The read options of Parquet files. The attributes are arguments of :func:`mrcore.read_parquet`."""
 
     pandas_index: bool = True
     clip_dates: bool = False
@@ -256,20 +265,20 @@ class Parquet(Columnar, frozen=True, array_like=True, omit_defaults=True, tag="p
 
 
 class Arrow(Columnar, frozen=True, array_like=True, omit_defaults=True, tag="arrow"):
-    """The files have Apache Arrow's IPC format, or are streams of it. The attributes are as of :class:`Parquet`."""
+    """The read options of Arrow IPC files and streams. The attributes mean the same as in :class:`Parquet`."""
 
     pandas_index: bool = True
     clip_dates: bool = False
 
 
 class NamedColumnar(Columnar, frozen=True, array_like=True, tag="columnar"):
-    """The files have another format of :data:`mrcore.formats.registry.COLUMNAR`."""
+    """Selects any other format of :data:`mrcore.formats.registry.COLUMNAR` by name."""
 
     name: str
 
 
 class TableFile(msgspec.Struct, frozen=True, array_like=True, tag="table"):
-    """The file has the table of a broadcast hash join (:mod:`mrcore.storage.intermediate.table_file`).
+    """Marks a file that holds the hash table of a broadcast join (:mod:`mrcore.storage.intermediate.table_file`).
 
     Attributes:
         sharers: the number of processes that map it on a host. Each counts its share of the memory.
@@ -281,7 +290,7 @@ class TableFile(msgspec.Struct, frozen=True, array_like=True, tag="table"):
 
 
 class ColumnFiles(msgspec.Struct, frozen=True, array_like=True, tag="columns"):
-    """The files are those that a stage left (:mod:`mrcore.storage.intermediate.column_file`)."""
+    """Marks intermediate files that an earlier stage wrote (:mod:`mrcore.storage.intermediate.column_file`)."""
 
     encoding: ClassVar[str] = ""
     quote: ClassVar[str] = ""
@@ -299,9 +308,9 @@ def columnar_form(
     use_statistics: bool = True,
     rebase_dates: str = "auto",
 ) -> ColumnarForm:
-    """Returns the form of a columnar format, with the options that it has.
+    """Returns the read options for a columnar format, ignoring options that the format does not support.
 
-    Two formats have classes of their own, whose names are stored.
+    Parquet and Arrow have dedicated classes, whose names appear in stored data.
 
     Raises:
         UsageError: ``rebase_dates`` is invalid.
@@ -314,21 +323,21 @@ def columnar_form(
 
 
 def open_columnar(form: RowForm, fd: int, path: bytes) -> pyarrow_reader.TableFile:
-    """Returns a reader of an open file, with the options of a form. A damaged file is an ``InputError``."""
+    """Returns a reader of an open file, using the options in ``form``. Raises ``InputError`` if it is corrupt."""
     if isinstance(form, Parquet | Arrow):
         return file_format(form).open(fd, path, form)
     return file_format(form).open(fd, path)
 
 
 def file_format(form: RowForm) -> FileFormat:
-    """Returns the format of the form of a job's input."""
+    """Returns the file format that the read options of an input belong to."""
     if isinstance(form, TextLines):
         return FileFormat("text", "text", (), "text")
     return FORMATS[form.name if isinstance(form, NamedColumnar) else str(form.__struct_config__.tag)]
 
 
 class TableForm(msgspec.Struct, frozen=True, array_like=True):
-    """A file of rows that pyarrow writes.
+    """The format and the columns of an output file that pyarrow writes.
 
     Attributes:
         form: the name of its format.

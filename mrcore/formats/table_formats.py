@@ -1,4 +1,4 @@
-"""Finds out in which format files hold their rows, for the verbs that are not told."""
+"""Detects the format of tabular files when the user does not specify one."""
 
 from __future__ import annotations
 
@@ -28,37 +28,41 @@ _JSON = rb"(\xef\xbb\xbf)?\s*(\{|\[\s*(\{|\]\s*\Z))"
 def format_of(paths: tuple[str | bytes, ...], *, raw: bool, check_start: StartCheck | None = None) -> str:
     """Returns the format of files: a key of :data:`mrcore.formats.registry.FORMATS`.
 
-    Magic bytes decide, then the names, and then the first bytes of the text.
+    Magic bytes take precedence, then file names, then the first bytes of the text.
 
     Args:
-        check_start: gets the path and the first bytes of each file that only these can tell, and may refuse it.
+        check_start: called with the path and the first bytes of each file that neither magic bytes nor its name
+            identify. It may raise to reject the file.
 
     Raises:
-        UsageError: there are files of several formats.
-        InputError: a path leads to no file.
+        UsageError: the files have different formats.
+        InputError: a path matches no file.
     """
-    listed = like(paths, paths)
-    listed.reader = "table"
-    found: dict[str, bytes] = {}
-    for source in _named_or_sampled(find_inputs(listed, raw=raw)):
+    table_paths = like(paths, paths)
+    table_paths.reader = "table"
+    path_by_format: dict[str, bytes] = {}
+    for source in _named_or_sampled(find_inputs(table_paths, raw=raw)):
         if form := _format_of(source, check_start):
-            found.setdefault(form, source.path)
-    if len(found) > 1:
-        names = ", ".join([shown(path) for path in found.values()])
+            path_by_format.setdefault(form, source.path)
+    if len(path_by_format) > 1:
+        names = ", ".join([shown(path) for path in path_by_format.values()])
         raise UsageError(
-            f"files of several formats: {names}: select one format with a pattern, such as 'data/**/*.csv'; if only "
-            "their names differ, add --format"
+            f"the input has files of several formats: {names}: select one format with a pattern, such as "
+            "'data/**/*.csv'; if only their names differ, add --format"
         )
-    return next(iter(found), "csv")
+    return next(iter(path_by_format), "csv")
 
 
 def _named_or_sampled(inputs: list[Input]) -> list[Input]:
-    """Returns the inputs without the objects whose format only a further request could tell."""
-    chosen = {source.path for source in sampled(inputs)}
-    return [one for one in inputs if one.path in chosen or one.content or _format_by_name(one.path)]
+    """Returns the inputs, except remote objects whose format could be detected only with an extra request."""
+    sampled_paths = {source.path for source in sampled(inputs)}
+    return [
+        source for source in inputs if source.path in sampled_paths or source.content or _format_by_name(source.path)
+    ]
 
 
 def _format_by_name(path: bytes) -> str:
+    """Returns the format that a file's suffix implies, ignoring a compression suffix, or empty if it is unknown."""
     name = os.path.splitext(path)[0] if has_packed_name(path) else path
     return _SUFFIXES.get(os.path.splitext(name)[1].lower(), "")
 
@@ -71,29 +75,31 @@ def check_format(name: str) -> str:
 
 
 def output_format(name: str | None, path: str | bytes | os.PathLike[str]) -> str:
-    """Returns the format that is stated for an output, or else the one that its name tells, which may be ``tsv``.
+    """Returns the output format: ``name`` if given, otherwise the format that the path implies, which may be ``tsv``.
 
     Raises:
-        UsageError: there is no such format, or the name does not tell.
+        UsageError: the format is unknown, or cannot be inferred from the path.
     """
     if name is not None:
         return check_format(name)
     file = os.fsencode(path).lower() if isinstance(path, str | bytes | os.PathLike) else b""
     suffix = os.path.splitext(os.path.splitext(file)[0] if has_packed_name(file) else file)[1]
     if suffix not in SUFFIXES:
-        raise UsageError(f"the name {path!r} does not tell a format: pass format=, one of {', '.join(FORMATS)}")
+        raise UsageError(f"cannot infer a format from the name {path!r}: pass format=, one of {', '.join(FORMATS)}")
     return "tsv" if suffix == b".tsv" else SUFFIXES[suffix]
 
 
 def _format_of(source: Input, check_start: StartCheck | None = None) -> str:
-    """Returns the format of a file; empty if it is empty and its name does not tell."""
+    """Returns the format of a file, or an empty string for an empty file with an unknown suffix."""
     if source.content:
         return READABLE[source.content].name
-    known = _format_by_name(source.path)
-    if known in COLUMNAR and has_packed_name(source.path) and source.packing:
-        raise InputError(f"{COLUMNAR[known].title} inside compressed data: {shown(source.path)}: decompress it first")
-    if known or source.size == 0:
-        return known
+    by_name = _format_by_name(source.path)
+    if by_name in COLUMNAR and has_packed_name(source.path) and source.packing:
+        raise InputError(
+            f"cannot read {COLUMNAR[by_name].title} inside compressed data: {shown(source.path)}: decompress it first"
+        )
+    if by_name or source.size == 0:
+        return by_name
     from mrcore.formats.codecs.decompression import open_start
     from mrcore.formats.json.json_documents import read_up_to
 

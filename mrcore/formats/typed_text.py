@@ -1,6 +1,4 @@
-"""Reads the lines of a Python job, as :mod:`mrcore.kernels.python.output` writes them, back into objects of their
-types.
-"""
+"""Parses the output lines of a Python job back into objects. The writer is :mod:`mrcore.kernels.python.output`."""
 
 from __future__ import annotations
 
@@ -19,8 +17,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-NUMBERS = frozenset({"int", "float", "number"})  # the text shows which it is; before version 3, each of them held both
-LITERALS = frozenset({"literal", "repr"})  # the second also has calls such as datetime.date(2026, 1, 31)
+# The text shows whether a value is an int or a float. Before version 3, each of these types held both.
+NUMBERS = frozenset({"int", "float", "number"})
+LITERALS = frozenset({"literal", "repr"})  # "repr" also allows calls such as datetime.date(2026, 1, 31)
 CALLS = frozenset({"date", "datetime", "time", "decimal", "repr"})  # types of the first column, from version 7 on
 LINES = frozenset({"str line", "bytes line"})  # types of a single column, whose text has no escapes
 
@@ -34,46 +33,50 @@ def read_typed(path: bytes, types: tuple[str | None, ...], copy: bytes = b"") ->
 
     Args:
         types: the types of the columns, as the manifest lists them.
-        copy: a file with the text, if that at ``path`` is compressed.
+        copy: the path of a decompressed copy, if the file at ``path`` is compressed.
 
     Raises:
-        CorruptionError: no job wrote such a line with these types.
-        SerializationError: an object in a line does not load here.
-        InputError: the file cannot be read, or has a pickle in it although it is another user's or others may write it.
+        CorruptionError: a line is not valid job output for these types.
+        SerializationError: a pickled object cannot be loaded in this process.
+        InputError: the file cannot be read, or it contains a pickle and is owned or writable by another user.
     """
-    at = 0
+    offset = 0
     with reading(path), open(path, "rb") as original, open(copy, "rb") if copy else original as file:
-        why = _why_not_trusted(path, original.fileno())
+        distrust_reason = _why_not_trusted(path, original.fileno())
         for line in file:
-            if why and any(text.startswith(PICKLE_MARK) for text in line.split(b"\t")):
-                raise InputError(f"a pickle, which runs code when it is read: {shown(path)}, byte {at}: {why}")
+            if distrust_reason and any(text.startswith(PICKLE_MARK) for text in line.split(b"\t")):
+                raise InputError(
+                    f"refusing to load a pickle, which runs code when it is read: {shown(path)}, byte {offset}: "
+                    f"{distrust_reason}"
+                )
             try:
                 yield parse_line(line, types)
             except SerializationError as error:
-                raise SerializationError(f"{error}: {shown(path)}, byte {at}") from error
+                raise SerializationError(f"{error}: {shown(path)}, byte {offset}") from error
             except (ValueError, SyntaxError, KeyError) as error:
                 raise CorruptionError(
-                    f"not a line of a job's output: {shown(path)}, byte {at}: {error}: check its manifest"
+                    f"not a line of a job's output: {shown(path)}, byte {offset}: {error}: check its manifest"
                 ) from error
-            at += len(line)
+            offset += len(line)
 
 
 def _why_not_trusted(path: bytes, fd: int) -> str:
+    """Returns why pickles in this file are unsafe to load, with a remedy, or empty if the file is trusted."""
     status = os.fstat(fd)
-    if why := why_not_own(status, os.path.dirname(path) or b"."):
-        return f"the file is not yours, {why}: read a copy of it, if you trust it"
+    if reason := why_not_own(status, os.path.dirname(path) or b"."):
+        return f"the file is not yours, {reason}: read a copy of it, if you trust it"
     return "others may write the file: chmod go-w it first, if you trust it" if others_may_write(status, fd) else ""
 
 
 def parse_line(line: bytes, types: tuple[str | None, ...], load: Callable[[bytes], Any] | None = None) -> Any:
-    """Returns the element of one line, which may have its LF or not.
+    """Parses one output line, with or without its LF, into a single value or a tuple of values.
 
     Args:
-        load: is called instead of unpickling.
+        load: a function to call instead of unpickling.
 
     Raises:
-        ValueError, SyntaxError, KeyError: the line has no element of these types.
-        SerializationError: an object in it does not load here.
+        ValueError, SyntaxError, KeyError: the line is not valid for these types.
+        SerializationError: a pickled object cannot be loaded in this process.
     """
     line = line.removesuffix(b"\n")
     if len(types) == 1 and types[0] in LINES:
@@ -86,6 +89,7 @@ def parse_line(line: bytes, types: tuple[str | None, ...], load: Callable[[bytes
 
 
 def _parse(text: bytes, kind: str | None, load: Callable[[bytes], Any]) -> Any:
+    """Parses one field as type ``kind``, unless a prefix marks it as a pickle or as a Python literal."""
     if text.startswith(PICKLE_MARK):
         return load(base64.b64decode(text[2:], validate=True))
     if text.startswith(rb"\:"):
@@ -103,6 +107,7 @@ def _parse(text: bytes, kind: str | None, load: Callable[[bytes], Any]) -> Any:
 
 
 def _literal(text: bytes) -> Any:
+    """Evaluates a Python literal, which may contain datetime and Decimal constructor calls."""
     import ast
 
     if b"datetime." in text or b"Decimal(" in text:
@@ -113,32 +118,36 @@ def _literal(text: bytes) -> Any:
 
 
 def _load(data: bytes) -> Any:
+    """Unpickles an object.
+
+    Raises ValueError for a corrupt pickle, and SerializationError if the object fails to load.
+    """
     try:
         return pickle.loads(data)
     except (EOFError, pickle.UnpicklingError) as error:
         raise ValueError(f"cannot unpickle: {error}") from error
     except MrcoreError:
         raise
-    except Exception as error:  # the class of an object decides what happens when it is loaded
-        what = f"{type(error).__name__}: {shown(str(error))}"
-        raise SerializationError(f"cannot load an object: {what}") from error
+    except Exception as error:  # unpickling runs code of the object's class, which may raise anything
+        cause = f"{type(error).__name__}: {shown(str(error))}"
+        raise SerializationError(f"cannot load an object: {cause}") from error
 
 
 def find_named(module: str, name: str) -> Any:
-    """Returns a class or function of the user by its name. The pickles in output files call this function.
+    """Imports a user's class or function by name. The pickles in output files call this function.
 
     Raises:
-        SerializationError: there is none of this name here.
+        SerializationError: the module or the name does not exist in this process.
     """
     try:
-        found: Any = importlib.import_module(module)
+        target: Any = importlib.import_module(module)
         for part in name.split("."):
-            found = getattr(found, part)
+            target = getattr(target, part)
     except (ImportError, AttributeError) as error:
         raise SerializationError(
             f"cannot load an object: there is no {name} in module {module}: import the job's file first"
         ) from error
-    return found
+    return target
 
 
 def _unescape(text: bytes) -> bytes:

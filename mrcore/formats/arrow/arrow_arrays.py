@@ -1,4 +1,4 @@
-"""Arrays of pyarrow as columns of rows, and back: their values, and where these are."""
+"""Converts pyarrow arrays to the engine's column types and back, and exposes their buffers to native code."""
 
 from __future__ import annotations
 
@@ -31,24 +31,25 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
     from mrcore.kernels.values.arrow_builder import ArrowBuilder
 
-SIZE_BYTES = 4  # of an offset in Arrow
+SIZE_BYTES = 4  # the size of an Arrow string offset
 
-Batch = Any  # pyarrow.RecordBatch; its types are not published
+Batch = Any  # pyarrow.RecordBatch; pyarrow ships no type annotations
 
 
-def is_as_stated(arrow: Any, found: Any, kind: str) -> bool:
-    """Whether native code reads the values of an array as those of a column, though the types may have other names."""
-    if kind in DECIMALS and arrow.types.is_decimal128(found):  # with fewer digits the bytes are the same
-        return bool(found.scale == DECIMALS.index(kind) and found.precision <= DECIMAL_DIGITS)
-    if kind in ("string", "binary"):  # who reads strings sees whether they are UTF-8
+def is_as_stated(arrow: Any, array_type: Any, kind: str) -> bool:
+    """Whether native code can read an array of ``array_type`` as a column of type ``kind`` without a cast."""
+    if kind in DECIMALS and arrow.types.is_decimal128(array_type):  # a lower precision has the same representation
+        return bool(array_type.scale == DECIMALS.index(kind) and array_type.precision <= DECIMAL_DIGITS)
+    if kind in ("string", "binary"):  # the reader of strings validates UTF-8
         plain = (arrow.string(), arrow.binary())
         large = (arrow.large_string(), arrow.large_binary())
-        coded = [arrow.dictionary(arrow.int32(), one) for one in plain]
-        return found in (*plain, *coded, *large, arrow.string_view(), arrow.binary_view())
-    return kind == "int" and bool(found == arrow.int32())
+        dictionaries = [arrow.dictionary(arrow.int32(), value_type) for value_type in plain]
+        return array_type in (*plain, *dictionaries, *large, arrow.string_view(), arrow.binary_view())
+    return kind == "int" and bool(array_type == arrow.int32())
 
 
 def _coded_buffers(array: Any) -> tuple[int, ...]:
+    """Returns the offset, buffer addresses and dictionary size of a dictionary-encoded array, for ``ArrowReader``."""
     valid, codes = [0 if buffer is None else buffer.address for buffer in array.indices.buffers()]
     texts = array.dictionary
     _, starts, text = [0 if buffer is None else buffer.address for buffer in texts.buffers()]
@@ -56,12 +57,12 @@ def _coded_buffers(array: Any) -> tuple[int, ...]:
 
 
 def native_type(kind: str) -> str:
-    """Returns the type as which native code has a column: without cells, wide values are text, as JSON is."""
+    """Returns the type that native code uses for a column. Wide values not encoded as cells are text, like JSON."""
     return kind if kind in PLAIN_TYPES or is_cell(kind) else "json"
 
 
 def decoded(array: Any) -> Any:
-    """Returns the values of an array that may be a dictionary."""
+    """Decodes a dictionary-encoded array. Returns any other array unchanged."""
     arrow = import_pyarrow()
     if not arrow.types.is_dictionary(array.type):
         return array
@@ -71,37 +72,39 @@ def decoded(array: Any) -> Any:
 
 
 def typed_array(array: Any, kind: str) -> Any:
-    """Returns an array of pyarrow, perhaps in chunks, with the values that a column of a type has.
+    """Casts a pyarrow array, which may be chunked, to the Arrow type of the column type ``kind``.
 
     Raises:
         pyarrow.ArrowInvalid: a value does not fit.
     """
     arrow = import_pyarrow()
-    wanted = arrow_type(kind)
-    if kind == "json" or array.type == wanted:
+    target_type = arrow_type(kind)
+    if kind == "json" or array.type == target_type:
         return array
     if array.null_count == len(array):
-        return arrow.nulls(len(array), wanted)
+        return arrow.nulls(len(array), target_type)
     array = decoded(array)
     if arrow.types.is_timestamp(array.type) and array.type.unit == "ns":
-        from pyarrow import compute  # which takes a while
+        from pyarrow import compute  # slow to import
 
-        # Without the zone, because pyarrow would round the local time, which clocks have twice in autumn.
+        # Drop the time zone first: pyarrow would round the local time, which is ambiguous when DST ends.
         array = compute.floor_temporal(array.cast(arrow.timestamp("ns")), unit="microsecond")
     elif array.type == arrow.uuid() and kind == "string":
         return wide_text(array)
-    elif arrow.types.is_integer(array.type) and arrow.types.is_decimal(wanted):  # else the type must fit all ints
+    # A direct cast requires a precision that fits every value of the integer type.
+    elif arrow.types.is_integer(array.type) and arrow.types.is_decimal(target_type):
         array = array.cast(arrow.decimal128(20, 0))
-    elif arrow.types.is_decimal(array.type) and kind == "float":  # its own cast does not give the nearest float
+    # pyarrow's direct cast does not give the nearest float.
+    elif arrow.types.is_decimal(array.type) and kind == "float":
         array = array.cast(arrow.string())
-    return array.cast(wanted, safe=kind != "float")  # the nearest float is right for a large int
+    return array.cast(target_type, safe=kind != "float")  # a large int may be rounded to the nearest float
 
 
 def objects_of(array: Any) -> tuple[list[Any], bool]:
-    """Returns the values of an array as Python objects, and whether nanoseconds were cut off for that.
+    """Returns the values of an array as Python objects, and whether any nanoseconds were truncated.
 
     Raises:
-        ValueError, OverflowError: Python has no such value.
+        ValueError, OverflowError: a value cannot be represented in Python.
     """
     if "[ns" not in str(array.type):
         return array.to_pylist(), False
@@ -113,20 +116,20 @@ def objects_of(array: Any) -> tuple[list[Any], bool]:
         return {"time64[ns]": arrow.time64("us"), "duration[ns]": arrow.duration("us")}.get(str(leaf), leaf)
 
     coarse = array.cast(changed(array.type, coarser), safe=False)
-    is_cut = not coarse.cast(changed(array.type)).equals(array.cast(changed(array.type)))
+    is_truncated = not coarse.cast(changed(array.type)).equals(array.cast(changed(array.type)))
     try:
-        return array.to_pylist(), is_cut and "time64[ns]" in str(array.type)
+        return array.to_pylist(), is_truncated and "time64[ns]" in str(array.type)
     except ValueError:  # only pandas has objects with nanoseconds
-        return coarse.to_pylist(), is_cut
+        return coarse.to_pylist(), is_truncated
 
 
 def json_array(array: Any) -> Any:
-    """Returns the values of a column of type ``json`` as text. Strings are such text already."""
+    """Serializes the values of a ``json`` column to JSON text. A string array is assumed to be JSON text already."""
     arrow = import_pyarrow()
     if type_of_array(arrow.types, array.type) == "string":
         return decoded(array).cast(arrow.string())
     if _is_list(arrow, array) and len(array) and not isinstance(array, arrow.ChunkedArray):
-        with contextlib.suppress(ValueError, OverflowError):  # Python has larger ints, and the better errors
+        with contextlib.suppress(ValueError, OverflowError):  # fall back to Python for big ints and better errors
             return _json_texts(arrow, array).cast(arrow.string())
     return _texts_of_objects(arrow, array)
 
@@ -136,41 +139,46 @@ def _is_list(arrow: Any, array: Any) -> bool:
 
 
 def _texts_of_objects(arrow: Any, array: Any) -> Any:
+    """Serializes an array to JSON strings by converting each value to a Python object."""
     return arrow.array([json_of(value) for value in objects_of(array)[0]], arrow.string())
 
 
 def _json_texts(arrow: Any, array: Any) -> Any:
-    """Returns what :func:`_texts_of_objects` does, in large strings. Only rare types become Python objects."""
+    """Serializes an array to JSON text, as a ``large_string`` array.
+
+    The values equal those of :func:`_texts_of_objects`, but only rare types are converted to Python objects.
+    """
     from mrcore.kernels.expr.list_text import texts_of
 
-    text = arrow.large_string()
+    text_type = arrow.large_string()
     count = len(array)
-    bits = array.offset % 8
+    bit_offset = array.offset % 8
     if count and _is_list(arrow, array):
         starts = array.offsets.cast(arrow.int64())
         offsets = memoryview(starts.buffers()[1]).cast("B")[8 * starts.offset :][: 8 * count + 8].cast("q")
         values = _batches_of(arrow, array.values.slice(offsets[0], offsets[count] - offsets[0]))
         valid = array.buffers()[0][array.offset // 8 :] if array.null_count else None
-        buffers = [valid, *map(arrow.py_buffer, texts_of(values, count, offsets, bits))]
-        return arrow.Array.from_buffers(text, count, buffers, offset=bits)
+        buffers = [valid, *map(arrow.py_buffer, texts_of(values, count, offsets, bit_offset))]
+        return arrow.Array.from_buffers(text_type, count, buffers, offset=bit_offset)
     if not arrow.types.is_struct(array.type) or not 0 < len(set(array.type.names)) == array.type.num_fields:
-        return _texts_of_objects(arrow, array).cast(text)
+        return _texts_of_objects(arrow, array).cast(text_type)
+    # Serialize a struct by concatenating its keys and its serialized fields, row by row.
     compute = import_pyarrow(with_compute=True).compute
     parts = list[Any]()
     for name, field in zip(array.type.names, array.flatten(), strict=True):
-        parts.append(arrow.scalar(f"{', ' if parts else '{'}{json_of(name)}: ", text))
+        parts.append(arrow.scalar(f"{', ' if parts else '{'}{json_of(name)}: ", text_type))
         buffers = [None, *map(arrow.py_buffer, texts_of(_batches_of(arrow, field), count))]
-        parts.append(arrow.Array.from_buffers(text, count, buffers))
-    made = compute.binary_join_element_wise(*parts, arrow.scalar("}", text), arrow.scalar("", text))
-    return compute.if_else(array.is_valid(), made, arrow.scalar(None, text)) if array.null_count else made
+        parts.append(arrow.Array.from_buffers(text_type, count, buffers))
+    objects = compute.binary_join_element_wise(*parts, arrow.scalar("}", text_type), arrow.scalar("", text_type))
+    return compute.if_else(array.is_valid(), objects, arrow.scalar(None, text_type)) if array.null_count else objects
 
 
 def _batches_of(arrow: Any, array: Any) -> Iterator[Columns]:
-    """Yields the values of an array in a column: as they are if JSON has their type, and else as text."""
+    """Yields an array as single-column native batches. Values that are not JSON scalars become JSON text."""
     kind = type_of_array(arrow.types, array.type)
     if kind in ("string", "int", "float", "bool"):
-        is_taken = kind == "string" and array.type in (arrow.string(), arrow.large_string())
-        arrays = [array if is_taken else typed_array(array, kind)]
+        needs_no_cast = kind == "string" and array.type in (arrow.string(), arrow.large_string())
+        arrays = [array if needs_no_cast else typed_array(array, kind)]
     else:
         kind = "json"
         arrays = [_json_texts(arrow, array)]
@@ -182,28 +190,28 @@ def _batches_of(arrow: Any, array: Any) -> Iterator[Columns]:
 
 
 def wide_text(array: Any) -> Any:
-    """Returns the values of a column of a wide type as text."""
+    """Formats an array of a wide type (large decimals, uint64 or UUIDs) as strings."""
     arrow = import_pyarrow()
     return arrow.array([None if value is None else text_of(value) for value in array.to_pylist()], arrow.string())
 
 
 def native_array(array: Any, kind: str) -> Any:
-    """Returns an array of :func:`typed_array` as native code takes it."""
+    """Prepares a result of :func:`typed_array` for native code, by converting JSON and wide values to text."""
     return json_array(array) if kind == "json" else wide_text(array) if kind in WIDE_TYPES else array
 
 
 def addresses_of(arrays: list[Any]) -> list[tuple[int, ...]]:
-    """Returns where the values of arrays are, for :class:`mrcore.kernels.values.arrow.ArrowReader`.
+    """Returns the buffer addresses and the layout of each array, for :class:`mrcore.kernels.values.arrow.ArrowReader`.
 
     Args:
-        arrays: as of :func:`typed_array`. The list must live as long as the addresses are used: arrays that must be
-            copied are replaced in it, and more buffers are added at its end.
+        arrays: results of :func:`typed_array`. Keep this list alive while the addresses are in use: arrays that must be
+            copied are replaced in it, and extra buffers are appended to it.
     """
     arrow = import_pyarrow()
-    found = []
+    addresses = []
     for index, array in enumerate(tuple(arrays)):
         if arrow.types.is_dictionary(array.type):
-            found.append(_coded_buffers(array))
+            addresses.append(_coded_buffers(array))
             continue
         if arrow.types.is_null(array.type):
             array = arrow.array([None] * len(array), arrow.bool_())
@@ -215,15 +223,15 @@ def addresses_of(arrays: list[Any]) -> list[tuple[int, ...]]:
             layout = "large"
         elif array.type in (arrow.string_view(), arrow.binary_view()):
             layout = "views"
-            places = struct.pack(f"={len(buffers)}Q", *buffers[2:], 0, 0)
-            arrays.append(arrow.py_buffer(places))
+            buffer_pointers = struct.pack(f"={len(buffers)}Q", *buffers[2:], 0, 0)
+            arrays.append(arrow.py_buffer(buffer_pointers))
             text = arrays[-1].address
-        found.append((array.offset, valid, data, text, LAYOUTS.index(layout)))
-    return found
+        addresses.append((array.offset, valid, data, text, LAYOUTS.index(layout)))
+    return addresses
 
 
 def built_batch(builder: ArrowBuilder, schema: Any) -> Batch:
-    """Takes the rows of a builder as a record batch."""
+    """Removes all rows from a builder and returns them as a record batch."""
     arrow = import_pyarrow()
     rows = builder.rows
     arrays = []
@@ -231,17 +239,18 @@ def built_batch(builder: ArrowBuilder, schema: Any) -> Batch:
         buffers = [_buffer_of(arrow, valid), _buffer_of(arrow, values)]
         if text is not None:
             buffers.append(_buffer_of(arrow, text))
-        if text is not None and field.type not in (arrow.string(), arrow.binary()):  # of a wide type
+        if text is not None and field.type not in (arrow.string(), arrow.binary()):  # a wide type, held as text
             from mrcore.formats.arrow.stored_arrays import array_of, value_of_text
 
             texts = arrow.Array.from_buffers(arrow.string(), rows, buffers).to_pylist()
-            arrays.append(array_of([one and value_of_text(one, field.type) for one in texts], field.type))
+            arrays.append(array_of([value and value_of_text(value, field.type) for value in texts], field.type))
         else:
             arrays.append(arrow.Array.from_buffers(field.type, rows, buffers))
     return arrow.RecordBatch.from_arrays(arrays, schema=schema)
 
 
 def _buffer_of(arrow: Any, data: Any) -> Any:
+    """Converts a buffer of the native builder to a pyarrow buffer. Only bitmaps are copied."""
     if isinstance(data, bytearray):  # a bitmap; other libraries can release a copy without the GIL
         copy = arrow.allocate_buffer(len(data))
         memoryview(copy).cast("B")[:] = data
@@ -250,7 +259,7 @@ def _buffer_of(arrow: Any, data: Any) -> Any:
 
 
 def table_of(rows: Sequence[dict[str, Any]], columns: Sequence[Column] | None) -> Any:
-    """Returns rows as a table of pyarrow. If the columns are not known, pyarrow finds their types.
+    """Converts row dicts to a pyarrow table. If ``columns`` is None, pyarrow infers the types.
 
     Raises:
         UsageError: the values of a column have no type in common.
@@ -267,5 +276,5 @@ def table_of(rows: Sequence[dict[str, Any]], columns: Sequence[Column] | None) -
                 arrays[name] = arrow.nulls(len(rows), arrow_type(types[name]))
         except (arrow.ArrowInvalid, arrow.ArrowTypeError) as error:
             remedy = f"cast it to one type, as with_columns({name}=mr.col({name!r}).cast(str)) does before a union"
-            raise UsageError(f"values without a common type: column {name!r}: {error}: {remedy}") from None
+            raise UsageError(f"the values have no common type: column {name!r}: {error}: {remedy}") from None
     return arrow.table(arrays)

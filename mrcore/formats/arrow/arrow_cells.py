@@ -1,6 +1,7 @@
-"""Converts arrays of pyarrow to cells (:mod:`mrcore.kernels.values.cell_types`) and back, without Python objects.
+"""Converts pyarrow arrays to cells and back, without creating Python objects.
 
-Cells are in arrays of ``binary`` or ``large_binary`` here. The kernels read and fill the buffers.
+A *cell* is the kernels' binary encoding of one nested or wide value (:mod:`mrcore.kernels.values.cell_types`). This
+module holds cells in ``binary`` or ``large_binary`` arrays, whose buffers the kernels read and fill.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-DEPTH_MAX = 100  # the kernels recurse; Arrow's own formats end at 64
+DEPTH_MAX = 100  # limits recursion in the kernels; Arrow's own formats allow 64 levels
 _TEXTS = {
     **dict.fromkeys(("string", "large_string", "string_view"), "string"),
     **dict.fromkeys(("binary", "large_binary", "binary_view"), "binary"),
@@ -26,7 +27,7 @@ _TEXTS = {
 
 
 class _NoLayoutError(Exception):
-    """Cells cannot hold a type."""
+    """An Arrow type cannot be encoded as cells."""
 
 
 # ---- types
@@ -34,7 +35,7 @@ class _NoLayoutError(Exception):
 
 @functools.lru_cache(1024)
 def layout_of(arrow_type: Any) -> Layout | None:
-    """Returns the layout of the cells of a type; None if it has unions, or others that cells cannot hold."""
+    """Returns the layout that encodes an Arrow type as cells, or None for unsupported types such as unions."""
     try:
         return _layout_of(arrow_type, 0)
     except _NoLayoutError:
@@ -42,6 +43,7 @@ def layout_of(arrow_type: Any) -> Layout | None:
 
 
 def _layout_of(kind: Any, depth: int) -> Layout:
+    """Builds the cell layout of an Arrow type recursively. Raises ``_NoLayoutError`` if the type is unsupported."""
     arrow = import_pyarrow()
     types = arrow.types
     if depth > DEPTH_MAX:
@@ -62,6 +64,7 @@ def _layout_of(kind: Any, depth: int) -> Layout:
 
 
 def _leaf_layout(types: Any, kind: Any) -> Layout:
+    """Returns the cell layout of a non-nested Arrow type. Raises ``_NoLayoutError`` if the type is unsupported."""
     if str(kind) in _TEXTS:
         return Layout(_TEXTS[str(kind)])
     if types.is_null(kind) or types.is_boolean(kind):
@@ -85,7 +88,7 @@ def _leaf_layout(types: Any, kind: Any) -> Layout:
 
 
 def type_of_layout(layout: Layout) -> Any:
-    """Returns the most common type of Arrow that has a layout."""
+    """Returns the most common of the Arrow types that have this cell layout."""
     arrow = import_pyarrow()
     bits = 8 * layout.width
     if layout.kind == "list" and layout.children[0].kind == "pair":
@@ -107,9 +110,10 @@ def type_of_layout(layout: Layout) -> Any:
 
 
 def inferred_type(arrow_type: Any) -> Any:
-    """Returns the type that pyarrow infers for the Python objects of a type; None if these differ with pandas.
+    """Returns the type that pyarrow would infer after converting values of this type to Python objects.
 
-    It would refuse maps, and take the precision of decimals from their values, so these get types that always fit.
+    Returns None if the type has no cell layout, or if the objects depend on whether pandas is installed. pyarrow would
+    reject maps and derive the precision of decimals from their values, so both get types that always fit.
     """
     layout = layout_of(arrow_type)
     if layout is None or any(node.unit == "ns" for node in layout.nodes()):
@@ -118,6 +122,7 @@ def inferred_type(arrow_type: Any) -> Any:
 
 
 def _widest(layout: Layout) -> Layout:
+    """Returns the layout after a round trip through Python objects: 64-bit numbers, microseconds and so on."""
     if layout.kind in ("int", "float") or (layout.kind == "uint" and layout.width < 8):
         return Layout(layout.plain_type, 8)
     if layout.unit:
@@ -127,7 +132,7 @@ def _widest(layout: Layout) -> Layout:
 
 
 def _shape_of(kind: Any) -> tuple[int, int]:
-    """Returns the bytes of each offset in an array, and the size of its lists if that is fixed."""
+    """Returns the offset width in bytes and the fixed list size of an Arrow type, each 0 if it does not apply."""
     types = import_pyarrow().types
     if types.is_list(kind) or types.is_map(kind) or types.is_string(kind) or types.is_binary(kind):
         return 4, 0
@@ -144,17 +149,17 @@ def _address(buffer: Any) -> int:
 
 
 def cells_of(array: Any, layout: Layout, *, checks_values: bool) -> Any:
-    """Returns the cells of an array whose type has this layout, as ``large_binary``.
+    """Encodes each value of an array as a cell with this layout, and returns a ``large_binary`` array.
 
     Args:
-        checks_values: text must be UTF-8, and times must be of the years 1 to 9999.
+        checks_values: require text to be UTF-8, and times to be in the years 1 to 9999.
 
     Raises:
-        pyarrow.ArrowInvalid: the array is damaged.
-        OverflowError: a value fails that check, or has 2 GiB or more. The argument is its index.
+        pyarrow.ArrowInvalid: the array is corrupt.
+        OverflowError: a value fails that check, or is 2 GiB or larger. The exception's argument is its index.
     """
     arrow = import_pyarrow()
-    array.validate()  # the sizes of its buffers; the kernel checks the offsets in them
+    array.validate()  # checks the buffer sizes; the kernel checks the offsets
     plain_type = _without_codes(array.type)
     if plain_type != array.type:
         array = array.cast(without_views(array.type, is_coded=True)).cast(plain_type)
@@ -169,13 +174,14 @@ def cells_of(array: Any, layout: Layout, *, checks_values: bool) -> Any:
 
 @functools.lru_cache(256)
 def _without_codes(kind: Any) -> Any:
-    """Returns a type without dictionaries and views."""
+    """Returns the type with dictionary and view types replaced by plain types."""
     return without_views(kind)
 
 
 def _sources(array: Any) -> Iterator[tuple[int, ...]]:
     """Yields the fields of ``mr_arrow_source`` for an array, and for all arrays inside it."""
-    array = getattr(array, "storage", array)  # view() would do that at any depth, but gives nulls a wrong length
+    # view() would unwrap extension types at any depth, but it gives null arrays a wrong length.
+    array = getattr(array, "storage", array)
     kind = array.type
     valid, values, text = [*array.buffers()[: kind.num_buffers], None, None, None][:3]
     text_size = 0 if text is None else text.size
@@ -189,9 +195,10 @@ def _sources(array: Any) -> Iterator[tuple[int, ...]]:
 
 
 def column_cells(array: Any, kind: str) -> Any:
-    """Returns the cells of a nested or a wide type, as ``large_binary``; None if the array has other values.
+    """Encodes a nested or wide column as a ``large_binary`` array of cells.
 
-    A wide array must have the plain type of its column. Errors are those of :func:`cells_of`, which checks the values.
+    Returns None if the array's type does not match ``kind``. A wide array must have the plain Arrow type of its column.
+    Checks the values and raises like :func:`cells_of`.
     """
     arrow = import_pyarrow()
     if array.null_count == len(array):
@@ -206,6 +213,7 @@ def column_cells(array: Any, kind: str) -> Any:
 
 
 def _binary_array(kind: Any, rows: int, buffers: tuple[Any, ...]) -> Any:
+    """Wraps buffers from a kernel in a pyarrow array of type ``kind``, without copying."""
     arrow = import_pyarrow()
     return arrow.Array.from_buffers(kind, rows, [None if data is None else arrow.py_buffer(data) for data in buffers])
 
@@ -213,23 +221,24 @@ def _binary_array(kind: Any, rows: int, buffers: tuple[Any, ...]) -> Any:
 # ---- to Arrow
 
 
-def array_of_cells(binary: Any, wanted: Any) -> Any:
-    """Returns an array of a type without dictionaries, given the cells of its layout as ``binary``.
+def array_of_cells(binary: Any, target_type: Any) -> Any:
+    """Decodes a ``binary`` array of cells into an array of ``target_type``, which must contain no dictionaries.
 
     Raises:
-        CorruptionError: a cell is damaged, or its list has another size than the type.
+        CorruptionError: a cell is corrupt, or the length of a list differs from the fixed size of its type.
         OverflowError: the array is too long for the offsets of the type.
     """
-    layout = layout_of(wanted)
+    layout = layout_of(target_type)
     assert layout is not None
-    plain_type = _without_codes(wanted)
+    plain_type = _without_codes(target_type)
     shapes = list(map(_shape_of, _types_in(plain_type)))
     parts = cells.codec_of(layout).to_arrow(shapes, *_addresses(binary))
     array = _assembled(plain_type, iter(parts))
-    return array if plain_type == wanted else array.cast(wanted)
+    return array if plain_type == target_type else array.cast(target_type)
 
 
 def _types_in(kind: Any) -> Iterator[Any]:
+    """Yields a type and all types nested in it, in preorder. Extension types are replaced by their storage types."""
     kind = getattr(kind, "storage_type", kind)
     yield kind
     for index in range(kind.num_fields):
@@ -237,11 +246,13 @@ def _types_in(kind: Any) -> Iterator[Any]:
 
 
 def _addresses(binary: Any) -> tuple[int, int, int, int, int]:
+    """Returns the length and offset of a binary array, and the addresses of its validity, offset and data buffers."""
     valid, offsets, text = map(_address, binary.buffers())
     return len(binary), binary.offset, valid, offsets, text
 
 
 def _assembled(kind: Any, parts: Iterator[tuple[Any, ...]]) -> Any:
+    """Builds an array of type ``kind`` from the length, null count and buffers of each nested array, in preorder."""
     arrow = import_pyarrow()
     if isinstance(kind, arrow.BaseExtensionType):
         return kind.wrap_array(_assembled(kind.storage_type, parts))
@@ -251,24 +262,24 @@ def _assembled(kind: Any, parts: Iterator[tuple[Any, ...]]) -> Any:
     children = [_assembled(kind.field(index).type, parts) for index in range(kind.num_fields)]
     if arrow.types.is_map(kind) and (children[0].null_count or children[0].field(0).null_count):  # Arrow would abort
         raise CorruptionError("a map of an intermediate file is damaged: run the job again")
-    own = [None if data is None else arrow.py_buffer(data) for data in buffers[: kind.num_buffers]]
-    return arrow.Array.from_buffers(kind, length, own, nulls, children=children or None)
+    arrow_buffers = [None if data is None else arrow.py_buffer(data) for data in buffers[: kind.num_buffers]]
+    return arrow.Array.from_buffers(kind, length, arrow_buffers, nulls, children=children or None)
 
 
-def array_of_json(binary: Any, wanted: Any) -> Any:
-    """Does what :func:`array_of_cells` does for JSON texts. Returns None if Python must convert one of them."""
-    layout = layout_of(wanted)
+def array_of_json(binary: Any, target_type: Any) -> Any:
+    """Parses JSON texts into an array of ``target_type``. Returns None if the caller must fall back to Python."""
+    layout = layout_of(target_type)
     buffers = None if layout is None else cells.codec_of(layout).from_json(*_addresses(binary))
-    return None if buffers is None else array_of_cells(_binary_array(binary.type, len(binary), buffers), wanted)
+    return None if buffers is None else array_of_cells(_binary_array(binary.type, len(binary), buffers), target_type)
 
 
-def array_of_wide_cells(binary: Any, kind: str, wanted: Any) -> Any:
-    """Does the same for the cells of a wide type."""
+def array_of_wide_cells(binary: Any, kind: str, target_type: Any) -> Any:
+    """Decodes wide decimal, uint64 or UUID cells into an array. Returns None if Python must convert them instead."""
     arrow = import_pyarrow()
     if logical_type(kind) == "uuid":
-        return array_of_cells(binary, wanted) if wanted == arrow.uuid() else None
-    is_decimal = arrow.types.is_decimal128(wanted) and wanted.scale == scale_of(kind)
-    if not is_decimal and wanted != arrow.uint64():
+        return array_of_cells(binary, target_type) if target_type == arrow.uuid() else None
+    is_decimal = arrow.types.is_decimal128(target_type) and target_type.scale == scale_of(kind)
+    if not is_decimal and target_type != arrow.uint64():
         return None
-    buffers = cells.wide_to_arrow(*_addresses(binary), wanted.precision if is_decimal else 0)
-    return None if buffers is None else _binary_array(wanted, len(binary), buffers)
+    buffers = cells.wide_to_arrow(*_addresses(binary), target_type.precision if is_decimal else 0)
+    return None if buffers is None else _binary_array(target_type, len(binary), buffers)

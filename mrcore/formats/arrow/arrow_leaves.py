@@ -1,7 +1,7 @@
 """Finds and replaces the *leaves* of Arrow columns: the arrays inside of structs, lists and maps, or a flat column.
 
-A leaf is named by a path: the name of its column, and those of the fields that lead to it. Paths stay valid when a
-reader leaves out other fields of a struct.
+A leaf is identified by a path: the column name, followed by the names of the fields that lead to the leaf. Paths stay
+valid when a reader omits other fields of a struct.
 """
 
 from __future__ import annotations
@@ -19,38 +19,41 @@ if TYPE_CHECKING:
     Changes = Mapping[Path, Callable[[Any], Any]]
 
 
-def leaf_types(fields: Iterable[Any], above: Path = ()) -> Iterator[tuple[Path, Any]]:
+def leaf_types(fields: Iterable[Any], prefix: Path = ()) -> Iterator[tuple[Path, Any]]:
     """Yields the path and the type of each leaf of a schema, in the order in which Parquet stores them."""
     for field in fields:
         storage = getattr(field.type, "storage_type", field.type)
         if storage.num_fields:
-            yield from leaf_types(map(storage.field, range(storage.num_fields)), (*above, field.name))
+            yield from leaf_types(map(storage.field, range(storage.num_fields)), (*prefix, field.name))
         else:
-            yield (*above, field.name), field.type
+            yield (*prefix, field.name), field.type
 
 
-def value_types(kind: Any, above: ValuePath = ()) -> Iterator[tuple[ValuePath, Any]]:
-    """Does the same for one type, with paths that all writers share: None stands for the elements of a list or map."""
+def value_types(kind: Any, prefix: ValuePath = ()) -> Iterator[tuple[ValuePath, Any]]:
+    """Yields the path and the type of each leaf of an Arrow type.
+
+    None stands for the elements of a list or map, so the paths do not depend on which program wrote the file.
+    """
     types = import_pyarrow().types
     storage = getattr(kind, "storage_type", kind)
     if types.is_map(storage):
-        yield from value_types(storage.key_type, (*above, None, "key"))
-        yield from value_types(storage.item_type, (*above, None, "value"))
+        yield from value_types(storage.key_type, (*prefix, None, "key"))
+        yield from value_types(storage.item_type, (*prefix, None, "value"))
     elif hasattr(storage, "value_field"):
-        yield from value_types(storage.value_type, (*above, None))
+        yield from value_types(storage.value_type, (*prefix, None))
     elif types.is_struct(storage):
         for field in storage:
-            yield from value_types(field.type, (*above, field.name))
+            yield from value_types(field.type, (*prefix, field.name))
     else:
-        yield above, kind
+        yield prefix, kind
 
 
 def values_at(array: Any, path: ValuePath) -> Any:
-    """Returns all values that such a path leads to. A field is null where its struct is."""
+    """Returns the flattened values at a path from :func:`value_types`. The fields of a null struct are null."""
     arrow = import_pyarrow()
     for key in path:
         array = getattr(array, "storage", array)
-        if arrow.types.is_map(array.type):  # which flatten() does not take
+        if arrow.types.is_map(array.type):  # flatten() does not support maps
             entries = arrow.struct([array.type.key_field.with_name("key"), array.type.item_field.with_name("value")])
             array = array.cast(arrow.list_(entries))
         array = array.flatten() if key is None else array.flatten()[array.type.get_field_index(key)]
@@ -58,7 +61,7 @@ def values_at(array: Any, path: ValuePath) -> Any:
 
 
 def changed_batch(batch: Any, changes: Changes) -> Any:
-    """Returns a record batch in which functions have replaced some leaves by arrays of the same length."""
+    """Returns the batch with each function in ``changes`` applied to its leaf array, whose length it must keep."""
     arrow = import_pyarrow()
     arrays = [_changed(array, (name,), changes) for name, array in zip(batch.schema.names, batch.columns, strict=True)]
     fields = [field.with_type(array.type) for field, array in zip(batch.schema, arrays, strict=True)]
@@ -66,13 +69,14 @@ def changed_batch(batch: Any, changes: Changes) -> Any:
 
 
 def changed_schema(schema: Any, changes: Changes) -> Any:
-    """Returns the schema of the batches that :func:`changed_batch` makes."""
+    """Returns the schema of the batches that :func:`changed_batch` returns."""
     arrow = import_pyarrow()
     fields = [field.with_type(_changed(arrow.nulls(0, field.type), (field.name,), changes).type) for field in schema]
     return arrow.schema(fields, schema.metadata)
 
 
 def _changed(array: Any, path: Path, changes: Changes) -> Any:
+    """Rebuilds the array at ``path`` with the functions in ``changes`` applied to the leaves inside it."""
     arrow = import_pyarrow()
     kind = array.type
     if not any(leaf[: len(path)] == path for leaf in changes):
@@ -83,7 +87,7 @@ def _changed(array: Any, path: Path, changes: Changes) -> Any:
     if path in changes:
         return changes[path](array)
     if arrow.types.is_struct(kind):
-        children = [_changed(array.field(at), (*path, field.name), changes) for at, field in enumerate(kind)]
+        children = [_changed(array.field(index), (*path, field.name), changes) for index, field in enumerate(kind)]
         fields = [field.with_type(child.type) for field, child in zip(kind, children, strict=True)]
         nulls = array.is_null() if array.null_count else None
         return arrow.StructArray.from_arrays(children, fields=fields, mask=nulls)
@@ -97,7 +101,7 @@ def _changed(array: Any, path: Path, changes: Changes) -> Any:
 
 
 def _with_values(kind: Any, field: Any) -> Any:
-    """Returns a type of lists or maps with another field for their elements."""
+    """Returns a list or map type with its element field replaced by ``field``."""
     arrow = import_pyarrow()
     if arrow.types.is_map(kind):
         return arrow.map_(field.type.field(0), field.type.field(1), kind.keys_sorted)

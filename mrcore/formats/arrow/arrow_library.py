@@ -1,4 +1,4 @@
-"""Loads pyarrow, which is an extra: only :func:`import_pyarrow` imports it, when it is needed."""
+"""Imports the optional dependency pyarrow on demand. All code must import it through :func:`import_pyarrow`."""
 
 from __future__ import annotations
 
@@ -16,35 +16,39 @@ if TYPE_CHECKING:
 
 _COMPANIONS = ("numpy", "cloudpickle")
 _THREAD = "JE_ARROW_MALLOC_CONF"
-"""The settings of jemalloc in pyarrow, which would start a thread as it is loaded. Only a process with one thread can
-make clones of itself (:func:`mrcore.kernels.system.process.clone`)."""
+"""The environment variable that configures pyarrow's jemalloc, which by default starts a thread on import.
+
+Only a single-threaded process can clone itself (:func:`mrcore.kernels.system.process.clone`).
+"""
 
 
 class NeedsArrow(Exception):
-    """The footer of a Parquet file does not answer a question about it, so pyarrow must."""
+    """The Parquet footer alone does not provide the requested information, so the caller must fall back to pyarrow."""
 
 
 class NumPy:
-    """Whether pyarrow may load without NumPy and cloudpickle, which it can do without, and which take longer than the
-    rest.
+    """Process-wide flags that control whether pyarrow is imported with NumPy and cloudpickle.
 
-    Only a process without users' functions can do that, because their pyarrow must know both.
+    pyarrow works without them, and they take longer to import than pyarrow itself. Only a process that runs no user
+    functions may omit them, because user code needs pyarrow's support for both.
     """
 
     is_wanted = True
-    is_missing = False  # pyarrow was loaded without it
+    is_missing = False  # pyarrow was imported without NumPy
 
 
 def import_pyarrow(needed_by: str = "Parquet", *, with_compute: bool = False) -> Any:
-    """Returns pyarrow, with ``pyarrow.parquet`` or else ``pyarrow.compute``.
+    """Imports and returns pyarrow, with ``pyarrow.compute`` if ``with_compute`` is set, otherwise ``pyarrow.parquet``.
 
     Raises:
-        UsageError: it is missing.
+        UsageError: pyarrow is not installed. The message names the feature ``needed_by``.
     """
-    is_plain = not (NumPy.is_wanted or "numpy" in sys.modules or "pyarrow" in sys.modules)
-    is_new = ("pyarrow.compute" if with_compute else "pyarrow.parquet") not in sys.modules
+    skips_numpy = not (NumPy.is_wanted or "numpy" in sys.modules or "pyarrow" in sys.modules)
+    is_first_import = ("pyarrow.compute" if with_compute else "pyarrow.parquet") not in sys.modules
     try:
-        with _without_companions() if is_plain or (NumPy.is_missing and is_new) else contextlib.nullcontext():
+        with (
+            _without_companions() if skips_numpy or (NumPy.is_missing and is_first_import) else contextlib.nullcontext()
+        ):
             import pyarrow
 
             if with_compute:
@@ -55,14 +59,14 @@ def import_pyarrow(needed_by: str = "Parquet", *, with_compute: bool = False) ->
         from mrcore.base.extras import install_advice
 
         raise UsageError(f"{needed_by} needs pyarrow: {install_advice('arrow')} ({error})") from error
-    NumPy.is_missing |= is_plain
+    NumPy.is_missing |= skips_numpy
     if pyarrow.MonthDayNano not in copyreg.dispatch_table:  # pickle cannot find this class by its name
         copyreg.pickle(pyarrow.MonthDayNano, lambda interval: (_interval, tuple(interval)))
     return pyarrow
 
 
 def size_of(rows: Any) -> int:
-    """Returns the bytes of an array, a batch or a table of pyarrow."""
+    """Returns the size in bytes of a pyarrow array, record batch or table."""
     try:
         return int(rows.nbytes)
     except TypeError:  # older releases cannot measure string and binary views; for a slice, this counts too much
@@ -70,12 +74,13 @@ def size_of(rows: Any) -> int:
 
 
 def _interval(*parts: int) -> Any:
+    """Rebuilds a ``pyarrow.MonthDayNano`` when it is unpickled."""
     return import_pyarrow().MonthDayNano(parts)
 
 
 @contextlib.contextmanager
 def _without_companions() -> Iterator[None]:
-    """Lets pyarrow find neither NumPy nor cloudpickle, and start no thread, while it is loaded."""
+    """Hides NumPy and cloudpickle, and disables jemalloc's background thread, while pyarrow is being imported."""
     hidden = [name for name in _COMPANIONS if name not in sys.modules]
     is_set = _THREAD in os.environ
     sys.modules.update(dict.fromkeys(hidden))  # type: ignore[arg-type]  # None: an import of it fails
