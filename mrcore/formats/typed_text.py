@@ -83,7 +83,7 @@ def parse_line(line: bytes, types: tuple[str | None, ...], load: Callable[[bytes
         return line if types[0] == "bytes line" else line.decode()
     columns = line.split(b"\t")
     if len(columns) != len(types):
-        raise ValueError(f"{len(columns)} columns, not {len(types)}")
+        raise ValueError(f"expected {len(types)} columns, got {len(columns)}")
     values = tuple(_parse(text, kind, load or _load) for text, kind in zip(columns, types, strict=True))
     return values[0] if len(values) == 1 else values
 

@@ -197,7 +197,9 @@ def wide_text(array: Any) -> Any:
 
 def native_array(array: Any, kind: str) -> Any:
     """Prepares a result of :func:`typed_array` for native code, by converting JSON and wide values to text."""
-    return json_array(array) if kind == "json" else wide_text(array) if kind in WIDE_TYPES else array
+    if kind == "json":
+        return json_array(array)
+    return wide_text(array) if kind in WIDE_TYPES else array
 
 
 def addresses_of(arrays: list[Any]) -> list[tuple[int, ...]]:
