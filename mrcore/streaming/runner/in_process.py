@@ -1,7 +1,7 @@
-"""Decides whether the functions that get a stream's input can leave the program's process.
+"""Decides whether the user functions applied to a stream's input can run in worker processes.
 
-Up to mrcore 0.11.0 they stayed there whatever ``workers=`` said. So what workers could not run alike is no error: the
-stream keeps one worker, and says why.
+Up to mrcore 0.11.0 they always ran in the driver, regardless of ``workers=``. A function that would behave differently
+in a worker is therefore not an error: the stream falls back to one worker and prints the reason.
 """
 
 from __future__ import annotations
@@ -41,7 +41,8 @@ def in_process_reason(code: StreamCode, ends: Sequence[Node]) -> str:
         for field in ("code", "aggregate", "combine", "reduce")
         if not node.is_bounded and (function := getattr(node, field, None)) is not None
     ]
-    sent_modules = ["__main__", *[module.__name__ for module in job_modules()]]  # workers get their present globals
+    # Workers receive the current globals of these modules.
+    sent_modules = ["__main__", *[module.__name__ for module in job_modules()]]
     step_of_global: dict[tuple[str, str], str] = {}
     for step, function in steps:
         effects = SideEffects(function)
@@ -62,6 +63,7 @@ def in_process_reason(code: StreamCode, ends: Sequence[Node]) -> str:
 
 
 def _unpicklable(steps: Sequence[tuple[str, object]]) -> str:
+    """Returns a message naming the first step that cannot be pickled, or "" if all can."""
     for step, function in steps:
         try:
             dump_program(function)
@@ -71,13 +73,17 @@ def _unpicklable(steps: Sequence[tuple[str, object]]) -> str:
 
 
 def _try_in_worker(dumped: bytes, step_of_global: dict[tuple[str, str], str]) -> str:
-    """Workers import the user's modules anew, which may fail, and loses what the program has assigned there."""
+    """Loads the pickled functions in a trial worker, and returns why workers cannot run them, or "".
+
+    Workers import the user's modules again. The import may fail, and it loses the values that the program has assigned
+    to module globals, so the fingerprints of those globals are compared with the driver's.
+    """
     with contextlib.closing(DedicatedWorkers(__name__, ())) as supply, contextlib.closing(supply.take()) as process:
         process.control.setblocking(True)
         try:
             process.control.sendall(pickle.dumps((places_of_modules(), dumped, list(step_of_global))))
             with process.control.makefile("rb") as answers:
-                answer: str | list[str] = pickle.load(answers)  # of our own child
+                answer: str | list[str] = pickle.load(answers)  # safe to unpickle: sent by our own child process
         except (OSError, EOFError):
             answer = "the import ends the process"
     if isinstance(answer, str):
@@ -93,7 +99,7 @@ def _try_in_worker(dumped: bytes, step_of_global: dict[tuple[str, str], str]) ->
 
 
 def serve(control: socket.socket) -> None:
-    """Runs in the worker of :func:`_try_in_worker`. It answers with the fingerprints of globals, or with an error."""
+    """Runs in the trial worker of :func:`_try_in_worker`, and sends back fingerprints of globals or an error."""
     with control.makefile("rb") as questions:
         places, dumped, module_globals = pickle.load(questions)
     find_modules(places)
@@ -106,6 +112,7 @@ def serve(control: socket.socket) -> None:
 
 
 def _fingerprint(module: str, name: str) -> str:
+    """Returns the fingerprint of a module's global variable."""
     value = getattr(importlib.import_module(module), name, None)
-    # What the code uses of functions and modules is compared by itself.
+    # The name suffices for a function or module: the globals used through it are compared separately.
     return value.__name__ if isinstance(value, FunctionType | ModuleType) else fingerprint_of(value)

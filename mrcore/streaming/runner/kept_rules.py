@@ -1,4 +1,4 @@
-"""Keeps the rules of each source of messages in the state, so that restarts and replays make the same rows."""
+"""Stores each message source's decoding rules in the state, so that restarts and replays produce the same rows."""
 
 from __future__ import annotations
 
@@ -24,9 +24,12 @@ SCHEMAS_MAX = 200
 
 
 def with_rules(plan: StreamPlan, wanted: Identity) -> Identity:
-    """Returns the identity of a first start or an upgrade with the rules of its readers."""
-    begun = read_begun(plan.state)
-    if begun is not None and not plan.settings.upgrade:
+    """Returns ``wanted`` with the current decoding rules of its message sources filled in.
+
+    This applies to a first start or an upgrade. On a plain restart, ``wanted`` is returned unchanged.
+    """
+    stored_identity = read_begun(plan.state)
+    if stored_identity is not None and not plan.settings.upgrade:
         return wanted
     sources = list(wanted.sources)
     for index, source in enumerate(sources):
@@ -38,22 +41,26 @@ def with_rules(plan: StreamPlan, wanted: Identity) -> Identity:
         except Unavailable as error:  # the stream waits for the server once it runs
             note(f"the newest defaults and aliases of Avro apply only after a start with upgrade=True: {error}")
             rules = messages.format.rules
-        kept = None if begun is None else _kept_rules(begun, source.number)
-        if kept is not None and kept.resolution == rules.resolution == "inferred":  # old columns keep their defaults
-            rules = replace(rules, schemas=tuple(dict.fromkeys([*rules.schemas, *kept.schemas]))[:SCHEMAS_MAX])
+        stored_rules = None if stored_identity is None else _kept_rules(stored_identity, source.number)
+        # Old columns keep their defaults.
+        if stored_rules is not None and stored_rules.resolution == rules.resolution == "inferred":
+            rules = replace(rules, schemas=tuple(dict.fromkeys([*rules.schemas, *stored_rules.schemas]))[:SCHEMAS_MAX])
         sources[index] = replace(source, schema=replace(source.schema, rules=rules))
     return replace(wanted, sources=tuple(sources))
 
 
 def source_by_kept_rules(messages: MessageInput, state: StateFolder, number: int) -> ReadSource:
-    """Returns a source that follows the rules in the state, whatever arguments its reader has now."""
-    given = messages.format.rules
-    metadata = tuple([(name, own) for name, own in given.metadata if not own.startswith(HEADER)])
+    """Returns a message source that decodes by the stored rules, ignoring the reader's current arguments."""
+    current_rules = messages.format.rules
+    metadata = tuple([(name, field) for name, field in current_rules.metadata if not field.startswith(HEADER)])
     rules = _kept_rules(state.identity, number) or MessageRules(metadata)
     if state.program.sources != state.identity.program.sources:  # a new program rebuilds the state, with its columns
-        rules = replace(given, resolution=rules.resolution, schemas=rules.schemas, revision=rules.revision)
+        rules = replace(current_rules, resolution=rules.resolution, schemas=rules.schemas, revision=rules.revision)
     if rules.key_format == "avro" and messages.format.decode_key is None:
-        raise UsageError("the stream reads keys of Avro: start the old program once more, stop it, and then upgrade")
+        raise UsageError(
+            "the stored stream decodes Avro keys, but the new reader does not: start the old program once more, "
+            "stop it, and then upgrade"
+        )
     source = messages.source
     if isinstance(source, KafkaSource):
         source = copy.copy(source)
@@ -64,4 +71,5 @@ def source_by_kept_rules(messages: MessageInput, state: StateFolder, number: int
 
 
 def _kept_rules(identity: Identity, number: int) -> MessageRules | None:
+    """Returns the decoding rules stored for source ``number``, or None if there are none."""
     return next((source.schema.rules for source in identity.sources if source.number == number and source.schema), None)

@@ -1,7 +1,7 @@
-"""Runs a stream: feeds the ledger with what happens, and does what the ledger wants.
+"""The main loop of a stream: feeds events to the ledger and performs the actions that it returns.
 
-One worker reads and groups rows in this process, or several do so in processes of their own. All else happens here: the
-journal, the look for new files, and what readers see. Servers get their rows from a further thread
+Rows are read and grouped either by one worker in this process or by several worker processes. The loop does the rest:
+it writes the journal, discovers new files and publishes epochs. Sinks that write to servers run in a separate thread
 (:mod:`mrcore.streaming.sinks.publishing_thread`).
 """
 
@@ -74,22 +74,22 @@ if TYPE_CHECKING:
     from mrcore.streaming.worker.worker import Action as WorkerAction
 
 LOOK_S = 1.0
-"""How often new files are looked for."""
+"""The interval between scans for new files."""
 REPORT_S = 0.25
-"""How often counters are looked at, to report those that have grown."""
+"""The interval between checks for counters that have grown and should be reported."""
 _LOST = "files_lost"
 _STAGES = {Retract: SINK, Publish: SINK, AwaitPublished: SINK, Mark: SNAPSHOT, Keep: SNAPSHOT, Compact: SNAPSHOT}
-"""For which stage the time of an action counts. All else that the loop does counts for the journal."""
+"""The stopwatch stage to which each action's time is charged. The loop's other work is charged to the journal."""
 
 
 class StreamProgress(NamedTuple):
-    """How far a stream was at its last epoch.
+    """The progress of a stream as of its last epoch.
 
     Attributes:
-        epoch: its number.
-        watermark: windows that end up to this time have closed; microseconds since 1970.
-        partitions: how far each file was read.
-        counters: totals since the state began.
+        epoch: the number of that epoch.
+        watermark: in microseconds since 1970. Windows that end at or before it have closed.
+        partitions: the source offsets of each partition.
+        counters: totals since the state was created.
     """
 
     epoch: int
@@ -99,7 +99,7 @@ class StreamProgress(NamedTuple):
 
 
 class _Publication(NamedTuple):
-    """The epoch in flight, and how far the stream was at its cut."""
+    """An epoch that is being published in the background, with the stream's progress at its end."""
 
     outcome: Future[None]
     outputs: tuple[Output, ...]
@@ -107,38 +107,44 @@ class _Publication(NamedTuple):
 
 
 class Workers(Protocol):
-    """Those that read and group rows."""
+    """The main loop's interface to the workers, which read and group rows."""
 
     def perform(self, action: WorkerAction) -> Event | None:
-        """Has a worker do something. Returns its answer, if that is there at once; else it is heard later."""
+        """Passes an action to a worker, and returns the reply if it is immediate.
+
+        A later reply is returned by :meth:`hear`.
+        """
 
     def hear(self) -> list[Event]:
-        """Returns what workers have to say. A worker of this process reads for that."""
+        """Returns the workers' pending events. An in-process worker reads its input during this call."""
 
     def wait(self, watched: Sequence[int], patience_s: float) -> None:
-        """Waits until there may be something to hear, or a descriptor can be read."""
+        """Waits up to ``patience_s`` seconds until a worker may have an event or a ``watched`` fd is readable."""
 
     def awaited(self) -> list[tuple[int, int, int]]:
-        """Returns number, process ID and count of messages of each worker that owes one. Any thread may call this."""
+        """Returns (worker number, process ID, messages received) for each worker whose reply is outstanding.
+
+        Any thread may call this.
+        """
 
     def close(self) -> None:
-        """Ends all workers."""
+        """Stops all workers."""
 
 
 class StreamLoop:
-    """A running stream; :meth:`run` is called once.
+    """The main loop of a running stream. Call :meth:`run` only once.
 
     Args:
-        options, workers: as of :class:`mrcore.streaming.epochs.ledger.Ledger`.
-        open_source: returns what the stream reads, from what it knew at the last snapshot. Each death of a worker takes
-            a new one.
-        start_workers: starts workers for a source. They may get a failure to find again.
-        meter: counts where the time goes.
-        reports: tells the operator about the input.
-        letters: takes the rows that workers skip.
-        tables: of its joins.
-        outages: of the servers of its sources and sinks.
-        reconciler: decides what the sinks get of a replay.
+        options, workers: see :class:`mrcore.streaming.epochs.ledger.Ledger`.
+        open_source: opens the sources from the state in a checkpoint. It is called again whenever a worker dies.
+        start_workers: starts workers for the sources. It may be given a failed batch, in which the new workers must
+            locate the bad row.
+        meter: measures the time spent in each stage.
+        reports: prints warnings about the input.
+        letters: the dead-letter file for rows that workers skip.
+        tables: the lookup tables of the stream's joins.
+        outages: retries calls to the servers of sources and sinks.
+        reconciler: decides which rows of a replay the sinks receive.
     """
 
     def __init__(
@@ -165,35 +171,37 @@ class StreamLoop:
         self.state = state
         self._output = output
         self._letters = letters
-        self._error: MrcoreError | None = None  # of a bad row: it ends the stream when the rows before it are published
+        # The error of a bad row. It is raised once the preceding rows are published.
+        self._error: MrcoreError | None = None
         self._retry: Retry | None = None
         self._tables = tables
-        # Whether an empty partition holds the watermark
+        # Whether an empty partition holds back the watermark
         self._may_hold = options.idle_us is None and options.exclude_idle_us is None
         self._has_several_sources = bool(options.sources)
-        self.source_progress: Sequence[SourceProgress] = ()  # for other threads, as are the silent ones among them
+        self.source_progress: Sequence[SourceProgress] = ()  # Other threads read this and silent_sources.
         self.silent_sources: Sequence[SourceProgress] = ()
-        self.stalled: list[tuple[str, ...]] = [()] * workers  # as each has reported last
+        self.stalled: list[tuple[str, ...]] = [()] * workers  # the stalled partitions that each worker last reported
         self.waits: tuple[str, ...] = ()  # set by mrcore.streaming.runner.watchdog
-        self._rests_us = [0] * workers  # for how long each has found nothing to read
-        self._snapshot = state.snapshot  # the last one
-        # what sources and sinks know, for the next one
+        self._rests_us = [0] * workers  # how long each worker has had no input
+        self._snapshot = state.snapshot  # the last checkpoint
+        # The state of the sources and the files of the sinks, saved for the next checkpoint
         self._marked = dict[int, bytes]()
         self._kept = tuple[str, ...]()
         self._in_flight: _Publication | None = None
         self.source = open_source(self._snapshot)
         self.ledger = Ledger(options, state.records, workers, tables.versions, overlaps=output.has_thread)
         self._catching_up = CatchingUp(workers) if output.is_behind else None
-        self._wanted = collections.deque[StopWanted | CutWanted]()  # by other threads
-        self._cuts = collections.deque[Future[Cut]]()  # who waits for one
-        self._failure: str | None = None  # the error that has ended the run, for cuts that come too late
+        self._wanted = collections.deque[StopWanted | CutWanted]()  # requests from other threads
+        self._cuts = collections.deque[Future[Cut]]()  # pending cut() calls
+        self._failure: str | None = None  # the error that ended the run, reported by later cut() calls
         self._drains = False
         self._looked_s = -math.inf
         self._reported_s = -math.inf
+        # A self-pipe through which other threads wake the loop
         self._woken, self._wake = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         self._lock = threading.Lock()
-        # as of the snapshot
         self._reports = reports
+        # The number of lost files as of the checkpoint
         self._lost_before = self.ledger.counters.get(_LOST, 0)
         self.rows_out = 0
         self.epochs = 0
@@ -201,17 +209,17 @@ class StreamLoop:
         self._published = 0
 
     def stop(self, *, drains: bool) -> None:
-        """Ends the stream soon; from any thread."""
+        """Asks the stream to stop or drain. Any thread may call this."""
         if not drains:
             self.outages.give_up_soon()
         self._want(StopWanted(drains))
 
     def stop_behind_journal(self) -> None:
-        """Ends the stream when it has made the epochs of its journal again, however long servers are away."""
+        """Asks the stream to stop once it has replayed the journal, however long servers are unavailable."""
         self._want(StopWanted(False))
 
     def cut(self) -> Future[Cut]:
-        """Ends an epoch soon, and returns what will say how far the stream has read by then; from any thread."""
+        """Asks for the current epoch to end, and returns a future of its source offsets. Any thread may call this."""
         self.source.check_cuts()
         future = Future[Cut]()
         with self._lock:
@@ -222,6 +230,7 @@ class StreamLoop:
         return future
 
     def _want(self, event: StopWanted | CutWanted) -> None:
+        """Queues a request for the main loop, and wakes the loop."""
         self._wanted.append(event)
         self._wake_up()
 
@@ -233,8 +242,8 @@ class StreamLoop:
 
     @property
     def progress(self) -> StreamProgress:
-        """How far the stream was at its last epoch."""
-        if (in_flight := self._in_flight) is not None:  # the ledger may have cut an epoch that the journal lacks
+        """The stream's progress as of its last epoch."""
+        if (in_flight := self._in_flight) is not None:  # the ledger may have ended an epoch that is not journaled yet
             return in_flight.progress._replace(counters=self.counters)
         ledger = self.ledger
         epoch = ledger.epoch if ledger.has_ended else ledger.epoch - 1
@@ -242,17 +251,20 @@ class StreamLoop:
 
     @property
     def counters(self) -> dict[str, int]:
-        """The totals of the journal, and what the source has counted in this run."""
+        """The totals in the journal, plus the sources' counters for this run."""
         totals = self.source.counters() | with_refused(self.ledger.totals, self._letters.refused)
         return totals | {_LOST: lost} if (lost := self._files_lost) else totals
 
     @property
     def _files_lost(self) -> int:
-        """Since the state began. A source begins at the snapshot, so it may meet losses that the journal has."""
+        """The number of input files lost since the state was created.
+
+        Sources resume from the checkpoint, so they may count losses again that the journal already includes.
+        """
         return max(self._lost_before + self.source.counters().get(_LOST, 0), self.ledger.totals.get(_LOST, 0))
 
     def awaited_workers(self) -> list[tuple[int, int, int]]:
-        """See :meth:`Workers.awaited`. There are none before the stream runs."""
+        """Returns the result of :meth:`Workers.awaited`, or an empty list before the workers have started."""
         return self._workers.awaited() if hasattr(self, "_workers") else []
 
     def run(self) -> bool:
@@ -260,14 +272,15 @@ class StreamLoop:
         try:
             self._workers = self._start_workers(self.source, None)
             try:
-                self._do(self.ledger.begin(_now_us()))  # which reads again what an earlier run has read
+                self._do(self.ledger.begin(_now_us()))  # replays the input of an earlier run
                 while not self.ledger.has_ended:
                     self._go_on()
                 if (error := self._error or (self._retry and self._retry.error)) is not None:
                     raise error
             finally:
                 self._workers.close()
-                # Rows before a failure should reach their readers, and an open transaction would hold up consumers.
+                # Let the epoch in flight finish: rows that precede a failure should reach their readers, and an open
+                # transaction would block consumers.
                 self._output.abandon(STOPPING_S)
                 self._reconciler.report()
                 self._reports.tell_totals(self.counters)
@@ -285,6 +298,7 @@ class StreamLoop:
         return self._is_drained
 
     def _go_on(self) -> None:
+        """Runs one iteration of the loop: polls the sources, handles worker events, and waits for more work."""
         if self._in_flight is not None and self._in_flight.outcome.done():
             self._do([AwaitPublished()])
             if self.ledger.has_ended:
@@ -301,20 +315,25 @@ class StreamLoop:
             self._do(self._handle(Compacted()))
         for event in self._hear():
             if isinstance(event, Reported) and event.error is not None and self._fail(event, event.error):
-                return  # the other events are of workers that have ended
+                return  # the remaining events came from workers that were just stopped
             self.losses += isinstance(event, Lost)
             self._do(self._handle(event))
-            if isinstance(event, Reported) and any(one.state == "finished" for one in event.progress):
+            if isinstance(event, Reported) and any(partition.state == "finished" for partition in event.progress):
                 self._looked_s = -math.inf
-            if self.ledger.has_ended:  # and workers too, which may be heard already
+            if self.ledger.has_ended:  # the workers are exiting too, so ignore their remaining events
                 return
-        if (behind := self._catching_up) is not None and behind.is_at_end and not behind.has_asked:
-            behind.has_asked = True
+        if (catching_up := self._catching_up) is not None and catching_up.is_at_end and not catching_up.has_asked:
+            catching_up.has_asked = True
             self._want(CutWanted())
         self._wait()
 
     def _fail(self, report: Reported, error: MrcoreError) -> bool:
-        """Has the rows before a bad one published. Returns whether that takes new workers, which are careful."""
+        """Arranges for the rows that precede a bad row to be published before the stream fails.
+
+        Returns:
+            Whether the workers were restarted. This is needed if an operator failed in the middle of a batch: the new
+            workers reread that batch to locate the bad row.
+        """
         if report.unclean is not None:
             self._retry = Retry(*report.unclean, error)
             self._do(self._handle(Lost(report.worker)))
@@ -325,11 +344,12 @@ class StreamLoop:
         return False
 
     def _sync(self) -> None:
-        """Makes durable what was published."""
+        """Syncs the dead letters and the published output to disk."""
         self._letters.sync()
         self._output.sync()
 
     def _handle(self, event: Event) -> list[Action]:
+        """Updates the monitoring state from an event, passes the event to the ledger, and returns its actions."""
         if self._catching_up is not None:
             self._catching_up.note(event)
         if isinstance(event, Reported):
@@ -347,15 +367,15 @@ class StreamLoop:
         was_replaying = self.ledger.is_replaying
         actions = self.ledger.handle(event, _now_us())
         if was_replaying and isinstance(event, Staged) and not self.ledger.is_replaying:
-            # Only this last epoch can be missing from a server, so the letters precede its commit.
+            # A server can lack only this last epoch, so the dead letters are written before its commit.
             skips = self._letters.count - dict(self._snapshot.counters).get("records_skipped", 0)
             self._reconciler.end_replay(event.epoch, skips)
         if isinstance(event, CutDone) and self._has_several_sources:
-            self.source_progress = self.ledger.sources  # so that none seems to be behind the watermark of all
+            self.source_progress = self.ledger.sources  # so that no source appears to trail the stream's watermark
         return actions
 
     def _look(self) -> None:
-        """Looks for new files, and whether somebody wants the end of the stream."""
+        """Discovers new files, prints warnings, refreshes join tables, and handles stop and cut requests."""
         now_s = time.monotonic()
         if self.source.clear() or now_s - self._looked_s >= LOOK_S:
             self._look_for_files()
@@ -374,40 +394,43 @@ class StreamLoop:
             if self._tables.look():
                 self._do(self._handle(Refreshed(self._tables.versions)))
         while self._wanted:
-            wanted = self._wanted.popleft()
-            if isinstance(wanted, StopWanted) and wanted.drains:  # of all files that are there now
+            request = self._wanted.popleft()
+            if isinstance(request, StopWanted) and request.drains:  # a drain includes all files that exist now
                 self._drains = True
                 self.source.finish()
                 self._look_for_files()
-            self._do(self._handle(wanted))
+            self._do(self._handle(request))
 
     def _wait(self) -> None:
+        """Waits for a worker event, new input, a request, or the next deadline."""
         watched = [self._woken]
-        if not self.ledger.is_replaying:  # until then, nobody looks at what has happened
+        if not self.ledger.is_replaying:  # sources are not polled during a replay
             watched += self.source.descriptors()
         until_us = self.ledger.wait_us(_now_us())
-        patience_s = LOOK_S if until_us is None else min(LOOK_S, until_us / 1e6)
+        timeout_s = LOOK_S if until_us is None else min(LOOK_S, until_us / 1e6)
         if not self.ledger.is_replaying:
-            patience_s = max(0.0, min(patience_s, self._looked_s + LOOK_S - time.monotonic()))
+            timeout_s = max(0.0, min(timeout_s, self._looked_s + LOOK_S - time.monotonic()))
         self._turn(IDLE)
-        self._workers.wait(watched, patience_s)
+        self._workers.wait(watched, timeout_s)
         self._turn(JOURNAL)
         with contextlib.suppress(BlockingIOError):
             os.read(self._woken, 64)
 
     def _hear(self) -> list[Event]:
+        """Returns the workers' pending events, or a single ``Ticked`` if there are none."""
         events = self._workers.hear()
         self._turn(JOURNAL)
         return events or [Ticked()]
 
     def _look_for_files(self) -> None:
+        """Scans the sources for new partitions, and passes them to the ledger."""
         self._turn(SOURCE)
-        found = self.source.look(time.time())
+        partitions = self.source.look(time.time())
         self._turn(JOURNAL)
-        self._do(self._handle(Found(tuple(found))))
+        self._do(self._handle(Found(tuple(partitions))))
 
     def _do(self, actions: list[Action]) -> None:
-        """Does what the ledger wants, and what it wants when it hears the answers."""
+        """Performs the ledger's actions, including those that it returns in response to their replies."""
         waiting = collections.deque(actions)
         while waiting:
             if type(waiting[0]) in _STAGES:
@@ -418,7 +441,7 @@ class StreamLoop:
                 waiting.extend(self._handle(answer))
 
     def _perform(self, action: Action) -> Event | None:
-        """Does one thing. Returns the worker's answer, if it has one."""
+        """Performs one action of the ledger, and returns the event that answers it, if that is immediate."""
         match action:
             case WriteJournal(record):
                 self._letters.append(record.epoch, self.ledger.counters.get("records_skipped", 0))
@@ -428,10 +451,10 @@ class StreamLoop:
             case Retract(epoch):
                 self._output.retract(epoch)
             case Publish(epoch, outputs, journalled):
-                due = outputs
+                to_publish = outputs
                 if journalled is not None:
-                    due = self._reconciler.reconcile(epoch, journalled, outputs, self.ledger.watermark)
-                self._output.publish(epoch, due, self.ledger.watermark)
+                    to_publish = self._reconciler.reconcile(epoch, journalled, outputs, self.ledger.watermark)
+                self._output.publish(epoch, to_publish, self.ledger.watermark)
                 self._note_published(epoch, outputs)
             case BeginPublish(epoch, outputs):
                 outcome = self._output.begin_publish(epoch, outputs, self.ledger.watermark)
@@ -442,7 +465,7 @@ class StreamLoop:
                 return self._await_published()
             case TellCut() if self._error is not None:
                 raise self._error
-            case Compact() if self._error is not None:  # the source may have gone on behind the bad row
+            case Compact() if self._error is not None:  # the source may have advanced past the bad row
                 pass
             case TellCut(epoch, partitions):
                 self._answer_cuts(epoch, partitions)
@@ -466,7 +489,7 @@ class StreamLoop:
         return None
 
     def _await_published(self) -> Published:
-        """Waits for the epoch in flight, and raises its error."""
+        """Waits until the epoch in flight is published, and raises the error if publishing failed."""
         assert self._in_flight is not None
         outcome, outputs, progress = self._in_flight
         outcome.result()
@@ -478,13 +501,14 @@ class StreamLoop:
         return Published(progress.epoch)
 
     def _note_published(self, epoch: int, outputs: Sequence[Output]) -> None:
-        if epoch > self._published:  # else a worker has died, and it comes once more
+        """Adds a published epoch to this run's counts of epochs and rows. Only the first sink's rows count."""
+        if epoch > self._published:  # otherwise it is a replay after a worker died
             self._published = epoch
             self.epochs = self.epochs + 1
-            self.rows_out += sum(one.rows for one in outputs if not one.end)
+            self.rows_out += sum(output.rows for output in outputs if not output.end)
 
     def _answer_cuts(self, epoch: int, partitions: Sequence[PartitionCut]) -> None:
-        """Tells those who wait for a cut how far the stream has read."""
+        """Resolves pending :meth:`cut` calls with the source offsets, and activates views that have caught up."""
         if self._catching_up is not None:
             self._catching_up.has_asked = False
             if self._catching_up.is_at_end:
@@ -496,14 +520,14 @@ class StreamLoop:
         cut = msgspec.structs.replace(cut, watermark=self.ledger.watermark, time=int(1e6 * time.time()))
         cut = msgspec.structs.replace(cut, skipped=self._letters.count, close_delay=self.state.identity.close_delay)
         if views := self._output.views.values():
-            self.state.sync(self._sync)  # else a later run might cut this epoch elsewhere
+            self.state.sync(self._sync)  # otherwise a later run might end this epoch at other offsets
             folders = [view.cut(epoch, cut.watermark) for view in views]
             cut = msgspec.structs.replace(cut, stream=self.state.id, views=tuple(filter(None, folders)))
         while self._cuts:
             self._cuts.popleft().set_result(cut)
 
     def _begin_anew(self) -> None:
-        """Ends all workers, and removes what they have written since the last snapshot."""
+        """Restarts the sources and all workers from the last checkpoint, removing the files written since."""
         self._workers.close()
         self.source.close()
         self._reconciler.report()
@@ -519,9 +543,10 @@ class StreamLoop:
 
 
 def _too_late(failure: str | None) -> UsageError:
+    """Returns the error for a ``cut()`` call after the stream has ended."""
     if failure is not None:
-        return UsageError(f"cut() of a stream that has ended with an error: {failure}")
-    return UsageError("cut() of a stream that has ended: read all of its input instead")
+        return UsageError(f"cannot cut() a stream that has ended with an error: {failure}")
+    return UsageError("cannot cut() a stream that has ended: read all of its input instead")
 
 
 def _now_us() -> int:

@@ -1,6 +1,6 @@
-"""Turns the stopwatches of a stream's processes into rates, and into shares of time for each operator.
+"""Computes rates and per-operator time shares from the stopwatches of a stream's processes.
 
-The stream only counts. Whoever wants its status computes all else, on a thread of their own.
+The stream's thread only updates counters. The thread that asks for the status does the computation.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ if TYPE_CHECKING:
 
 SERIES_MAX = 120
 WINDOW = 10
-"""Rates and shares are those of so many samples, which is the usual time between two snapshots."""
+"""The number of samples over which rates and shares are computed: the usual time between two checkpoints."""
 
 
 class Sample(msgspec.Struct, frozen=True):
-    """The time since the sample before. ``at`` is its end, in seconds since 1970."""
+    """The rates since the previous sample, and the lag. ``at`` is the sample's time, in seconds since 1970."""
 
     at: float
     rows_per_s: float
@@ -37,11 +37,11 @@ class Sample(msgspec.Struct, frozen=True):
 
 
 class OperatorLoad(msgspec.Struct, frozen=True):
-    """Shares of time, each in the process that has the largest.
+    """An operator's load as fractions of time, each the maximum over all processes.
 
     Attributes:
-        busy: in which the operator worked.
-        backpressure: in which those behind it worked, or its worker was blocked.
+        busy: the fraction in which the operator was working.
+        backpressure: the fraction in which downstream operators were working or its worker was blocked.
     """
 
     name: str
@@ -50,19 +50,19 @@ class OperatorLoad(msgspec.Struct, frozen=True):
 
 
 class ProcessLoad(msgspec.Struct, frozen=True):
-    """The shares of the time of a process, by :data:`mrcore.streaming.worker.stopwatch.STAGES`."""
+    """The fraction of a process's time spent in each of :data:`mrcore.streaming.worker.stopwatch.STAGES`."""
 
     name: str
     shares: dict[str, float]
 
 
 class Totals(NamedTuple):
-    """All that was counted up to a moment.
+    """The cumulative counters of a stream at time ``at_s``.
 
     Attributes:
-        spent: by process. The first one is the stream's own.
-        flows: the rows that each operator has taken and made.
-        flows_at_s: when these were counted, which is at the end of an epoch.
+        spent: the stopwatch reading of each process, the coordinator's first.
+        flows: (rows in, rows out) by operator name.
+        flows_at_s: when ``flows`` was last updated, which happens at the end of an epoch.
     """
 
     at_s: float
@@ -73,16 +73,16 @@ class Totals(NamedTuple):
 
     @property
     def rows(self) -> int:
-        """How many were read."""
-        return sum([one.rows for one in self.spent])
+        """The number of rows read."""
+        return sum([spent.rows for spent in self.spent])
 
     @property
     def size(self) -> int:
-        """How many bytes were read."""
-        return sum([one.size for one in self.spent])
+        """The number of bytes read."""
+        return sum([spent.size for spent in self.spent])
 
     def rates_since(self, old: Totals) -> tuple[float, float, float]:
-        """Returns the rows read, the bytes read and the rows published, each by the second."""
+        """Returns the rows read, bytes read and rows published per second since ``old``."""
         seconds = max(1e-3, self.at_s - old.at_s)
         rows = self.rows - old.rows
         size = self.size - old.size
@@ -90,84 +90,89 @@ class Totals(NamedTuple):
         return round(rows / seconds, 1), round(size / seconds, 1), round(out / seconds, 1)
 
     def processes_since(self, old: Totals) -> tuple[ProcessLoad, ...]:
-        """Returns the shares of each process that has said something since."""
+        """Returns the time shares of each process that has reported since ``old``."""
         names = ["coordinator", *[f"worker {number}" for number in range(len(self.spent) - 1)]]
-        found = []
+        loads = []
         for name, now, before in zip(names if len(names) > 1 else ["stream"], self.spent, old.spent, strict=True):
             ns = now.plus(before, -1).ns
             if (total := sum(ns)) > 0:
                 shares = [round(max(0, part) / total, 4) for part in ns]
-                found.append(ProcessLoad(name, dict(zip(STAGES, shares, strict=True))))
-        return tuple(found)
+                loads.append(ProcessLoad(name, dict(zip(STAGES, shares, strict=True))))
+        return tuple(loads)
 
 
 def operators_of(processes: tuple[ProcessLoad, ...]) -> tuple[OperatorLoad, ...]:
-    """Returns the load of each operator that these processes have."""
-    shares = [[one.shares[name] for name in STAGES] for one in processes]
-    readers = [its for its, one in zip(shares, processes, strict=True) if one.name != "coordinator"]
-    is_alone = any(one.name == "stream" for one in processes)
+    """Returns the load of each stage of the pipeline, computed from the processes' time shares."""
+    shares = [[process.shares[name] for name in STAGES] for process in processes]
+    readers = [by_stage for by_stage, process in zip(shares, processes, strict=True) if process.name != "coordinator"]
+    is_single_process = any(process.name == "stream" for process in processes)
     return tuple(
         [
             OperatorLoad(
                 STAGES[stage],
-                max([its[stage] for its in shares]),
-                min(1.0, round(max([sum(its[stage + 1 : IDLE]) for its in readers], default=0.0), 4)),
+                max([by_stage[stage] for by_stage in shares]),
+                min(1.0, round(max([sum(by_stage[stage + 1 : IDLE]) for by_stage in readers], default=0.0), 4)),
             )
             for stage in range(BLOCKED)
-            if shares and not (is_alone and stage == EXCHANGE)
+            if shares and not (is_single_process and stage == EXCHANGE)
         ]
     )
 
 
 class Meter:
-    """What a stream has counted. Its own thread counts, one other takes samples, and any may look.
+    """Collects a stream's throughput and time measurements.
+
+    The stream's thread updates the counters, one other thread takes samples, and any thread may read.
 
     Args:
-        workers: how many there are. A single one is the stream's own thread.
+        workers: the number of workers. A single worker runs in the stream's thread.
 
     Attributes:
-        watch: of that thread.
-        cut_size: the bytes that were read when the last epoch was cut.
-        state_sizes: the bytes of state that operators have told, by the number of the worker and their names.
+        watch: the stopwatch of the stream's thread.
+        cut_size: the total bytes read when the last epoch ended.
+        state_sizes: the reported state size in bytes, by worker number and operator name.
     """
 
     def __init__(self, workers: int) -> None:
         self.watch = Stopwatch()
         self.cut_size = 0
         self.state_sizes: dict[int, dict[str, int]] = {}
-        self._flows = dict[str, tuple[int, int]](), time.monotonic()  # as of Totals
+        self._flows = dict[str, tuple[int, int]](), time.monotonic()  # Totals.flows and Totals.flows_at_s
         self._told = [Spent()] * (workers if workers > 1 else 0)
         self._totals = collections.deque([self.totals(0)], WINDOW)
         self._before_epoch = self.oldest  # the last sample before the last epoch
         self._series = collections.deque[Sample](maxlen=SERIES_MAX)
 
     def hear(self, worker: int, spent: Spent) -> None:
-        """Adds what the process of a worker has spent since it said so last."""
+        """Adds a worker process's stopwatch measurements since its previous report."""
         self._told[worker] = self._told[worker].plus(spent)
 
     def hear_operators(self, worker: int, counts: Sequence[OperatorCounts]) -> None:
-        """Adds what the operators of a worker have done in an epoch. Other threads see new dicts, not changing ones."""
+        """Adds the row counts and state sizes of a worker's operators for one epoch.
+
+        The dicts are replaced rather than mutated, because other threads read them.
+        """
         flows = dict(self._flows[0])
         for name, rows_in, rows_out, _ in counts:
-            taken, made = flows.get(name, (0, 0))
-            flows[name] = taken + rows_in, made + rows_out
+            total_in, total_out = flows.get(name, (0, 0))
+            flows[name] = total_in + rows_in, total_out + rows_out
         self._flows = flows, time.monotonic()
-        sizes = {one.name: one.state_bytes for one in counts if one.state_bytes is not None}
+        sizes = {operator.name: operator.state_bytes for operator in counts if operator.state_bytes is not None}
         self.state_sizes = self.state_sizes | {worker: sizes}
 
     def note_cut(self) -> None:
-        """Notes that the positions of all partitions are known, as of now."""
-        self.cut_size = self.watch.size + sum([one.size for one in self._told])
+        """Records the total bytes read at the end of an epoch, when the offsets of all partitions are known."""
+        self.cut_size = self.watch.size + sum([spent.size for spent in self._told])
 
     def totals(self, rows_out: int) -> Totals:
-        """Returns all up to now."""
+        """Returns the current cumulative counters."""
         return Totals(time.monotonic(), (self.watch.read(), *self._told), rows_out, *self._flows)
 
     def operator_rates(self, now: Totals) -> dict[str, tuple[float, float]]:
-        """Returns the rows that each operator takes and makes by the second.
+        """Returns the input and output rows per second of each operator.
 
-        Operators are counted only when an epoch ends. If epochs are longer than the window, the rates are those of the
-        last one, for as long as the stream reads.
+        Operator counts are updated only when an epoch ends. If epochs are longer than the sampling window, the last
+        epoch's rates are reported for as long as the stream keeps reading.
         """
         old = self.oldest
         window_s = now.at_s - old.at_s
@@ -175,14 +180,14 @@ class Meter:
             old = self._before_epoch
         seconds = max(1e-3, window_s, now.flows_at_s - old.flows_at_s)
         rates = {}
-        for name, (taken, made) in now.flows.items():
-            old_taken, old_made = old.flows.get(name, (0, 0))
-            rates[name] = round((taken - old_taken) / seconds, 1), round((made - old_made) / seconds, 1)
+        for name, (rows_in, rows_out) in now.flows.items():
+            old_rows_in, old_rows_out = old.flows.get(name, (0, 0))
+            rates[name] = round((rows_in - old_rows_in) / seconds, 1), round((rows_out - old_rows_out) / seconds, 1)
         return rates
 
     @property
     def oldest(self) -> Totals:
-        """Where the window of rates and shares begins."""
+        """The counters at the start of the sampling window."""
         return self._totals[0]
 
     @property
@@ -191,7 +196,7 @@ class Meter:
         return tuple(self._series)
 
     def sample(self, rows_out: int, lag_bytes: int | None, lag_messages: int | None = None) -> None:
-        """Notes the time since the last call."""
+        """Records a sample of the rates since the previous call."""
         now = self.totals(rows_out)
         rates = now.rates_since(self._totals[-1])
         self._series.append(Sample(round(time.time(), 3), *rates, lag_bytes, lag_messages))

@@ -1,4 +1,4 @@
-"""Makes the sources of a stream out of its plan and its state."""
+"""Opens the sources of a stream from its plan and its state."""
 
 from __future__ import annotations
 
@@ -24,25 +24,25 @@ if TYPE_CHECKING:
 
 
 def check_apart(plan: StreamPlan, identity: Identity) -> None:
-    """Refuses a stream that would read what it writes.
+    """Checks that a stream would not read its own files.
 
     Raises:
-        OutputExistsError: its state or output lies in its input.
+        OutputExistsError: the state, an output or the dead-letter file is inside the input.
     """
-    places = [("state", os.fsdecode(plan.state)), *[("output", path) for end in plan.ends for path in end.paths]]
+    written_paths = [("state", os.fsdecode(plan.state)), *[("output", path) for end in plan.ends for path in end.paths]]
     if plan.settings.skipped is not None:
-        places.append(("dead-letter file", os.fsdecode(plan.settings.skipped)))
+        written_paths.append(("dead-letter file", os.fsdecode(plan.settings.skipped)))
     sources = plan.code.sources
     followed = [(source, identity.paths[number]) for number, source in sources.items() if source.follows_files]
-    for what, place in places:
+    for role, written_path in written_paths:
         for source, path in [(source, path) for source, paths in followed for path in paths]:
-            if covers(path, os.fsencode(place), source.leaf.paths):
-                lies = f"{what} is inside the input: {shown(place)} is in {shown(path)}"
-                raise OutputExistsError(f"{lies}: choose a location outside it")
+            if covers(path, os.fsencode(written_path), source.leaf.paths):
+                problem = f"{role} is inside the input: {shown(written_path)} is in {shown(path)}"
+                raise OutputExistsError(f"{problem}: choose a location outside it")
 
 
 def source_opener(plan: StreamPlan, state: StateFolder) -> Callable[[Snapshot], StreamSources]:
-    """Returns what opens the sources, from what a snapshot knew of them. Each death of a worker takes a call."""
+    """Returns a function that opens the sources from a checkpoint. It is called again whenever a worker dies."""
     paths = state.identity.paths
     sources = {number: _source_of(plan, state, number) for number in paths}
     has_opened = False
@@ -50,17 +50,18 @@ def source_opener(plan: StreamPlan, state: StateFolder) -> Callable[[Snapshot], 
     def open_sources(snapshot: Snapshot) -> StreamSources:
         nonlocal has_opened
         is_first_start = state.is_first_start and not has_opened
-        opened = StreamSources(
+        stream_sources = StreamSources(
             sources, paths, snapshot, plan.outages, plan.settings.on_gap, is_first_start=is_first_start
         )
         has_opened = True
-        state.spooled = opened
-        return opened
+        state.spooled = stream_sources
+        return stream_sources
 
     return open_sources
 
 
 def _source_of(plan: StreamPlan, state: StateFolder, number: int) -> ReadSource:
+    """Builds source ``number`` of the stored program: a message source, a listener or followed files."""
     paths = state.identity.paths[number]
     code = plan.code.sources.get(number)  # the program before an upgrade may have had another source
     if code is not None and code.messages is not None:

@@ -32,18 +32,21 @@ _BEGINNING = datetime.datetime(1970, 1, 1)
 
 
 class OperatorStatus(msgspec.Struct, frozen=True):
-    """An operator as of the last epoch, or the table of a join. Stateless steps count for the operator behind them.
+    """The status of an operator or a join's table, as of the last epoch.
+
+    Stateless steps are counted as part of the next operator downstream.
 
     Attributes:
         kind: ``source``, ``table``, ``window``, ``changes``, ``process``, ``join``, ``join_asof``, ``sort``,
             ``aggregate`` or ``sink``.
-        inputs: the names of those whose rows it gets.
-        watermark: up to which it has got all rows; see :func:`show_time`.
-        state_bytes: of a running ``process`` or join by time, what it holds now. Of any other, its files in the last
-            checkpoint. None: it keeps no state, or there is no checkpoint yet.
-        rows_in, rows_out: since the process began. None, like the rates: it is a table, or the stream does not run.
-        rows_in_per_s, rows_out_per_s: of about the last ten seconds, or of the last epoch if that was longer.
-        silent_s: for how long this source has been silent, if it holds back the watermark of other sources.
+        inputs: the names of its upstream operators and tables.
+        watermark: the event time up to which it has received all rows; see :func:`show_time`.
+        state_bytes: the current state size for a running ``process`` or join by time, and otherwise the size of its
+            files in the last checkpoint. None if it is stateless or there is no checkpoint yet.
+        rows_in, rows_out: totals since the process started. These and the rates are None for a table, or if the stream
+            is not running.
+        rows_in_per_s, rows_out_per_s: rates over about the last ten seconds, or the last epoch if that was longer.
+        silent_s: how long this source has been silent, if it holds back the watermark of other sources.
     """
 
     name: str
@@ -59,21 +62,21 @@ class OperatorStatus(msgspec.Struct, frozen=True):
 
 
 def graph_of_stored(stored: StoredStream, sizes: Mapping[bytes, int]) -> tuple[OperatorStatus, ...]:
-    """Returns the operators of a stream that does not run, given the sizes of the files of its state."""
+    """Returns the status of each operator of a stopped stream, given the sizes of its state files."""
     return tuple(_graph(stored.identity.program, stored.progress, (), stored.snapshot, sizes))
 
 
 def graph_of_loop(
     loop: StreamLoop, progress: StreamProgress, now: Totals, sizes: Mapping[bytes, int]
 ) -> tuple[OperatorStatus, ...]:
-    """Returns the operators of a stream that runs in this process; from any thread."""
+    """Returns the status of each operator of a stream running in this process. Any thread may call this."""
     sources = loop.source_progress
     silent = () if progress.watermark == TIME_MAX else loop.silent_sources
     silences = {source_name(source.number): round(source.silence_us / 1e6, 1) for source in silent}
     rates = loop.meter.operator_rates(now)
-    held = collections.Counter[str]()
-    for of_worker in loop.meter.state_sizes.values():
-        held.update(of_worker)
+    state_bytes = collections.Counter[str]()
+    for worker_sizes in loop.meter.state_sizes.values():
+        state_bytes.update(worker_sizes)
 
     def with_counts(operator: OperatorStatus) -> OperatorStatus:
         name = operator.name
@@ -81,7 +84,7 @@ def graph_of_loop(
         rate_in, rate_out = rates.get(name, (0.0, 0.0))
         return replace(
             operator,
-            state_bytes=held.get(name, operator.state_bytes),
+            state_bytes=state_bytes.get(name, operator.state_bytes),
             rows_in=rows_in,
             rows_out=rows_out,
             rows_in_per_s=rate_in,
@@ -90,18 +93,18 @@ def graph_of_loop(
         )
 
     graph = _graph(loop.state.program, progress, sources, loop.state.settled_snapshot, sizes)
-    return tuple([one if one.kind == TABLE else with_counts(one) for one in graph])
+    return tuple([operator if operator.kind == TABLE else with_counts(operator) for operator in graph])
 
 
 def show_time(us: int) -> str:
-    """Returns an event time as the rows of windows have it; empty before any, ``end`` behind all."""
+    """Formats an event time as in the rows of windows: ISO 8601, "" for ``TIME_MIN``, or "end" for ``TIME_MAX``."""
     if us == TIME_MIN:
         return ""
     if us == TIME_MAX:
         return "end"
     try:
         return (_BEGINNING + datetime.timedelta(microseconds=us)).isoformat()
-    except OverflowError:  # a watermark may be a bit before the first year
+    except OverflowError:  # a watermark may be slightly before year 1
         return datetime.datetime.min.isoformat()
 
 
@@ -112,7 +115,7 @@ def _graph(
     snapshot: Snapshot | None,
     sizes: Mapping[bytes, int],
 ) -> list[OperatorStatus]:
-    """Returns the operators without their counts, each behind its inputs."""
+    """Returns the status of each operator in topological order, without row counts and rates."""
     checkpointed = _checkpointed(program, snapshot, sizes)
     versions = dict(enumerate(() if snapshot is None else snapshot.tables))
     graph = []
@@ -134,33 +137,34 @@ def _graph(
 
 
 def _checkpointed(program: Program, snapshot: Snapshot | None, sizes: Mapping[bytes, int]) -> dict[str, int]:
-    """Returns the bytes that each operator with state has in a checkpoint. A source's are the ids of ``distinct``."""
+    """Returns the bytes of each stateful operator in a checkpoint. A source's state is the ids of ``distinct``."""
     if snapshot is None or not snapshot.epoch:
         return {}
     totals = collections.Counter[str]()
-    files = dict.fromkeys([(run.operator, run.file) for run in snapshot.runs])  # one may have several runs
+    files = dict.fromkeys([(run.operator, run.file) for run in snapshot.runs])  # a file may hold several runs
     for name, file in files:
         totals[name] += sizes.get(os.fsencode(os.path.join(RUNS, file)), 0)
-    of_ids = {source.name: totals[source.ids_name] for source in program.sources if program.clock_of_ids(source)}
-    return of_ids | {one.name: totals[one.name] for one in program.stateful}
+    id_sizes = {source.name: totals[source.ids_name] for source in program.sources if program.clock_of_ids(source)}
+    return id_sizes | {operator.name: totals[operator.name] for operator in program.stateful}
 
 
 def _own_watermark(number: int, progress: StreamProgress, sources: Sequence[SourceProgress]) -> int:
-    """Returns the watermark of one of several sources. If the ledger does not tell it, its partitions do."""
+    """Returns the watermark of source ``number``, computed from its partitions if ``sources`` lacks it."""
     for source in sources:
         if source.number == number:
             return source.watermark
     cuts = [cut for cut in progress.partitions if split_partition_name(cut.name)[0] == number]
-    awake = [cut.watermark for cut in cuts if cut.state not in ("idle", "finished")]
-    return min(awake) if awake else max([cut.watermark for cut in cuts], default=TIME_MIN)
+    active_watermarks = [cut.watermark for cut in cuts if cut.state not in ("idle", "finished")]
+    return min(active_watermarks) if active_watermarks else max([cut.watermark for cut in cuts], default=TIME_MIN)
 
 
 def _inputs_of(program: Program, operator: OperatorSpec) -> list[str]:
+    """Returns the names of an operator's upstream operators and tables, skipping over stateless functions."""
     names = []
-    for given in operator.inputs:
-        origin = program.named[given.origin]
+    for operator_input in operator.inputs:
+        origin = program.named[operator_input.origin]
         names += _inputs_of(program, origin) if isinstance(origin, Functions) else [origin.name]
-        names += [_table_name(step) for step in given.steps if isinstance(step, Lookup)]
+        names += [_table_name(step) for step in operator_input.steps if isinstance(step, Lookup)]
     return names
 
 

@@ -1,4 +1,4 @@
-"""The only worker of a stream, in the process of the coordinator: between two epochs nothing is sent or written."""
+"""Runs a stream's only worker in the coordinator's process, so nothing is sent or written within an epoch."""
 
 from __future__ import annotations
 
@@ -23,17 +23,20 @@ if TYPE_CHECKING:
     from mrcore.streaming.worker.worker import Action, Settings
 
 WAIT_S = 0.1
-"""How long to wait when there is nothing to read, if the system tells when a file grows. Behind the last row that was
-there, the wait is short: nobody has looked yet whether the file goes on under another name."""
+"""How long to wait for input if the OS reports file growth.
+
+The first wait after the last available row is shorter, because the reader has not yet checked whether the file was
+rotated.
+"""
 
 
 class OwnWorker:
-    """See :class:`mrcore.streaming.runner.loop.Workers`.
+    """Implements :class:`mrcore.streaming.runner.loop.Workers` with one worker in the calling thread.
 
     Args:
-        functions: that its operators call, which are not data.
-        sources: hand their partitions over.
-        watch: of this thread.
+        functions: the user functions that the operators call, which ``program`` does not contain.
+        sources: supply the handles of assigned partitions.
+        watch: the stopwatch of this thread.
     """
 
     def __init__(
@@ -55,25 +58,27 @@ class OwnWorker:
         self._has_performed = False
 
     def _tell(self, source: int, note: Any, asks: bool) -> bool:
+        """Passes a message from the worker to a source's enumerator, and returns its answer."""
         return self._sources.take(source, 0, note)
 
     def _send(self, source: int, message: Any) -> None:
+        """Passes a message from a source's enumerator to the worker."""
         self._opened.openers[source].hear(message)
 
     def perform(self, action: Action) -> Event | None:
-        """Does what the ledger wants, and returns the answer, if it waits for one."""
+        """Performs an action of the ledger, and returns the worker's reply, if the action has one."""
         self._rest_s = 0.0
         self._has_performed = True
         if isinstance(action, Assign):
             name = action.cut.name
             self._opened.handles[name] = self._sources.hand_over(name, self._send, is_remote=False)
         answer = self._worker.handle(action)
-        while isinstance(answer, Laid):  # several workers made this epoch first, so its rows are in several files
+        while isinstance(answer, Laid):  # a replay of an epoch that several workers wrote, so it needs several files
             answer = self._worker.handle(*merges_of([answer], 1))
         return answer
 
     def hear(self) -> list[Event]:
-        """Reads a piece, and writes one of a snapshot. Returns what there was."""
+        """Reads some input, continues any checkpoint in progress, and returns the resulting events."""
         report = self._worker.read()
         sealed = self._worker.write_on()
         self._rest_s = WAIT_S if report.silence_us else POLL_S if report.is_at_end else 0.0
@@ -82,10 +87,10 @@ class OwnWorker:
         return [report] if sealed is None else [report, sealed]
 
     def wait(self, watched: Sequence[int], patience_s: float) -> None:
-        """Waits until there may be something to do."""
+        """Waits up to ``patience_s`` seconds for new input or a readable ``watched`` fd, unless work is pending."""
         if not self._rest_s:
             return
-        if self._has_performed:  # a reader that the last epoch has woken may be waiting for this core
+        if self._has_performed:  # skip prepare(): a reader woken by the last epoch may be waiting for this core
             self._rest_s = POLL_S
             self._has_performed = False
         else:
@@ -95,11 +100,11 @@ class OwnWorker:
         select.select(watched, [], [], min(patience_s, self._rest_s if len(watched) > 1 else self._worker.poll_s))
 
     def awaited(self) -> list[tuple[int, int, int]]:
-        """Returns none: this worker is the coordinator's thread."""
+        """Returns an empty list: this worker runs in the coordinator's thread, so no reply is outstanding."""
         return []
 
     def close(self) -> None:
-        """Ends the worker."""
+        """Closes the worker, its sources and its exchange files."""
         self._worker.close()
         self._opened.close()
         while self._files:

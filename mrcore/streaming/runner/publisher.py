@@ -1,6 +1,6 @@
-"""Writes the status of a running stream beside its record, so that others can look at it without asking.
+"""Writes a running stream's status next to its history record, where other processes can read it.
 
-A thread does that, because a stream that is stuck in a function is the one that somebody wants to see.
+A separate thread does this, because the status is needed most when the stream is stuck in a user function.
 """
 
 from __future__ import annotations
@@ -20,11 +20,14 @@ if TYPE_CHECKING:
 
 INTERVAL_S = 1.0
 PAUSE_BY_COST = 100
-"""A status takes a look at each file. With thousands of them it comes less often, and takes 1 % of a core."""
+"""The minimum pause between updates, as a multiple of the last update's CPU time.
+
+An update stats every file, so with thousands of files updates become less frequent and use at most 1 % of a core.
+"""
 
 
 class Publisher:
-    """See the module. It works from now until :meth:`stop`."""
+    """Writes a stream's status periodically in a background thread, from construction until :meth:`stop`."""
 
     def __init__(self, loop: StreamLoop) -> None:
         self._loop = loop
@@ -35,14 +38,14 @@ class Publisher:
         self._thread.start()
 
     def stop(self) -> None:
-        """Ends the thread."""
+        """Stops the thread and waits for it to exit."""
         self._is_over.set()
         self._thread.join()
 
     def publish(self) -> None:
         """Takes a sample, and writes the status."""
         loop = self._loop
-        with contextlib.suppress(OSError):  # no stream depends on this
+        with contextlib.suppress(OSError):  # the stream runs fine without its status file
             status = status_of_loop(loop)
             loop.meter.sample(loop.rows_out, status.lag_bytes, status.lag_messages)
             status = msgspec.structs.replace(status, series=loop.meter.series)

@@ -1,10 +1,11 @@
-"""Compares a replay with the journal, decides what each sink gets of it, and tells the user what has differed.
+"""Compares a replay with the journal, decides which rows each sink receives, and reports differences.
 
-The journal fixes which input belongs to an epoch. So a sink counts each input once if it takes exactly one version of
-each epoch, whichever that is. An epoch that had no rows for a sink counts as committed there.
+The journal fixes which input belongs to each epoch. A sink therefore counts each input once if it receives exactly one
+version of each epoch, either the original or the replayed one. An epoch that had no rows for a sink counts as committed
+there.
 
-A difference is an error if a followed file has been modified, because the user can restore it. Without functions and
-messages, that is the only explanation.
+A difference is an error if a followed file was modified, because the user can restore the file. In a stream without
+user functions or message sources, that is the only possible cause.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ _UNKNOWN_CAUSE = "its input changed, or a function is not deterministic"
 
 
 class Reconciler:
-    """Reconciles the replays of one run with its sinks, which are in the order of the plan's ends."""
+    """Reconciles the replays of one run with its sinks. ``sinks`` is in the order of ``plan.ends``."""
 
     def __init__(
         self, plan: StreamPlan, program: Program, sinks: Sequence[EpochSink], refusals: StreamRefusals
@@ -47,16 +48,16 @@ class Reconciler:
         self._reset()
 
     def _reset(self) -> None:
-        self._missing = collections.Counter[str]()  # messages, by partition
-        self._modified = ""  # the name of a partition
-        self._epochs: list[int] = []  # whose rows differ
-        self._receivers: dict[str, None] = {}  # the names of the sinks that got such rows
+        self._missing = collections.Counter[str]()  # the number of missing messages, by partition
+        self._modified = ""  # the name of a partition whose file was modified
+        self._epochs: list[int] = []  # the epochs whose rows differ
+        self._receivers: dict[str, None] = {}  # the names of the sinks that received differing rows
         self._sinks_differ = False
         self._unlettered_rows = 0
         self._skipped_rows = 0
 
     def hear(self, answer: CutDone | Staged) -> None:
-        """Takes what a worker has noticed while it read an epoch again."""
+        """Records the skipped rows and input changes that a worker reported while replaying an epoch."""
         self._skipped_rows += dict(answer.counters).get("records_skipped", 0)
         for change in answer.input_changes if isinstance(answer, CutDone) else ():
             if change.missing_rows:
@@ -65,7 +66,7 @@ class Reconciler:
                 self._modified = change.partition
 
     def end_replay(self, epoch: int, journalled_skips: int) -> None:
-        """Makes dead letters of the rows that failed in a replay, unless it has skipped as many as the journal."""
+        """Writes dead letters for the rows that failed in a replay, unless their number matches the journal's."""
         self._unlettered_rows = self._refusals.settle_replay(epoch, is_new=self._skipped_rows != journalled_skips)
 
     def reconcile(
@@ -74,7 +75,7 @@ class Reconciler:
         """Returns the files to publish for a replayed epoch, and removes the other staged ones.
 
         Raises:
-            CorruptionError: the rows differ from the journal's, and must not.
+            CorruptionError: the rows differ from the journal's, and the cause is not an accepted one.
         """
         if replayed != journalled:
             if not self._plan.replay_cause and (self._modified or not (self._may_differ or self._missing)):
@@ -86,27 +87,27 @@ class Reconciler:
                 )
             self._epochs.append(epoch)
         published: list[Output] = []
-        takes_replayed = set[bool]()  # among the sinks whose rows differ
+        takes_replayed = set[bool]()  # whether it takes the replay, for each sink whose rows differ
         for number, sink in enumerate(self._sinks):
             old = tuple([output for output in journalled if output.end == number])
             new = tuple([output for output in replayed if output.end == number])
             is_view = isinstance(sink, ServedSink)
-            due = sink.reconcile(epoch, old, new) if old or (new and is_view) else None
-            if due:
-                published += due
-            elif due is not None and is_view:
+            to_publish = sink.reconcile(epoch, old, new) if old or (new and is_view) else None
+            if to_publish:
+                published += to_publish
+            elif to_publish is not None and is_view:
                 sink.publish(epoch, (), watermark)  # its readers wait for this epoch
             else:
                 remove_epoch(sink.staged, new)
             if new != old:
-                takes_replayed.add(due == new)
-                if due == new:
+                takes_replayed.add(to_publish == new)
+                if to_publish == new:
                     self._receivers[self._plan.ends[number].name] = None
         self._sinks_differ |= len(takes_replayed) > 1
         return tuple(published)
 
     def report(self) -> bool:
-        """Prints one note if the replay has differed, and returns whether it has."""
+        """Prints one warning if the replay differed from the journal, and returns whether it did."""
         if not (self._epochs or self._missing or self._modified):
             self._skipped_rows = 0
             return False
@@ -129,6 +130,7 @@ class Reconciler:
         return True
 
     def _cause(self) -> str:
+        """Returns a phrase that explains why the replay differed."""
         if self._modified:
             return f"{shown(self._modified)} was modified after it was read"
         if self._missing:

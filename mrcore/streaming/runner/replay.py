@@ -1,4 +1,4 @@
-"""Makes the rows of a published epoch again, from the last snapshot and the input, as a start after a crash does."""
+"""Recomputes the rows of a published epoch from the last checkpoint and the input, as crash recovery does."""
 
 from __future__ import annotations
 
@@ -28,24 +28,24 @@ if TYPE_CHECKING:
 
 
 def replay_epoch(stream: StoredStream, epoch: int, folder: bytes, memory: int) -> tuple[Output, ...]:
-    """Makes the files of an epoch again. Nothing of the stream is changed, and it may run meanwhile.
+    """Recomputes the output files of an epoch. The stream is not modified, and may be running.
 
     Args:
-        folder: an empty one. The files of each end go into a folder there, which has its number as its name.
-        memory: bytes that this may hold.
+        folder: an empty directory. Each sink's files go into a subdirectory named after the sink's number.
+        memory: the memory budget in bytes.
 
     Returns:
-        The files, which have the digests of those that were published.
+        The files, whose digests equal those of the published files.
 
     Raises:
-        UsageError: the epoch is not behind the last snapshot, or the program of the stream is not native.
-        CorruptionError: the rows are others than those that were published.
-        MrcoreError: the input is not there any more.
+        UsageError: the epoch is not after the last checkpoint, or the stream's program is not native.
+        CorruptionError: the rows differ from the published rows.
+        MrcoreError: the input no longer exists.
     """
-    numbers = [one.epoch for one in stream.epochs]
+    numbers = [record.epoch for record in stream.epochs]
     if epoch not in numbers:
-        there = f"choose one from {numbers[0]} to {numbers[-1]}" if numbers else "no epoch can be replayed now"
-        raise UsageError(f"epoch {epoch} is not after the last checkpoint: {shown(stream.path)}: {there}")
+        remedy = f"choose one from {numbers[0]} to {numbers[-1]}" if numbers else "no epoch can be replayed now"
+        raise UsageError(f"epoch {epoch} is not after the last checkpoint: {shown(stream.path)}: {remedy}")
     program = stream.identity.program
     if program.has_functions:
         raise UsageError(
@@ -53,20 +53,23 @@ def replay_epoch(stream: StoredStream, epoch: int, folder: bytes, memory: int) -
             "can be replayed; after a crash, every stream verifies its last epoch itself"
         )
     records: list[Record] = [] if stream.snapshot is None else [stream.snapshot]
-    records += [one for one in stream.epochs if one.epoch <= epoch]
+    records += [record for record in stream.epochs if record.epoch <= epoch]
     paths = stream.identity.paths
-    if url := next((path for own in paths.values() for path in own if is_url(path)), None):
+    if url := next((path for source_paths in paths.values() for path in source_paths if is_url(path)), None):
         raise UsageError(
             f"the state does not say how to reach {shown(url)}: {shown(stream.path)}: only a stream of files can be "
             "replayed; after a crash, every stream verifies its last epoch itself"
         )
-    sources = {one.number: ReadSource(FileSource(tuple(paths[one.number]), is_raw=one.raw)) for one in program.sources}
+    sources = {
+        source.number: ReadSource(FileSource(tuple(paths[source.number]), is_raw=source.raw))
+        for source in program.sources
+    }
     followed = StreamSources(sources, paths, stream.snapshot or Snapshot(0, (), 0, TIME_MIN, ()), Outages())
     try:
         staged = tuple([os.path.join(folder, b"%d" % number) for number in range(len(program.ends))])
         tables = os.path.join(stream.path, TABLES)
-        with tempfile.TemporaryDirectory(dir=os.fsdecode(folder)) as own:
-            settings = Settings(0, os.fsencode(own), staged, memory, begun=stream.runs, tables=tables)
+        with tempfile.TemporaryDirectory(dir=os.fsdecode(folder)) as scratch_dir:
+            settings = Settings(0, os.fsencode(scratch_dir), staged, memory, begun=stream.runs, tables=tables)
             worker = OwnWorker(program, {}, settings, followed)
             try:
                 return _replay(Ledger(Options(), records, tables=records[-1].tables), worker)
@@ -77,7 +80,10 @@ def replay_epoch(stream: StoredStream, epoch: int, folder: bytes, memory: int) -
 
 
 def _replay(ledger: Ledger, worker: OwnWorker) -> tuple[Output, ...]:
-    """Does what the ledger wants until it has no more old epochs. It compares the rows of the last one itself."""
+    """Performs the ledger's actions until the replay ends, and returns the files of the last epoch.
+
+    The ledger itself compares that epoch's rows with the journal.
+    """
     outputs: tuple[Output, ...] = ()
     waiting = collections.deque(ledger.begin(0))
     while waiting:

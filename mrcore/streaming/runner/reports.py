@@ -1,4 +1,4 @@
-"""Tells the operator of a stream, on standard error, about input that is in no result or has a wrong time.
+"""Warns on standard error about stream input that was left out of the results or has a wrong time.
 
 Each kind is reported when it first occurs, then at most once a minute, and with its total when the stream ends.
 """
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 INTERVAL_S = 60.0
 SILENCE_US = 5_000_000
-"""A source that holds the others back is reported when its time has not moved for so long."""
+"""A source that holds back the others is reported once its event time has not advanced for this long."""
 KINDS = (
     Kind(LATE.counter, LATE.what, "with_time(..., disorder=) sets the out-of-orderness bound, and late() keeps them"),
     Kind(UNTIMED.counter, UNTIMED.what, "with_time(..., format=) or unit= sets how the column is parsed"),
@@ -45,29 +45,31 @@ KINDS = (
 
 
 def silent_among(sources: Sequence[SourceProgress], rest_us: int) -> list[SourceProgress]:
-    """Returns the sources for which others wait, and which have been silent for a while.
+    """Returns the sources that hold back the watermark and have been silent for at least ``SILENCE_US``.
 
     Args:
-        rest_us: for how long workers have found nothing to read. A stream that is only slow has no silent source.
+        rest_us: how long the workers have had nothing to read. A stream that is merely slow has no silent source.
     """
     holding = [source for source in sources if source.is_holding]
-    least = min([source.watermark for source in holding], default=None)
-    if least is None or least == max([source.watermark for source in sources]):
+    min_watermark = min([source.watermark for source in holding], default=None)
+    if min_watermark is None or min_watermark == max([source.watermark for source in sources]):
         return []
     shortest_us = min([source.silence_us for source in sources])
     return [
-        one for one in holding if one.watermark == least and max(rest_us, one.silence_us - shortest_us) >= SILENCE_US
+        source
+        for source in holding
+        if source.watermark == min_watermark and max(rest_us, source.silence_us - shortest_us) >= SILENCE_US
     ]
 
 
 class Reports:
-    """The notes of one run of a stream.
+    """Prints the rate-limited warnings of one run of a stream.
 
     Args:
-        totals: the counters with which it begins.
-        is_command: whether notes name flags instead of arguments.
-        letters: the dead-letter file.
-        has_keyed: late rows may be those of ``process()`` or of a join.
+        totals: the counters at the start of the run.
+        is_command: whether warnings name command-line flags instead of Python arguments.
+        letters: the path of the dead-letter file.
+        has_keyed: whether late rows may come from ``process()`` or a join.
     """
 
     def __init__(
@@ -78,43 +80,43 @@ class Reports:
         self._is_command = is_command
         self._letters = f"see {shown(letters)}"
         self._told_s: dict[str, float] = {}
-        self._empty_s = 0.0  # since when a partition has been empty beside others
+        self._empty_s = 0.0  # since when a partition has been empty while others had rows
         self._found: dict[Kind, None] = {}
         self._has_counted_partitions = False
 
     def tell_findings(self, findings: Iterable[Finding]) -> None:
-        """Prints a note the first time that a kind of thing is found in the data."""
-        for found in findings:
-            if found.kind.is_told and found.kind not in self._found:
-                self._found[found.kind] = None
-                self._note(found.text(is_final=False))
+        """Prints a warning for each kind of problem in the data, the first time that it occurs."""
+        for finding in findings:
+            if finding.kind.is_told and finding.kind not in self._found:
+                self._found[finding.kind] = None
+                self._note(finding.text(is_final=False))
 
     def tell_new(self, totals: Mapping[str, int], now_s: float) -> None:
-        """Prints the counters that have grown, unless they were printed a short while ago."""
+        """Prints the counters that have grown, each at most once per ``INTERVAL_S``."""
         for kind in self._kinds:
             total = totals.get(kind.counter, 0)
-            told = self._told.get(kind.counter, 0)
-            if total > told and now_s - self._told_s.get(kind.counter, -math.inf) >= INTERVAL_S:
+            reported_total = self._told.get(kind.counter, 0)
+            if total > reported_total and now_s - self._told_s.get(kind.counter, -math.inf) >= INTERVAL_S:
                 self._told[kind.counter] = total
                 self._told_s[kind.counter] = now_s
-                count = f"{total - told:,} more, {total:,} so far" if told else f"{total:,} so far"
+                count = f"{total - reported_total:,} more, {total:,} so far" if reported_total else f"{total:,} so far"
                 self._note(f"{kind.what}: {count}: {kind.advice or self._letters}")
 
     def tell_silent(self, source: SourceProgress, path: bytes, now_s: float) -> None:
-        """Prints that a source keeps joins and windows waiting, unless that was printed a short while ago."""
+        """Warns that a silent source holds back the watermark, at most once per ``INTERVAL_S``."""
         name = f"source {source.number}"
         if now_s - self._told_s.get(name, -math.inf) >= INTERVAL_S:
             self._told_s[name] = now_s
             self._note(
                 f"{shown(path)} has been silent for {source.silence_us // 1_000_000:,} s, and holds back the "
                 "watermark: rows of the other inputs wait in the state. With with_time(..., exclude_idle='1m') on "
-                "it, the stream goes on without it, and its later rows may be late"
+                "it, the stream continues without it, and its later rows may be late"
             )
 
     def tell_empty(
         self, cuts: Collection[PartitionCut], lag: Callable[[PartitionCut], int | None], now_s: float
     ) -> None:
-        """Prints that partitions without any message hold back the watermark, if they have done so for a while."""
+        """Warns that partitions without messages hold back the watermark, once that has lasted ``SILENCE_US``."""
         empty = [cut for cut in cuts if cut.state == "waiting" and lag(cut) == 0]
         if not empty or all(cut.times[0] == TIME_MIN for cut in cuts):
             self._empty_s = 0.0
@@ -125,12 +127,12 @@ class Reports:
             others = f", as do {len(empty) - 1:,} more" if len(empty) > 1 else ""
             self._note(
                 f"{shown(split_partition_name(empty[0].name)[1])} has had no messages, and holds back the watermark"
-                f"{others}: no window closes. With with_time(..., exclude_idle='1m'), the stream goes on without "
+                f"{others}: no window closes. With with_time(..., exclude_idle='1m'), the stream continues without "
                 "silent partitions"
             )
 
     def tell_unused_workers(self, cuts: Collection[PartitionCut], workers: int) -> None:
-        """Prints, once, that some workers have had no partition on which to run the functions."""
+        """Warns once if there are fewer partitions than workers, so that some workers run no user functions."""
         if not cuts or self._has_counted_partitions:
             return
         self._has_counted_partitions = True
