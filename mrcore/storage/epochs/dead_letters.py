@@ -2,17 +2,18 @@
 
 ::
 
-    STATE/skipped.jsonl    the file, unless the user names another one
-    STATE/skipped.path     the path of that other one
-    STATE/skipped-N.tmp    the letters of worker N in the epoch at work
-    STATE/skipped.count    its size is the number of rows that were skipped: workers share a limit through it
+    STATE/skipped.jsonl    the default dead-letter file
+    STATE/skipped.path     holds the path of the dead-letter file, if the user chose another one
+    STATE/skipped-N.tmp    the dead letters of worker N in the current epoch
+    STATE/skipped.count    its size is the number of skipped rows, so that workers can enforce a shared limit
 
-The letters of an epoch are appended before the journal gets the epoch, and each begins with the ids of stream and
-epoch. So a start finds at the end of the file those that the journal does not have, and removes them: their rows are
-read again. Nothing depends on the size of the file, so the user may rotate, empty or delete it.
+The dead letters of an epoch are appended before the epoch is written to the journal, and each starts with the IDs of
+its stream and epoch. On startup, the stream can therefore remove trailing dead letters whose epoch is not in the
+journal: their rows will be read again. Nothing depends on the size of the file, so the user may rotate, truncate or
+delete it.
 
-The letters of rows that sinks refuse come after the journal has their epoch. They have serial numbers for the same
-purpose; see :mod:`mrcore.streaming.sinks.refused_rows`.
+Dead letters for rows that a sink refuses are appended after their epoch is in the journal. They carry serial numbers,
+by which recovery recognizes the uncommitted ones; see :mod:`mrcore.streaming.sinks.refused_rows`.
 """
 
 from __future__ import annotations
@@ -36,18 +37,19 @@ NAME = b"skipped.jsonl"
 REFUSALS = "refusals"
 REFUSAL_LOG = r"refused-([0-9]{12})-([0-9]{1,9})"
 LETTER_BYTES = 1 << 20
-"""No line is longer."""
+"""The maximum length of a line in the dead-letter file."""
 _COUNT = b"skipped.count"
 _PATH = b"skipped.path"
 
 
 class SinkTotals(msgspec.Struct, frozen=True, array_like=True):
-    """What a stream remembers of a sink's refusals.
+    """The persistent counts of the rows that one sink has received and refused.
 
     Attributes:
-        settled_epoch: the last epoch whose refused rows have become letters.
+        settled_epoch: the last epoch whose refused rows were written as dead letters.
         counted_epoch: the last epoch that ``rows`` includes.
-        rows, refused, earlier_rows, earlier_refused: what a rate counts, in the present and the previous block of rows.
+        rows, refused: the numbers of all rows and of refused rows in the current block of rows, for the refusal rate.
+        earlier_rows, earlier_refused: the same two counts for the previous block.
     """
 
     settled_epoch: int = 0
@@ -59,19 +61,27 @@ class SinkTotals(msgspec.Struct, frozen=True, array_like=True):
 
 
 class RefusalTotals(msgspec.Struct, frozen=True):
-    """How many rows all sinks have refused since the stream began, and the totals of each end."""
+    """The number of rows that all sinks have refused since the stream began, and the totals of each sink."""
 
     refused: Annotated[int, msgspec.Meta(ge=0, le=1 << 48)] = 0
     ends: dict[int, SinkTotals] = {}
 
 
 def read_refusals(state: bytes) -> RefusalTotals:
-    """Returns the totals in the folder of a state."""
+    """Returns the totals of refused rows that are stored in the state directory ``state``."""
     return decode_refusals(state, read_own_file(os.path.join(state, REFUSALS.encode())))
 
 
 def decode_refusals(state: bytes | str, text: bytes | None) -> RefusalTotals:
-    """Returns the totals of a state, which has no text before the first refusal; or raises CorruptionError."""
+    """Parses the refusals file of a stream's state and returns its totals.
+
+    Args:
+        state: the location of the state, for error messages.
+        text: the content of the file, or None if it does not exist because no row was refused yet.
+
+    Raises:
+        CorruptionError: the content is invalid.
+    """
     try:
         return RefusalTotals() if text is None else msgspec.json.decode(text, type=RefusalTotals)
     except (msgspec.MsgspecError, UnicodeError, RecursionError) as error:
@@ -79,12 +89,12 @@ def decode_refusals(state: bytes | str, text: bytes | None) -> RefusalTotals:
 
 
 def with_refused(counters: dict[str, int], refused: int) -> dict[str, int]:
-    """Returns the counters of a journal, plus the rows that sinks have refused."""
+    """Returns the journal's counters, with the rows that sinks refused added to ``records_skipped``."""
     return counters | {"records_skipped": counters.get("records_skipped", 0) + refused} if refused else counters
 
 
 def path_of_letters(state: bytes) -> bytes:
-    """Returns the dead-letter file that a stream had when it was started last."""
+    """Returns the path of the dead-letter file that a stream used in its latest run."""
     return read_own_file(os.path.join(state, _PATH)) or os.path.join(state, NAME)
 
 
@@ -93,7 +103,7 @@ def _spool_path(state: bytes, worker: int) -> bytes:
 
 
 class LetterSpool:
-    """Where a worker keeps letters until the end of the epoch. It opens no file before the first one."""
+    """Buffers a worker's dead letters in a file until the epoch ends. The file is opened on the first write."""
 
     def __init__(self, state: bytes, worker: int) -> None:
         self._path = _spool_path(state, worker)
@@ -101,19 +111,22 @@ class LetterSpool:
         self._file: BinaryIO | None = None
 
     def next_number(self) -> int:
-        """Counts a row for the whole stream, and returns its number, from 1 on. An append is atomic."""
+        """Counts a skipped row across all workers and returns its 1-based number.
+
+        The count is the size of a shared file. Appending a byte to it is atomic.
+        """
         with writing(self._counter), open(self._counter, "ab", buffering=0) as file:
             file.write(b"\0")
             return file.tell()
 
     def add(self, letter: bytes) -> None:
-        """Takes an object of JSON."""
+        """Appends a dead letter, given as an encoded JSON object."""
         with writing(self._path):
             self._file = self._file or open(self._path, "ab")  # noqa: SIM115 - see close()
             self._file.write(letter + b"\n")
 
     def close(self) -> None:
-        """Leaves the letters to :meth:`DeadLetters.append`."""
+        """Closes the spool file, so that :meth:`DeadLetters.append` can collect its dead letters."""
         if self._file is not None:
             file = self._file
             self._file = None
@@ -122,13 +135,13 @@ class LetterSpool:
 
 
 class DeadLetters:
-    """The file, as the coordinator writes it.
+    """Writes a stream's dead-letter file in the coordinator.
 
     Args:
-        path: None: the default.
-        stream: id of the stream.
-        epoch, count: the last epoch of the journal, and how many rows were skipped up to there.
-        syncs: whether letters are durable at once.
+        path: the path of the file, or None for the default in the state directory.
+        stream: the ID of the stream.
+        epoch, count: the last epoch in the journal, and the number of rows skipped up to its end.
+        syncs: whether to fsync after each append.
 
     Raises:
         OutputExistsError: the file cannot be written.
@@ -139,8 +152,8 @@ class DeadLetters:
     ) -> None:
         self.path = path or os.path.join(state, NAME)
         self.count = count
-        self.refused = read_refusals(state).refused  # the rows of sinks, which ``count`` does not include
-        self._reserved = self.refused  # how many of these the workers' shared count includes
+        self.refused = read_refusals(state).refused  # rows refused by sinks, which ``count`` does not include
+        self._reserved = self.refused  # the number of refused rows in the workers' shared count
         self._state = state
         self._start = b'{"stream":"%b","epoch":' % stream.encode()
         self._syncs = syncs
@@ -152,15 +165,18 @@ class DeadLetters:
             with writing(path):
                 os.makedirs(os.path.dirname(path), exist_ok=True)
                 open(path, "ab").close()
-        if os.path.isfile(before := path_of_letters(state)):
-            with writing(before), open(before, "r+b") as file:
+        if os.path.isfile(previous_path := path_of_letters(state)):
+            with writing(previous_path), open(previous_path, "r+b") as file:
                 self._remove_behind(file, epoch)
-        if before != self.path:
+        if previous_path != self.path:
             replace_file(os.path.join(state, _PATH), path or b"")
 
     def _remove_behind(self, file: BinaryIO, epoch: int) -> None:
-        """Removes the letters of later epochs and of unsettled refusals, the last of which may be incomplete."""
-        ours = re.compile(re.escape(self._start) + rb'([0-9]+),(?:"refusal":([0-9]+),)?')
+        """Truncates the trailing dead letters of epochs after ``epoch`` and of uncommitted refusals.
+
+        The file is scanned backwards, block by block. Its last line may be incomplete.
+        """
+        letter_prefix = re.compile(re.escape(self._start) + rb'([0-9]+),(?:"refusal":([0-9]+),)?')
         size = file.seek(0, os.SEEK_END)
         end = size
         while end:
@@ -168,7 +184,7 @@ class DeadLetters:
             lines = file.read(end - start).splitlines(keepends=True)
             for line in reversed(lines[1:] if start and len(lines) > 1 else lines):
                 is_torn = not line.endswith(b"\n") and self._start.startswith(line[: len(self._start)])
-                numbers = ours.match(line)
+                numbers = letter_prefix.match(line)
                 if not is_torn and not (numbers and (int(numbers[1]) > epoch or int(numbers[2] or 0) > self.refused)):
                     break
                 end -= len(line)
@@ -179,10 +195,10 @@ class DeadLetters:
             file.truncate(end)
 
     def begin(self, workers: int, *, is_counted: bool) -> None:
-        """Prepares for new workers, and drops what earlier ones have left.
+        """Prepares for new workers, and removes the files that earlier workers left.
 
         Args:
-            is_counted: whether they will call :meth:`LetterSpool.next_number`.
+            is_counted: whether the workers will call :meth:`LetterSpool.next_number`.
         """
         self.clear()
         self._workers = workers
@@ -190,32 +206,32 @@ class DeadLetters:
             self.recount()
 
     def recount(self) -> None:
-        """Sets the shared count to the number of letters, while no worker reads."""
+        """Resets the shared count to the number of dead letters. No worker may be reading input meanwhile."""
         self._reserved = self.refused
         path = os.path.join(self._state, _COUNT)
         with writing(path), open(path, "wb") as file:
             file.truncate(self.count + self.refused)
 
     def reserve(self, unsettled: int) -> int:
-        """Adds the refused rows that have no letters yet to the workers' shared count, and returns that count."""
+        """Adds refused rows without dead letters yet to the workers' shared count, and returns the new count."""
         path = os.path.join(self._state, _COUNT)
-        missing = self.refused + unsettled - self._reserved  # a repeated commit reuses what the last one has reserved
+        missing = self.refused + unsettled - self._reserved  # a retried commit reuses the earlier reservation
         with writing(path), open(path, "ab", buffering=0) as file:
             self._reserved += file.write(bytes(max(0, missing)))
             return file.tell() + min(0, missing)
 
     def clear(self) -> None:
-        """Removes the files of workers."""
+        """Removes the workers' spool files and their shared count."""
         with writing(self._state):
             for name in os.listdir(self._state):
                 if re.fullmatch(rb"skipped(-[0-9]+\.tmp|\.count)", name):
                     os.unlink(os.path.join(self._state, name))
 
     def append(self, epoch: int, count: int) -> None:
-        """Appends the letters that the workers have of an epoch.
+        """Appends the dead letters that the workers spooled during an epoch.
 
         Args:
-            count: how many rows were skipped up to its end.
+            count: the total number of rows skipped up to the end of the epoch.
         """
         if count == self.count:
             return
@@ -228,7 +244,7 @@ class DeadLetters:
             self.sync()
 
     def take_spooled(self) -> Iterator[bytes]:
-        """Yields the lines of the workers' files, and removes these."""
+        """Yields the lines of the workers' spool files, and deletes each file after reading it."""
         for path in [_spool_path(self._state, worker) for worker in range(self._workers)]:
             with writing(path), contextlib.suppress(FileNotFoundError):
                 with open(path, "rb") as spool:
@@ -236,7 +252,7 @@ class DeadLetters:
                 os.unlink(path)
 
     def append_refused(self, epoch: int, letters: Iterable[bytes]) -> None:
-        """Durably appends the JSON objects of refused rows. The call must not overlap another one that appends."""
+        """Durably appends the JSON objects of refused rows. Must not run concurrently with another append."""
         serial = self.refused
         with self._appending() as file:
             for serial, letter in enumerate(letters, self.refused + 1):
@@ -248,13 +264,14 @@ class DeadLetters:
 
     @contextlib.contextmanager
     def _appending(self) -> Iterator[BinaryIO]:
+        """Opens the dead-letter file for appending, and terminates its last line if the newline is missing."""
         with writing(self.path), open(self.path, "a+b") as file:
             if file.tell() and os.pread(file.fileno(), 1, file.tell() - 1) != b"\n":
                 file.write(b"\n")
             yield file
 
     def sync(self) -> None:
-        """Makes the letters durable. Any thread may call this."""
+        """Makes the dead letters durable. Any thread may call this."""
         if not self._is_synced:
             self._is_synced = True
             with writing(self.path), contextlib.suppress(FileNotFoundError):  # the user may have moved it

@@ -1,7 +1,7 @@
-"""What the journal of a stream says: how far its sources were read in each epoch, and what came out.
+"""The records of a stream's journal: the source offsets and output files of each epoch, and checkpoints.
 
-The state of a stream is a function of these records and of its input. So a stream that starts again reads up to the
-same positions, and its rows are the same bytes.
+The state of a stream is a function of these records and of its input. A restarted stream therefore replays its input up
+to the same offsets and produces byte-identical rows.
 """
 
 from __future__ import annotations
@@ -15,17 +15,17 @@ from msgspec.structs import replace
 from mrcore.windowing.times import TIME_MIN
 
 Times = tuple[int, int, int]
-"""How far event time has come in a partition: how :attr:`mrcore.kernels.streaming.windows.Clock.state` begins."""
+"""A partition's event-time progress: the first items of :attr:`mrcore.kernels.streaming.windows.Clock.state`."""
 
 
 class FutureRows(msgspec.Struct, frozen=True, array_like=True):
     """Rows of a file that were dated too far ahead of the wall clock to move its watermark.
 
     Attributes:
-        file: its inode, and the time of its birth.
-        rows: how many.
-        least: the least of their times.
-        horizon: no other row that was read with them has a later time.
+        file: the inode and birth time of the file.
+        rows: the number of such rows.
+        least: their earliest event time.
+        horizon: an upper bound on the event times of the other rows that were read with them.
     """
 
     file: tuple[int, int]
@@ -38,13 +38,15 @@ class Skips(msgspec.Struct, frozen=True, array_like=True):
     """The bad rows of a partition; see :mod:`mrcore.streaming.worker.bad_rows`.
 
     Attributes:
-        unreadable: how many rows could not be parsed, in all. They are not among the rows of the cut.
-        recent: what a rate counts.
-        failed: the records on which functions have failed since the cut before. If something of a record counts, its
-            number is inverted (``~``).
-        jumps: lines since the cut before that were skipped because of the memory or the clock: the position of each,
-            and the offset behind it.
-        failed_offsets: of the messages in ``failed``, whose numbers compaction can change. Since version 8.
+        unreadable: the total number of rows that could not be parsed. ``PartitionCut.rows`` does not include them.
+        recent: the counts for the bad-row rate: the number of the block of rows with the last bad row, and the numbers
+            of bad rows in that block and in the previous one.
+        failed: the numbers of the records on which user functions failed since the previous cut. A number is inverted
+            (``~``) if part of the record's output was kept.
+        jumps: the lines skipped since the previous cut because of a memory limit or the clock, each as its position and
+            the offset after it.
+        failed_offsets: the offsets of the messages in ``failed``, because compaction can change their numbers. Since
+            version 8.
     """
 
     unreadable: int
@@ -55,20 +57,20 @@ class Skips(msgspec.Struct, frozen=True, array_like=True):
 
 
 class PartitionCut(msgspec.Struct, frozen=True, array_like=True):
-    """How far a partition was read.
+    """The source offset and event-time progress of one partition at the end of an epoch.
 
     Attributes:
-        name: of the partition, which is the same after a restart.
-        number: in the order in which partitions were found.
-        position: behind the last row that was read; only its source can interpret it.
-        times: how far event time had come.
-        rows: how many rows were read in all; of text, how many bytes.
+        name: the name of the partition, which is stable across restarts.
+        number: the index of the partition in order of discovery.
+        position: the position after the last row read. Only the partition's source can interpret it.
+        times: the event-time progress.
+        rows: the total number of rows read, or of bytes for text.
         state: ``waiting``, ``active``, ``idle`` or ``finished``; see :mod:`mrcore.windowing.watermarks`.
-        watermark: no row up to this time is expected any more.
-        lines: how many lines of text were read in all; None: its rows are no text.
-        filtered: the watermark of the rows that a filter has dropped before they met the clock.
-        future: the future-dated rows since the cut before, in their order.
-        skips: None: no row was ever skipped.
+        watermark: the event time up to which no more rows are expected.
+        lines: the total number of lines read, or None if the partition is not read as text.
+        filtered: the watermark of the rows that a filter dropped before they reached the event-time clock.
+        future: the future-dated rows since the previous cut, in input order.
+        skips: the bad rows, or None if no row was ever skipped.
     """
 
     name: str
@@ -85,15 +87,15 @@ class PartitionCut(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def rows_read(self) -> int:
-        """How many rows or lines were read in all."""
+        """The total number of rows or lines read."""
         return self.rows if self.lines is None else self.lines
 
 
 class Output(msgspec.Struct, frozen=True, array_like=True):
-    """The rows that an epoch gave, in a file that is not published yet.
+    """An unpublished file with output rows of an epoch.
 
     Attributes:
-        end: number of the end of the stream to which they go.
+        end: the number of the sink that receives the rows.
     """
 
     name: str
@@ -104,17 +106,17 @@ class Output(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Epoch(msgspec.Struct, frozen=True, array_like=True, tag="epoch"):
-    """An epoch whose rows may be published, because all that makes them again is written down.
+    """A committed epoch. Its rows may be published, because this record has everything needed to replay it.
 
     Attributes:
-        partitions: those that are new, were read since the last epoch, or have another state.
-        watermark: of all partitions: the windows that had ended by then were closed.
-        is_early: open windows gave rows, too.
-        is_last: the stream was drained: no epoch follows.
+        partitions: the partitions that are new, were read or changed state since the previous epoch.
+        watermark: the watermark across all partitions. Windows that had ended by then were closed.
+        is_early: whether open windows emitted rows too.
+        is_last: whether the stream was drained, so that no epoch follows.
         counters: totals since the stream began.
-        parts: into how many files the rows went; see :class:`mrcore.streaming.epochs.events.Close`.
+        parts: the number of files that the rows were divided into; see :class:`mrcore.streaming.epochs.events.Close`.
         tables: for each table of a join, the version with which the epoch's rows were joined.
-        latest: pairs of a source's number and the greatest event time that it has read; only if timers need it.
+        latest: pairs of a source's number and the greatest event time that it has read. Set only if timers need it.
         is_ordered: its rows reach sinks in one order for any number of parts. False for the epochs of releases up to
             0.11.0, which keep their old order in a replay, because a sink's cursor may count rows in that order.
     """
@@ -136,9 +138,9 @@ class StateRun(msgspec.Struct, frozen=True, array_like=True):
     """A sorted run with a part of the state.
 
     Attributes:
-        worker: that has written it.
-        operator: the name of the one whose state it is. Up to version 5 of the state, it is empty.
-        watermark: that of the operator, which may be behind that of the sources.
+        worker: the worker that wrote the run.
+        operator: the name of the operator that owns the state. Empty up to version 5 of the state.
+        watermark: the operator's watermark, which may trail the sources' watermark.
     """
 
     file: str
@@ -149,25 +151,25 @@ class StateRun(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Layout(msgspec.Struct, frozen=True, array_like=True):
-    """Says which worker makes the rows of a key: that belongs to a part, and part P to worker ``P % workers``."""
+    """Assigns keys to workers: each key belongs to a part, and worker ``P % workers`` emits the rows of part P."""
 
     parts: int = 1
     workers: int = 1
 
 
 class Snapshot(msgspec.Struct, frozen=True, array_like=True, tag="snapshot"):
-    """The state behind an epoch, so that nothing before it is needed any more.
+    """A checkpoint: the state after an epoch, which makes all earlier records unnecessary.
 
     Attributes:
-        partitions: all but those that have finished and whose watermark does not matter any more.
-        next_number: of the next partition that is found.
-        runs: the state, in the order in which each worker has written it.
-        found: what the sources know of files that they have finished; only they can interpret it.
-        kept: files that the ends of the stream go on with.
-        layout: of the workers that have written the runs.
-        future: the future-dated rows of all epochs, for batch jobs up to a cut.
-        tables, latest: as of its :class:`Epoch`.
-        others_found: pairs of a number and ``found`` of the sources other than number 0.
+        partitions: all partitions, except finished ones whose watermark no longer matters.
+        next_number: the number for the next partition that is discovered.
+        runs: the sorted runs with the state, in the order in which each worker wrote them.
+        found: the discovery state of source 0: its record of finished files, which only the source can interpret.
+        kept: the files from which the stream's sinks resume.
+        layout: the layout of the workers that wrote the runs.
+        future: the future-dated rows of all epochs, for batch jobs that read up to given source offsets.
+        tables, latest: as in the :class:`Epoch` of this checkpoint.
+        others_found: pairs of source number and discovery state, for the sources other than 0.
     """
 
     epoch: int
@@ -185,14 +187,14 @@ class Snapshot(msgspec.Struct, frozen=True, array_like=True, tag="snapshot"):
     others_found: tuple[tuple[int, bytes], ...] = ()
 
     def found_of(self, source: int) -> bytes:
-        """Returns ``found`` of a source."""
+        """Returns the discovery state of a source, which is its opaque record of the files that it has finished."""
         return dict(self.others_found).get(source, b"") if source else self.found
 
-    def with_found(self, found: Mapping[int, bytes]) -> Snapshot:
-        """Returns the snapshot with ``found`` of some sources, by their numbers."""
-        others = dict(self.others_found) | {number: state for number, state in found.items() if number}
-        kept = tuple(sorted([(number, state) for number, state in others.items() if state]))
-        return replace(self, found=found.get(0, self.found), others_found=kept)
+    def with_found(self, states: Mapping[int, bytes]) -> Snapshot:
+        """Returns a copy with new discovery states for some sources, given by source number."""
+        others = dict(self.others_found) | {number: state for number, state in states.items() if number}
+        nonempty_states = tuple(sorted([(number, state) for number, state in others.items() if state]))
+        return replace(self, found=states.get(0, self.found), others_found=nonempty_states)
 
 
 Record = Epoch | Snapshot
@@ -201,47 +203,57 @@ _DECODER = msgspec.msgpack.Decoder(Record)
 
 
 def partition_name(source: int, name: str) -> str:
-    """Returns the name that the journal has for a partition of a source. No source's own names begin with a digit."""
+    """Returns the journal's name for a partition, which has the source's number as a prefix unless that is 0.
+
+    This is unambiguous, because no source gives its partitions names that begin with a digit.
+    """
     return f"{source}:{name}" if source else name
 
 
 def split_partition_name(name: str) -> tuple[int, str]:
-    """Undoes :func:`partition_name`."""
+    """Returns the source number and the partition's name in that source; the inverse of :func:`partition_name`."""
     if not name[:1].isdigit() or ":" not in name:
         return 0, name
-    number, _, own_name = name.partition(":")
-    return int(number), own_name
+    number, _, local_name = name.partition(":")
+    return int(number), local_name
 
 
 def of_source(record: RecordT, source: int) -> RecordT:
-    """Returns a record as it would be if a source were the only one."""
-    named = [(*split_partition_name(cut.name), cut) for cut in record.partitions]
-    own = replace(
-        record, partitions=tuple([replace(cut, name=name) for number, name, cut in named if number == source])
+    """Returns a record restricted to one source, as if the stream had no other sources."""
+    cuts_with_source = [(*split_partition_name(cut.name), cut) for cut in record.partitions]
+    source_record = replace(
+        record,
+        partitions=tuple([replace(cut, name=name) for number, name, cut in cuts_with_source if number == source]),
     )
-    return replace(own, found=own.found_of(source), others_found=()) if isinstance(own, Snapshot) else own
+    return (
+        replace(source_record, found=source_record.found_of(source), others_found=())
+        if isinstance(source_record, Snapshot)
+        else source_record
+    )
 
 
-def with_source(record: Record, source: int, own: Record) -> Record:
-    """Returns a record after a change to what :func:`of_source` has returned of it."""
+def with_source(record: Record, source: int, source_record: Record) -> Record:
+    """Returns ``record`` with one source's data replaced by ``source_record``, a modified :func:`of_source` result."""
     others = [cut for cut in record.partitions if split_partition_name(cut.name)[0] != source]
-    cuts = [replace(cut, name=partition_name(source, cut.name)) for cut in own.partitions]
+    cuts = [replace(cut, name=partition_name(source, cut.name)) for cut in source_record.partitions]
     record = replace(record, partitions=tuple(sorted([*others, *cuts], key=lambda cut: cut.number) if others else cuts))
     return (
-        record.with_found({source: own.found}) if isinstance(record, Snapshot) and isinstance(own, Snapshot) else record
+        record.with_found({source: source_record.found})
+        if isinstance(record, Snapshot) and isinstance(source_record, Snapshot)
+        else record
     )
 
 
 def encode(record: Record) -> bytes:
-    """Returns a record as the journal has it."""
+    """Returns a record encoded for the journal."""
     return msgspec.msgpack.encode(record)
 
 
 def decode(data: bytes) -> Record:
-    """Returns what :func:`encode` encoded.
+    """Returns the record that :func:`encode` encoded as ``data``.
 
     Raises:
-        msgspec.ValidationError: it did not encode this.
+        msgspec.ValidationError: the data is not a valid record.
     """
-    found: Record = _DECODER.decode(data)
-    return found
+    record: Record = _DECODER.decode(data)
+    return record

@@ -1,12 +1,12 @@
-"""Finds files of a stream's output whose rows are in a larger file by now.
+"""Locates output files of a stream that were moved away after being merged into a larger file.
 
 ::
 
-    OUT/epoch-000000000012/part-00000.csv              where a job has found the file
-    OUT/_replaced/epoch-000000000012/part-00000.csv    where it is now, for some minutes
+    OUT/epoch-000000000012/part-00000.csv              where a job listed the file
+    OUT/_replaced/epoch-000000000012/part-00000.csv    where it stays for some minutes after the merge
 
-So a job that began before the larger file was there goes on; :mod:`mrcore.streaming.sinks.merged_epochs` moves and
-removes them. For all other files, this costs nothing.
+This lets a job continue that started before the merge. :mod:`mrcore.streaming.sinks.merged_epochs` moves the files and
+later removes them. Opening any other file has no extra cost.
 """
 
 from __future__ import annotations
@@ -19,33 +19,33 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 REPLACED = b"_replaced"
-CURRENT = b"_CURRENT"  # the list of the larger folders; see mrcore.formats.discovery.epoch_folders
+CURRENT = b"_CURRENT"  # lists the merged directories; see mrcore.formats.discovery.epoch_folders
 _IN_EPOCH = rb"(epoch-[0-9]+(?:-[0-9]+)?(?:/[^/]*)?)/?\Z"
 
 T = TypeVar("T")
 
 
 def replaced_path(path: bytes) -> bytes | None:
-    """Returns where the folder of an epoch, or a file in it, would be; None: the path names something else."""
-    found = re.search(_IN_EPOCH, path)
-    if found is None or (found.start() and path[found.start() - 1 : found.start()] != b"/"):
+    """Returns the path under ``_replaced`` of an epoch directory or a file in it, or None for any other path."""
+    match = re.search(_IN_EPOCH, path)
+    if match is None or (match.start() and path[match.start() - 1 : match.start()] != b"/"):
         return None
-    return path[: found.start()] + REPLACED + b"/" + found[1]
+    return path[: match.start()] + REPLACED + b"/" + match[1]
 
 
-def where_it_is(path: bytes, do: Callable[[bytes], T]) -> T:
-    """Does something with a file or folder at its place, or at that which it has now.
+def where_it_is(path: bytes, operation: Callable[[bytes], T]) -> T:
+    """Returns ``operation(path)``, retrying under ``_replaced`` if a stream has moved the file or directory there.
 
     Args:
-        do: raises a FileNotFoundError if there is nothing.
+        operation: must raise FileNotFoundError if its path does not exist.
     """
     try:
-        return do(path)
+        return operation(path)
     except FileNotFoundError:
-        moved = replaced_path(path)
-        if moved is not None:
+        moved_path = replaced_path(path)
+        if moved_path is not None:
             try:
-                return do(moved)
+                return operation(moved_path)
             except FileNotFoundError:
                 pass
         raise

@@ -18,13 +18,13 @@ _ID_BYTES_MAX = 256
 
 
 class StreamMarker:
-    """Makes a folder the output of a stream if it is empty or that stream's, until :meth:`close`.
+    """Claims a directory as a stream's output until :meth:`close`. It must be empty or belong to that stream.
 
     Attributes:
-        names: what else is in the folder.
+        names: the entries of the directory other than the marker.
 
     Raises:
-        OutputExistsError: the folder has other files, another stream writes there, or it cannot be written.
+        OutputExistsError: the directory has other files, another stream is writing there, or it cannot be written.
     """
 
     def __init__(self, folder: bytes, stream: str, *, sync: bool) -> None:
@@ -41,9 +41,9 @@ class StreamMarker:
             if not try_lock(self._fd):
                 raise OutputExistsError(f"another stream is writing there: {shown(folder)}: choose another directory")
             self.names = _other_names(folder)
-            found = os.pread(self._fd, _ID_BYTES_MAX, 0)
-            if found != stream.encode():
-                if found or self.names:
+            stored_id = os.pread(self._fd, _ID_BYTES_MAX, 0)
+            if stored_id != stream.encode():
+                if stored_id or self.names:
                     raise _exists(folder)
                 os.pwrite(self._fd, stream.encode(), 0)
                 if sync:
@@ -60,23 +60,28 @@ class StreamMarker:
 
 
 def remove_marker(folder: bytes, stream: str) -> None:
-    """Frees a folder if it is the output of this stream, which has written nothing. Raises OSError or InputError."""
+    """Removes the marker from a directory if it names ``stream``, which must not have written any output.
+
+    Raises OSError or InputError on failure.
+    """
     if read_own_file(path := os.path.join(folder, _NAME)) == stream.encode():
         os.unlink(path)
 
 
 def _open(path: bytes, flags: int) -> int:
-    """Opens the marker for writing. One that a backup has given a second name is replaced by a copy."""
+    """Opens the marker for writing, after replacing it with a copy if a backup has hard-linked it."""
     if os.path.lexists(path) and os.lstat(path).st_nlink > 1:
         replace_file(path, read_own_file(path) or b"")
     return open_own_file(path, flags, mode=0o666)
 
 
 def _other_names(folder: bytes) -> list[bytes]:
+    """Returns the entries of a directory, except the marker and its temporary file."""
     return [name for name in list_names(folder) if name not in (_NAME, _NAME + NEW)]
 
 
 def _exists(folder: bytes) -> OutputExistsError:
+    """Returns the error for an output directory that belongs to a job or to another stream."""
     if is_job_running(folder):
         return OutputExistsError(f"a job is writing there: {shown(folder)}: choose another directory")
     return OutputExistsError(

@@ -1,7 +1,7 @@
-"""Opens, writes and publishes files, and turns the system's errors into those of mrcore.
+"""Opens, writes and publishes files, and converts OS errors into mrcore errors.
 
-A file on which others will rely is written under another name, synced, and renamed into place, so that a reader sees
-all of it or nothing.
+A file that other processes will rely on is written under a temporary name, synced, and renamed into place, so that a
+reader sees all of it or nothing.
 """
 
 from __future__ import annotations
@@ -29,15 +29,15 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 WRITEBACK_BYTES = 8 << 20
-"""Writers start to send bytes to the disk in pieces of this size, so that the sync at the end has little left to do."""
+"""Writers start writeback after each block of this size, so that the final sync has little left to do."""
 
 NEW = b".new"
-"""What the name of a file ends with while :func:`write_atomically` writes it."""
+"""The suffix of the temporary file that :func:`write_atomically` writes."""
 PRIVATE = 0o600
 
-ELSEWHERE = "choose another location with --tmp or -o"  # what a job can do about a full disk
+ELSEWHERE = "choose another location with --tmp or -o"  # the remedy for a full disk
 NO_SPACE = "no space left"
-"""Begins the text of errors of a full disk."""
+"""The prefix of the error message for a full disk."""
 TOO_MANY = (errno.EMFILE, errno.ENFILE)
 _FULL = (errno.ENOSPC, errno.EDQUOT)
 _NO_DIRECTORY_SYNC = (errno.EINVAL, errno.EBADF, errno.ENOSYS, errno.EOPNOTSUPP)
@@ -45,17 +45,17 @@ _NO_LINKS = (errno.EPERM, errno.EACCES, errno.ENOSYS, errno.EOPNOTSUPP, errno.EM
 
 
 class _Syncs(threading.local):
-    """The syncs of a thread's task. Writers lie too deep in tasks to be given a clock."""
+    """The sync timing of the current task. It is thread-local, as writers are nested too deeply to be passed it."""
 
-    times: tuple[int, int] | None = None  # when it began its first sync and ended its last one
-    due_s = 0.0  # by the monotonic clock; outputs that are complete earlier are not synced
+    times: tuple[int, int] | None = None  # the start of the first sync and the end of the last
+    due_s = 0.0  # monotonic time; outputs completed before it are not synced
 
 
 _syncs = _Syncs()
 
 
 def skip_syncs_for(seconds: float) -> None:
-    """Leaves the outputs unsynced that this thread completes within ``seconds`` from now."""
+    """Skips the sync of outputs that this thread completes within the next ``seconds``."""
     _syncs.due_s = time.monotonic() + seconds
 
 
@@ -65,7 +65,7 @@ def is_sync_due() -> bool:
 
 
 def sync_output(fd: int) -> None:
-    """Waits until the output of a task is on the disk, if that is due, and notes how long that took. Raises OSError."""
+    """Syncs a task's output file and records the time taken, unless syncs are being skipped. Raises OSError."""
     if not is_sync_due():
         return
     began_ns = _syncs.times[0] if _syncs.times else time.monotonic_ns()
@@ -74,7 +74,7 @@ def sync_output(fd: int) -> None:
 
 
 def take_sync_times() -> tuple[int, int] | None:
-    """Returns from when to when this thread synced outputs since its last call, by the monotonic clock; None: never."""
+    """Returns and resets the monotonic start and end times of this thread's output syncs, or None if it had none."""
     times = _syncs.times
     _syncs.times = None
     return times
@@ -90,10 +90,10 @@ def reading(path: bytes) -> Iterator[None]:
 
 
 def read_error(path: bytes, error: OSError) -> MrcoreError:
-    """Returns the error for a read of ``path`` that the system refused."""
+    """Returns the user-facing error for a failed read of ``path``."""
     if error.errno in TOO_MANY:
         return _too_many(path)
-    if error.errno == errno.ENOMEM:  # no addresses are left for a mapping
+    if error.errno == errno.ENOMEM:  # no address space is left for a mapping
         return BudgetError(f"out of memory: cannot read {shown(path)}: lower -j, or raise the limit (ulimit -v)")
     return local_fault(InputError(f"cannot read: {shown(path)}: {reason(error)}"))
 
@@ -108,7 +108,7 @@ def writing(path: bytes) -> Iterator[None]:
 
 
 def write_error(path: bytes, error: OSError) -> MrcoreError:
-    """Returns the error for a write to ``path`` that the system refused."""
+    """Returns the user-facing error for a failed write to ``path``."""
     if error.errno in TOO_MANY:
         return _too_many(path)
     if error.errno == errno.EFBIG:
@@ -133,7 +133,7 @@ def closing_fd(fd: int) -> Iterator[int]:
 
 
 def read_fully(fd: int, size: int, offset: int) -> bytes:
-    """Does what ``os.pread`` does, but returns fewer bytes only at the end of the file.
+    """Reads like ``os.pread``, but returns fewer than ``size`` bytes only at the end of the file.
 
     One system call reads 2 GiB at most, and on some file systems less.
     """
@@ -160,7 +160,7 @@ def sync_directory(path: bytes) -> None:
 
 
 def sync_file(path: str | bytes) -> None:
-    """Makes the bytes of a file durable, or the names in a directory."""
+    """Makes the content of a file, or the entries of a directory, durable."""
     with closing_fd(os.open(path, os.O_RDONLY | os.O_CLOEXEC)) as fd:
         sync_descriptor(fd)
 
@@ -168,7 +168,7 @@ def sync_file(path: str | bytes) -> None:
 def sync_descriptor(fd: int) -> bool:
     """Syncs an open file or directory. Returns False for a directory that its file system cannot sync.
 
-    SMB and some others cannot. Their names are as durable as the server makes them.
+    SMB and some other file systems cannot sync directories. There, the durability of entries depends on the server.
     """
     try:
         os.fsync(fd)
@@ -180,11 +180,11 @@ def sync_descriptor(fd: int) -> bool:
 
 
 def link_or_copy(source: str | bytes, target: str | bytes) -> None:
-    """Gives a file that never changes a second name, or copies it if the file system has no hard links.
+    """Hard-links an immutable file, or copies it if the file system has no hard links.
 
     Raises:
-        FileExistsError: the name is taken.
-        OSError: as of ``os.link``.
+        FileExistsError: the target exists.
+        OSError: as for ``os.link``.
     """
     try:
         os.link(source, target)
@@ -196,14 +196,14 @@ def link_or_copy(source: str | bytes, target: str | bytes) -> None:
         raise FileExistsError(errno.EEXIST, os.strerror(errno.EEXIST), target)
     import shutil
 
-    new = b"%s.%s.new" % (os.fsencode(target), os.urandom(4).hex().encode())
+    temporary = b"%s.%s.new" % (os.fsencode(target), os.urandom(4).hex().encode())
     try:
-        with open(source, "rb") as old, open(new, "xb", opener=_open_private) as copy:
-            shutil.copyfileobj(old, copy)
-        os.rename(new, target)
+        with open(source, "rb") as original, open(temporary, "xb", opener=_open_private) as copy:
+            shutil.copyfileobj(original, copy)
+        os.rename(temporary, target)
     except BaseException:
         with contextlib.suppress(OSError):
-            os.unlink(new)
+            os.unlink(temporary)
         raise
 
 
@@ -212,7 +212,7 @@ def _open_private(path: str, flags: int) -> int:
 
 
 def publish(source: bytes, target: bytes) -> None:
-    """Renames a finished file into place, replacing what is there."""
+    """Renames a finished file into place, replacing any existing file."""
     with writing(target):
         os.rename(source, target)
 
@@ -220,7 +220,7 @@ def publish(source: bytes, target: bytes) -> None:
 def write_atomically(
     path: bytes, content: bytes, *, sync: bool = True, mode: int = 0o666, concurrent: bool = False
 ) -> None:
-    """Writes a file as ``PATH.new`` and renames it, so that a reader finds the old content or the new one, whole.
+    """Writes a file as ``PATH.new`` and renames it, so that a reader sees the complete old or new content.
 
     A crash may leave ``PATH.new``, which the next call replaces. An error leaves nothing.
 
@@ -231,10 +231,10 @@ def write_atomically(
             id of the thread too.
 
     Raises:
-        OSError: :func:`writing` turns it into an error for users.
+        OSError: the write failed. :func:`writing` converts this into a user-facing error.
     """
     temporary = path + (b".%d" % threading.get_native_id() if concurrent else b"") + NEW
-    # A leftover is not opened again: it may have wider permissions, or be a link to another file.
+    # Do not reuse a leftover file: it may have wider permissions, or be a link to another file.
     with contextlib.suppress(FileNotFoundError):
         os.unlink(temporary)
     try:
@@ -263,10 +263,10 @@ def open_apart(path: bytes | str, flags: int, mode: int = 0o666) -> int:
 
 
 def is_file_locked(path: bytes) -> bool:
-    """Whether a process holds the lock of a file. It does not if the file cannot be opened.
+    """Returns whether a process holds the lock on a file. A file that cannot be opened counts as unlocked.
 
     Raises:
-        OSError: this process has no descriptor left, which says nothing of the file.
+        OSError: this process is out of file descriptors, so the state of the lock is unknown.
     """
     from mrcore.storage.filesystem.locks import is_held
 
@@ -290,12 +290,13 @@ def open_standard() -> None:
 
 
 def _moved(fd: int) -> int:
+    """Moves a descriptor above 2 and returns its new number. Closed standard descriptors become /dev/null."""
     import fcntl
 
-    moved = fcntl.fcntl(fd, fcntl.F_DUPFD_CLOEXEC, 3)
+    new_fd = fcntl.fcntl(fd, fcntl.F_DUPFD_CLOEXEC, 3)
     os.close(fd)
     open_standard()
-    return moved
+    return new_fd
 
 
 def open_directory() -> int:
@@ -304,14 +305,14 @@ def open_directory() -> int:
 
 
 def return_to(directory: int) -> None:
-    """Makes a directory the current one again, and closes its descriptor."""
+    """Changes back to a directory from :func:`open_directory`, and closes its descriptor."""
     with closing_fd(directory):
         os.fchdir(directory)
 
 
-def absolute_place(place: str) -> str:
-    """Returns the absolute path of an entry of ``sys.path``; the entry itself if the current directory is gone."""
+def absolute_place(entry: str) -> str:
+    """Returns a ``sys.path`` entry as an absolute path, or unchanged if the current directory was deleted."""
     try:
-        return os.path.abspath(place)
+        return os.path.abspath(entry)
     except FileNotFoundError:
-        return place
+        return entry

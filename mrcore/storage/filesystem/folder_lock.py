@@ -1,4 +1,4 @@
-"""Folders that belong to one process at a time: the state of a coordinator, and the files of a worker."""
+"""Locks directories for one process at a time, such as a coordinator's state or a worker's files."""
 
 from __future__ import annotations
 
@@ -18,16 +18,18 @@ if TYPE_CHECKING:
 
 TURN = b".turn"
 PATIENCE_S = 60.0
-"""How long a process waits for its turn. Others need theirs for a few syncs, unless somebody has stopped them."""
+"""How long to wait for a directory's mutex. A process holds it for only a few syncs, unless it was suspended."""
 
 
 def lock_folder(folder: bytes) -> int | None:
-    """Makes a folder if it is not there, and locks its file ``lock``; returns None if another process has the lock.
+    """Creates a directory if needed, and locks the file ``lock`` in it.
 
-    The caller owns the descriptor, with which it may also read and write the file. To close it ends the lock.
+    Returns:
+        The file's descriptor, or None if another process holds the lock. The caller owns the descriptor and may also
+        read and write through it. Closing it releases the lock.
 
     Raises:
-        MrcoreError: the folder cannot be made or opened.
+        MrcoreError: the directory cannot be created or opened.
     """
     with writing(folder), contextlib.ExitStack() as undo:
         os.makedirs(folder, 0o700, exist_ok=True)
@@ -41,10 +43,12 @@ def lock_folder(folder: bytes) -> int | None:
 
 @contextlib.contextmanager
 def taking_turn(folder: bytes) -> Iterator[None]:
-    """Runs the body while no other process or thread runs such a body for the folder. :func:`lock_folder` is apart.
+    """Runs the body under a per-directory mutex that excludes other processes and threads.
+
+    The mutex is independent of the lock of :func:`lock_folder`.
 
     Raises:
-        OutputExistsError: the folder cannot be locked, or somebody else does not end their turn.
+        OutputExistsError: the directory cannot be locked, or the wait for the mutex timed out.
     """
     with writing(folder):
         fd = _take_turn(folder)
@@ -55,7 +59,10 @@ def taking_turn(folder: bytes) -> Iterator[None]:
 
 
 def _take_turn(folder: bytes) -> int:
-    """Locks the folder itself. Where such a lock is refused, or unseen by other machines, it locks a file in it."""
+    """Locks a directory and returns the descriptor that holds the lock.
+
+    Where directory locks are unsupported or invisible to other machines, a file in the directory is locked instead.
+    """
     if not is_network_file_system(folder):
         try:
             return _wait_for_lock(folder, os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC))
@@ -67,11 +74,12 @@ def _take_turn(folder: bytes) -> int:
 
 
 def _wait_for_lock(folder: bytes, fd: int) -> int:
+    """Polls until it has locked ``fd``, and returns it. On a timeout, closes it and raises OutputExistsError."""
     with contextlib.ExitStack() as undo:
         undo.callback(os.close, fd)
-        until_s = time.monotonic() + PATIENCE_S
+        deadline_s = time.monotonic() + PATIENCE_S
         while not try_lock(fd):
-            if time.monotonic() > until_s:
+            if time.monotonic() > deadline_s:
                 raise OutputExistsError(f"locked by another process: {shown(folder)}: stop or resume that process")
             time.sleep(0.002)
         undo.pop_all()

@@ -1,8 +1,8 @@
 """File locks, which the system releases when their process dies. All of mrcore locks through this module.
 
-A lock is an ``flock``. Where a file system has none, it is an open file description lock (``F_OFD_SETLK``), which has
-the same owner and the same lifetime. Where it has neither, locking fails: nothing else can tell a running job from a
-dead one, and two jobs in one folder would corrupt it.
+A lock is an ``flock``. On file systems without ``flock``, it is an open file description lock (``F_OFD_SETLK``), which
+has the same owner and lifetime. If neither is supported, locking fails: nothing else distinguishes a running job from a
+dead one, and two jobs in one directory would corrupt it.
 
 On NFS, an exclusive lock needs a descriptor that is open for writing, and a shared lock one that is open for reading.
 """
@@ -19,21 +19,21 @@ _RANGE_TYPES = {fcntl.LOCK_EX: fcntl.F_WRLCK, fcntl.LOCK_SH: fcntl.F_RDLCK, fcnt
 
 
 class NoLocksError(OSError):
-    """The file system has no locks. The text includes the remedy."""
+    """The file system does not support locks. The message includes the remedy."""
 
 
 def lock_file(fd: int, *, wait: bool = False) -> None:
     """Takes the exclusive lock of a file that is open for writing. Closing the descriptor releases it.
 
     Raises:
-        BlockingIOError: somebody else holds it, and ``wait`` is false.
+        BlockingIOError: the lock is already held, and ``wait`` is false.
         NoLocksError: the file system has no locks.
     """
     _apply(fd, fcntl.LOCK_EX, wait=wait)
 
 
 def try_lock(fd: int) -> bool:
-    """Like :func:`lock_file`, but returns whether the lock was free."""
+    """Tries to take a file's exclusive lock without waiting, and returns whether it succeeded."""
     try:
         lock_file(fd)
     except BlockingIOError:
@@ -47,7 +47,7 @@ def unlock_file(fd: int) -> None:
 
 
 def release_lock(fd: int) -> None:
-    """Releases a lock, also for the children that this process forked while it held the lock."""
+    """Releases a lock and closes its descriptor. Children forked while the lock was held lose it too."""
     try:
         unlock_file(fd)
     finally:
@@ -55,7 +55,7 @@ def release_lock(fd: int) -> None:
 
 
 def is_held(fd: int) -> bool:
-    """Whether somebody holds the lock of a file that is open for reading. Nobody does where there are no locks."""
+    """Returns whether a file that is open for reading is locked, or False if its file system has no locks."""
     try:
         _apply(fd, fcntl.LOCK_SH, wait=False)
     except BlockingIOError:
@@ -67,6 +67,7 @@ def is_held(fd: int) -> bool:
 
 
 def _apply(fd: int, operation: int, *, wait: bool) -> None:
+    """Applies an ``flock`` operation, falling back to an open file description lock where that is unsupported."""
     try:
         fcntl.flock(fd, operation if wait else operation | fcntl.LOCK_NB)
         return

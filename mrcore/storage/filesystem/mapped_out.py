@@ -1,4 +1,4 @@
-"""Bytes that have no room in memory, but are still looked at: they are in a file without a name, which is mapped."""
+"""Keeps data that does not fit in memory accessible, by storing it in memory-mapped anonymous files."""
 
 from __future__ import annotations
 
@@ -18,7 +18,9 @@ _ALIGNMENT = 64
 
 
 def map_out(data: Buffer, folder: bytes) -> mmap.mmap:
-    """Writes bytes into a file in a folder, and returns them as its mapping. It is gone with that.
+    """Writes bytes to an anonymous file in ``folder`` and returns a read-only mapping of it.
+
+    The file disappears when the mapping is closed.
 
     Raises:
         DiskFullError: no space is left.
@@ -30,15 +32,15 @@ def map_out(data: Buffer, folder: bytes) -> mmap.mmap:
 
 
 class FileBuffers:
-    """Allocates writable buffers in mapped files without a name. A file is gone with the last of its buffers.
+    """Allocates writable buffers in mapped anonymous files. A file disappears when its last buffer is released.
 
     Args:
-        folder: for the files; empty: the system's temporary directory.
+        folder: the directory for the files. If empty, the system's temporary directory is used.
     """
 
     def __init__(self, folder: bytes) -> None:
         self._folder = folder or tempfile.gettempdirb()
-        self._free = memoryview(b"")  # the rest of the last file; small buffers share one
+        self._free = memoryview(b"")  # the unused rest of the last file, which small buffers share
 
     def allocate(self, size: int) -> memoryview:
         """Returns a buffer. Its disk space is reserved, because a write into a hole of a full disk raises SIGBUS.
@@ -50,11 +52,12 @@ class FileBuffers:
             return self._map(size)
         if size > len(self._free):
             self._free = self._map(SEGMENT_BYTES)
-        made = self._free[:size]
+        buffer = self._free[:size]
         self._free = self._free[size + -size % _ALIGNMENT :]
-        return made
+        return buffer
 
     def _map(self, size: int) -> memoryview:
+        """Returns a writable mapping of a new anonymous file with ``size`` bytes of reserved disk space."""
         with writing(self._folder), tempfile.TemporaryFile(dir=os.fsdecode(self._folder)) as file:
             os.posix_fallocate(file.fileno(), 0, size)
             return memoryview(mmap.mmap(file.fileno(), size))

@@ -9,14 +9,14 @@ _UNSUPPORTED = (errno.ENODEV, errno.ENOSYS, errno.EOPNOTSUPP, errno.EINVAL)
 
 
 class NoMappingError(OSError):
-    """The file system cannot map files at all. The text includes the remedy."""
+    """The file system cannot map files at all. The message includes the remedy."""
 
 
 def map_read_only(fd: int, size: int = 0) -> mmap.mmap:
     """Maps the first ``size`` bytes of a file, or all of it.
 
-    The mapping is private, which more file systems allow. Nobody can write to it, so its pages stay those of the page
-    cache.
+    The mapping is private, which more file systems support. Because it is read-only, its pages stay shared with the
+    page cache.
 
     Raises:
         NoMappingError: the file system has no mappings.
@@ -27,8 +27,8 @@ def map_read_only(fd: int, size: int = 0) -> mmap.mmap:
     except OSError as error:
         if error.errno not in _UNSUPPORTED:
             raise
-        why = f"the file system does not support mmap ({error.strerror}): use a directory on another one"
-        raise NoMappingError(errno.ENODEV, why) from error
+        message = f"the file system does not support mmap ({error.strerror}): use a directory on another one"
+        raise NoMappingError(errno.ENODEV, message) from error
 
 
 def map_shared(fd: int, size: int) -> mmap.mmap | None:

@@ -1,12 +1,12 @@
-"""Checks that files and folders are ours before mrcore trusts what an earlier job left there.
+"""Checks that files and directories belong to the current user before mrcore trusts their content.
 
-A work folder may be in a place where others write, under a name that anybody can guess. So before mrcore unpickles,
-removes or writes anything there, it opens it without following a link and without waiting for the other end of a pipe.
-Then it judges what it has opened, and never what the name meant a moment before. Nobody can make a file that belongs to
-somebody else, so a file of ours in a folder that only we may write holds what we wrote.
+A work directory may be in a location that other users can write to, under a predictable name. So before mrcore
+unpickles, removes or writes anything there, it opens the file without following symlinks and without blocking on a
+named pipe. It then checks the open descriptor, never the path, which could have been replaced meanwhile. No user can
+create a file owned by another user, so a file that we own, in a directory that only we may write to, was written by us.
 
-Some file systems show all files as those of one user (vfat, NFS that maps users). There the owner of a file says
-nothing, so mrcore compares it with the owner that the system shows for a new file of ours.
+Some file systems report the same owner for all files (vfat, NFS with user mapping). There, mrcore compares a file's
+owner with the owner reported for a file that it has just created.
 
 Root and the same user are not kept out. Parent directories are not checked, because group-writable ones are normal on
 shared disks. Keyed checksums would not help, since the key would need the same protection. Random names for temporary
@@ -25,25 +25,25 @@ _LINK_ERRORS = (errno.ELOOP, errno.ENOTDIR)
 
 
 def open_own_file(path: bytes, flags: int = os.O_RDONLY, *, dir_fd: int | None = None, mode: int = 0o600) -> int:
-    """Opens a regular file of ours and returns its descriptor. If the call makes the file, only its owner may use it,
-    unless ``mode`` says something else.
+    """Opens a regular file owned by the current user and returns its descriptor.
 
-    A file that is opened for writing must have no second name. Otherwise somebody could make a link to another file of
-    ours, and we would change that file.
+    A newly created file gets ``mode``, which by default gives access to its owner only. A file opened for writing must
+    have no other hard links. Otherwise another user could plant a link to one of our files, and we would overwrite that
+    file.
 
     Raises:
-        PermissionError: the file is not ours; the text says why.
-        OSError: as of ``os.open``.
+        PermissionError: the file is not trusted; the message gives the reason.
+        OSError: as for ``os.open``.
     """
     fd = _opened(path, flags, dir_fd, mode)
     try:
         status = os.fstat(fd)
         if stat.S_ISDIR(status.st_mode):
             raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR))
-        why = "" if stat.S_ISREG(status.st_mode) else "it is not a regular file"
-        if not why and status.st_nlink > 1 and flags & os.O_ACCMODE != os.O_RDONLY:
-            why = f"it has {status.st_nlink} hard links"
-        _refuse(why or why_not_own(status, os.path.dirname(path) or b".", dir_fd))
+        problem = "" if stat.S_ISREG(status.st_mode) else "it is not a regular file"
+        if not problem and status.st_nlink > 1 and flags & os.O_ACCMODE != os.O_RDONLY:
+            problem = f"it has {status.st_nlink} hard links"
+        _refuse(problem or why_not_own(status, os.path.dirname(path) or b".", dir_fd))
     except BaseException:
         os.close(fd)
         raise
@@ -51,11 +51,11 @@ def open_own_file(path: bytes, flags: int = os.O_RDONLY, *, dir_fd: int | None =
 
 
 def open_plain_file(path: str | bytes, flags: int = os.O_RDONLY) -> int:
-    """Opens a regular file of any owner and returns its descriptor. It follows no link and waits for no pipe.
+    """Opens a regular file of any owner and returns its descriptor, without following symlinks or blocking on pipes.
 
     Raises:
-        PermissionError: it is no regular file.
-        OSError: as of ``os.open``.
+        PermissionError: the path is not a regular file.
+        OSError: as for ``os.open``.
     """
     fd = _opened(os.fsencode(path), flags, None)
     if stat.S_ISREG(os.fstat(fd).st_mode):
@@ -65,11 +65,13 @@ def open_plain_file(path: str | bytes, flags: int = os.O_RDONLY) -> int:
 
 
 def open_own_folder(path: bytes, *, dir_fd: int | None = None) -> int:
-    """Opens a folder of ours and returns its descriptor. Others may be able to write it: see :func:`others_may_write`.
+    """Opens a directory owned by the current user and returns its descriptor.
+
+    Other users may still have write access: see :func:`others_may_write`.
 
     Raises:
-        PermissionError: the folder is not ours; the text says why.
-        OSError: as of ``os.open``.
+        PermissionError: the directory is not trusted; the message gives the reason.
+        OSError: as for ``os.open``.
     """
     fd = _opened(path, os.O_RDONLY | os.O_DIRECTORY, dir_fd)
     try:
@@ -81,15 +83,15 @@ def open_own_folder(path: bytes, *, dir_fd: int | None = None) -> int:
 
 
 def own_opener(path: str, flags: int) -> int:
-    """:func:`open_own_file` as the ``opener`` of ``open``."""
+    """Adapts :func:`open_own_file` for use as the ``opener`` of ``open``."""
     return open_own_file(os.fsencode(path), flags)
 
 
 def why_not_own(status: os.stat_result, folder: bytes, dir_fd: int | None = None) -> str:
-    """Returns why a file is not ours, in words; empty if it is ours.
+    """Returns a message that names a file's owner if that is not the current user, or else an empty string.
 
     Args:
-        folder: the folder of the file, below ``dir_fd`` if that is given. It is used only if the owner is another user.
+        folder: the file's directory, relative to ``dir_fd`` if that is given. It is used only if the user IDs differ.
     """
     if status.st_uid == os.geteuid() or status.st_uid == _shown_owner(folder, dir_fd):
         return ""
@@ -97,10 +99,10 @@ def why_not_own(status: os.stat_result, folder: bytes, dir_fd: int | None = None
 
 
 def others_may_write(status: os.stat_result, fd: int) -> bool:
-    """Whether somebody else may write to an open file or folder.
+    """Returns whether another user may write to an open file or directory.
 
-    A group whose only member is this user, as umask 002 supposes, counts as nobody else. Cost: nothing, unless the
-    group may write.
+    Write access for a group whose only member is the current user, as umask 002 assumes, does not count. The group is
+    looked up only if it has write access.
     """
     if status.st_mode & stat.S_IWOTH:
         return True
@@ -108,6 +110,7 @@ def others_may_write(status: os.stat_result, fd: int) -> bool:
 
 
 def _opened(path: bytes, flags: int, dir_fd: int | None, mode: int = 0o600) -> int:
+    """Opens a path without blocking and returns its descriptor. Raises PermissionError for a symlink."""
     try:
         return os.open(path, flags | _SAFE, mode, dir_fd=dir_fd)
     except OSError as error:
@@ -116,13 +119,13 @@ def _opened(path: bytes, flags: int, dir_fd: int | None, mode: int = 0o600) -> i
         raise
 
 
-def _refuse(why: str) -> None:
-    if why:
-        raise PermissionError(errno.EPERM, f"untrusted file: {why}")
+def _refuse(problem: str) -> None:
+    if problem:
+        raise PermissionError(errno.EPERM, f"untrusted file: {problem}")
 
 
 def _shown_owner(folder: bytes, dir_fd: int | None) -> int:
-    """Returns the owner that the system shows for a new file of ours in a folder; -1 if we may make none there."""
+    """Creates a probe file in a directory and returns its reported owner, or -1 if it cannot be created."""
     name = os.path.join(folder, b".mrcore-owner-" + os.urandom(8).hex().encode())
     try:
         fd = os.open(name, os.O_WRONLY | os.O_CREAT | os.O_EXCL | _SAFE, 0o600, dir_fd=dir_fd)
@@ -137,7 +140,7 @@ def _shown_owner(folder: bytes, dir_fd: int | None) -> int:
 
 
 def _is_alone(gid: int, fd: int) -> bool:
-    """Whether we are the only member of a group, and the file has no list of further users and groups."""
+    """Returns whether the current user is the only member of a group, and the file has no access control list."""
     import grp
     import pwd
 
@@ -150,5 +153,5 @@ def _is_alone(gid: int, fd: int) -> bool:
         return False
     try:
         return "system.posix_acl_access" not in os.listxattr(fd)
-    except OSError:  # the file system has no such lists
+    except OSError:  # the file system has no access control lists
         return True

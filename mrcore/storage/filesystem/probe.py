@@ -1,4 +1,4 @@
-"""Finds out what a file system can do by trying it in a scratch folder, for ``mrcore doctor``."""
+"""Tests the capabilities of a file system in a scratch directory, for ``mrcore doctor``."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ _CONTENT = b"mrcore doctor\n"
 
 @contextlib.contextmanager
 def scratch_folder(parent: bytes) -> Iterator[bytes]:
-    """Yields a new hidden folder in ``parent``, and removes it afterwards.
+    """Yields a new hidden directory in ``parent``, and removes it afterwards.
 
     Raises:
-        MrcoreError: it cannot be made.
+        MrcoreError: the directory cannot be created.
     """
     with writing(parent):
         folder = tempfile.mkdtemp(prefix=b".mrcore-doctor-", dir=parent)
@@ -35,7 +35,7 @@ def scratch_folder(parent: bytes) -> Iterator[bytes]:
 
 
 def check_publishing(folder: bytes) -> None:
-    """Writes, syncs and replaces a file, and renames a folder, as jobs and streams do. Raises OSError."""
+    """Writes, syncs and replaces a file, and renames a directory, as jobs and streams do. Raises OSError."""
     inner = os.path.join(folder, b"staged")
     os.mkdir(inner)
     with _new_file(inner) as (_, old), _new_file(inner) as (fd, new):
@@ -45,14 +45,14 @@ def check_publishing(folder: bytes) -> None:
 
 
 def locks_exclude(folder: bytes) -> bool:
-    """Whether a lock keeps out a second one. Raises OSError if there are no locks."""
+    """Returns whether file locks are mutually exclusive. Raises OSError if locks are unsupported."""
     with _new_file(folder) as (fd, path), open(path, "r+b") as second:
         lock_file(fd)
         return not try_lock(second.fileno())
 
 
 def has_mappings(folder: bytes, *, shared: bool) -> bool:
-    """Whether files can be mapped into memory: shared and writable, or else privately for reading."""
+    """Returns whether files can be memory-mapped: shared and writable if ``shared``, else private and read-only."""
     with _new_file(folder) as (fd, _), contextlib.suppress(NoMappingError):
         if (mapped := (map_shared if shared else map_read_only)(fd, len(_CONTENT))) is not None:
             mapped.close()
@@ -61,7 +61,7 @@ def has_mappings(folder: bytes, *, shared: bool) -> bool:
 
 
 def has_hard_links(folder: bytes) -> bool:
-    """Whether a file can have two names."""
+    """Returns whether the file system supports hard links."""
     with _new_file(folder) as (_, path), contextlib.suppress(OSError):
         os.link(path, path + b".link")
         return True
@@ -69,25 +69,26 @@ def has_hard_links(folder: bytes) -> bool:
 
 
 def syncs_directories(folder: bytes) -> bool:
-    """Whether ``fsync`` works on a folder."""
+    """Returns whether ``fsync`` works on a directory."""
     with closing_fd(os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)) as fd:
         return sync_descriptor(fd)
 
 
 def deletes_open_files(folder: bytes) -> bool:
-    """Whether the name of a file that is deleted while it is open goes at once."""
+    """Returns whether an open file can be deleted without leaving a placeholder such as ``.nfsXXXX``."""
     with _new_file(folder) as (_, path):
         os.unlink(path)
         return not any(map(is_leftover, os.listdir(folder)))
 
 
 def has_private_folders(folder: bytes) -> bool:
-    """Whether the scratch folder has got the permissions that it was made with, so that others cannot write to it."""
+    """Returns whether the scratch directory got the requested permissions, so that other users cannot write to it."""
     return not os.stat(folder).st_mode & (stat.S_IWGRP | stat.S_IWOTH)
 
 
 @contextlib.contextmanager
 def _new_file(folder: bytes) -> Iterator[tuple[int, bytes]]:
+    """Creates a small test file, and yields its descriptor and path."""
     fd, path = tempfile.mkstemp(dir=folder)
     with closing_fd(fd):
         os.write(fd, _CONTENT)

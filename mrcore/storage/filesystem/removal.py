@@ -1,8 +1,9 @@
-"""Removes and lists folders, also where a deleted file stays for as long as it is open.
+"""Removes and lists directories, including on file systems where a deleted file remains while it is open.
 
 NFS, FUSE, SMB and AFS rename such a file to a *placeholder*, such as ``.nfs000000000012ab3400000001``, and delete that
-after the last close. Until then its folder cannot be removed, but it can be renamed. So a folder with nothing but
-placeholders is moved into the trash, a hidden folder beside it, and the next removal there empties the trash.
+after the last close. Until then its directory cannot be removed, but it can be renamed. So a directory that contains
+only placeholders is moved into the *trash*, a hidden sibling directory. The next removal in the same parent directory
+empties the trash.
 """
 
 from __future__ import annotations
@@ -22,34 +23,34 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-_TRASH = b".mrcore-trash-%d"  # one for each user, who may share /tmp
+_TRASH = b".mrcore-trash-%d"  # one per user ID, because users may share /tmp
 _LEFTOVER = rb"\.(?:nfs|fuse_hidden|smb|__smb|__afs)[0-9A-Fa-f]{4,}|\.mrcore-trash-[0-9]+"
 _IN_USE = (errno.ENOTEMPTY, errno.EEXIST, errno.EBUSY)
-_PAUSES_S = (0.001, 0.004, 0.02)  # a placeholder goes a moment after the close has returned
-# of files that justify a thread
+_PAUSES_S = (0.001, 0.004, 0.02)  # a placeholder disappears shortly after close() returns
+# remove_files() starts one thread per this many bytes of files.
 _THREAD_BYTES = 32 << 20
 _THREADS_MAX = 16
 
 
 def is_leftover(name: str | bytes) -> bool:
-    """Whether this is the name of a placeholder or of a trash folder."""
+    """Returns whether a name is a placeholder for a deleted file, such as ``.nfsXXXX``, or mrcore's trash directory."""
     return re.fullmatch(_LEFTOVER, os.fsencode(name)) is not None
 
 
 def list_names(folder: AnyStr) -> list[AnyStr]:
-    """Returns the names in a folder, without those of deleted files. Raises OSError."""
+    """Returns the names in a directory, except placeholders for deleted files and the trash. Raises OSError."""
     return [name for name in os.listdir(folder) if not is_leftover(name)]
 
 
 def remove_tree(path: str | bytes, *, ignore_errors: bool = False) -> None:
-    """Removes a folder with all that is in it, as ``shutil.rmtree`` does. Raises OSError."""
+    """Removes a directory tree like ``shutil.rmtree``, even if deleted files in it are still open. Raises OSError."""
     path = os.fsencode(path)
     try:
         _remove_all(path)
     except OSError as error:
         if not ignore_errors and error.errno not in _IN_USE:
             raise
-        _remove_all(path, ignore_errors=True)  # what came after the error
+        _remove_all(path, ignore_errors=True)  # remove the entries after the one that failed
         with contextlib.suppress(OSError if ignore_errors else FileNotFoundError):
             if not all(is_leftover(name) for _, _, names in os.walk(path) for name in names):
                 raise
@@ -58,7 +59,7 @@ def remove_tree(path: str | bytes, *, ignore_errors: bool = False) -> None:
 
 
 def remove_empty(path: bytes) -> None:
-    """Removes a folder that is empty except for deleted files, as ``os.rmdir`` does. Raises OSError."""
+    """Removes a directory like ``os.rmdir``, even if it has placeholders for deleted files. Raises OSError."""
     try:
         os.rmdir(path)
     except OSError as error:
@@ -69,7 +70,7 @@ def remove_empty(path: bytes) -> None:
 
 
 def empty_trash(folder: bytes) -> None:
-    """Removes what is no longer open from the trash in a folder. Cost: one system call if there is no trash."""
+    """Removes the files that are no longer open from a directory's trash. Costs one system call if it has no trash."""
     trash = _trash_in(folder)
     with contextlib.suppress(OSError):
         os.close(open_own_folder(trash))
@@ -77,7 +78,7 @@ def empty_trash(folder: bytes) -> None:
 
 
 def _remove_all(path: bytes, *, ignore_errors: bool = False) -> None:
-    """Does ``shutil.rmtree``. A small tree does not need that module, which loads three compressors."""
+    """Removes a directory tree. Shallow trees avoid the import of ``shutil``, which loads three compression modules."""
     with contextlib.suppress(OSError):
         _empty(path, None, levels=1)
         os.rmdir(path)
@@ -92,7 +93,7 @@ def _remove_all(path: bytes, *, ignore_errors: bool = False) -> None:
 
 
 def _empty(path: str | bytes, parent: int | None, levels: int) -> None:
-    """Empties a folder that has at most so many levels of folders in it. It follows no link."""
+    """Empties a directory that has at most ``levels`` levels of subdirectories, without following symlinks."""
     with closing_fd(os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=parent)) as fd:
         for name in os.listdir(fd):
             try:
@@ -109,7 +110,7 @@ def _trash_in(folder: bytes) -> bytes:
 
 
 def _remove_in_use(path: bytes) -> None:
-    """Removes a tree of folders and placeholders, or moves it into the trash."""
+    """Removes a tree that has only placeholders for deleted files, or moves it into the trash if they persist."""
     if os.path.islink(path) or not os.path.isdir(path):
         return
     for pause_s in _PAUSES_S:
@@ -127,7 +128,7 @@ def _remove_in_use(path: bytes) -> None:
 
 
 def remove_files(paths: Iterable[bytes]) -> int:
-    """Removes those of the files that exist; returns the bytes that they had.
+    """Removes files, ignoring missing ones, and returns their total size in bytes.
 
     Freeing cached pages takes a tenth of a second for each GiB, so several threads remove large files.
     """
@@ -135,15 +136,15 @@ def remove_files(paths: Iterable[bytes]) -> int:
     for path in paths:
         with contextlib.suppress(FileNotFoundError):
             sizes[path] = os.path.getsize(path)
-    left = list(sizes)
+    remaining = list(sizes)
 
     def remove() -> None:
-        with contextlib.suppress(IndexError, OSError):  # the loop below reports what remains
+        with contextlib.suppress(IndexError, OSError):  # the final loop retries and raises any error
             while True:
-                os.unlink(left.pop())
+                os.unlink(remaining.pop())
 
-    count = min(len(left), sum(sizes.values()) // _THREAD_BYTES, _THREADS_MAX, os.cpu_count() or 1)
-    threads = [threading.Thread(target=remove, daemon=True) for _ in range(count if count > 1 else 0)]
+    thread_count = min(len(remaining), sum(sizes.values()) // _THREAD_BYTES, _THREADS_MAX, os.cpu_count() or 1)
+    threads = [threading.Thread(target=remove, daemon=True) for _ in range(thread_count if thread_count > 1 else 0)]
     with contextlib.suppress(RuntimeError):  # no further thread can be started
         for thread in threads:
             thread.start()

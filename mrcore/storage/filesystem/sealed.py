@@ -1,15 +1,14 @@
-"""Sealed files: a few bytes that are written as a whole, durably, and are read back as written or not at all.
+"""Sealed files: small files that are written atomically and durably, and verified by a checksum when read.
 
 Grammar, all integers little-endian::
 
     file    := "mrcsld" version:u16 length:u64 check:u64 bytes
-               length is the number of the bytes, check is XXH3-64 of all that is not check itself:
-               the 16 bytes before it, then the bytes
+               length is the size of bytes; check is the XXH3-64 of the 16 bytes before it, followed by bytes
     version := 1
 
-A sealed file is replaced, never changed. The writer makes a new one beside it as ``NAME.new``, syncs and renames it,
-and syncs the directory. So a crash leaves the old file or the new one, and perhaps a ``NAME.new`` that nobody reads and
-the next writer replaces. Only one process may write a name at a time.
+A sealed file is replaced, never modified. The writer creates ``NAME.new``, syncs and renames it, and syncs the
+directory. So a crash leaves the old file or the new one, and perhaps a ``NAME.new`` that is never read and that the
+next writer replaces. Only one process may write a given path at a time.
 """
 
 from __future__ import annotations
@@ -32,10 +31,10 @@ _CHECK = struct.Struct("<Q")
 
 
 def write_sealed(path: bytes, data: bytes) -> None:
-    """Replaces a sealed file. The new one is durable when this returns.
+    """Atomically replaces a file with ``data`` and a checksum. The new file is durable when this returns.
 
     Raises:
-        OutputExistsError: the place cannot be written.
+        OutputExistsError: the path cannot be written.
         DiskFullError: no space is left. The old file is still there.
     """
     with writing(path):
@@ -43,19 +42,19 @@ def write_sealed(path: bytes, data: bytes) -> None:
 
 
 def seal(data: bytes) -> bytes:
-    """Returns the bytes of a sealed file that holds ``data``."""
-    numbers = _NUMBERS.pack(_MAGIC, VERSION, len(data))
-    return numbers + _CHECK.pack(_check_of(numbers, data)) + data
+    """Returns the content of a sealed file: a header with the length and checksum, followed by ``data``."""
+    header = _NUMBERS.pack(_MAGIC, VERSION, len(data))
+    return header + _CHECK.pack(_check_of(header, data)) + data
 
 
 def read_sealed(path: bytes, *, own: bool = True) -> bytes | None:
-    """Returns the content of a sealed file; None if there is no such file.
+    """Returns the verified payload of a file written by :func:`write_sealed`, or None if the file does not exist.
 
     Args:
-        own: refuse a file of another user.
+        own: whether to reject a file owned by another user.
 
     Raises:
-        CorruptionError: the file is not as it was written. The error names file and byte.
+        CorruptionError: the file is corrupt. The message names the file and the byte offset.
         InputError: the file cannot be read.
     """
     with reading(path):
@@ -67,9 +66,9 @@ def read_sealed(path: bytes, *, own: bool = True) -> bytes | None:
             head = file.read(HEAD_SIZE)
             length = _read_head(path, head)
             size = os.fstat(file.fileno()).st_size - HEAD_SIZE
-            if size != length:  # checked before memory is allocated for what may be a damaged length
-                what = f"it has {size} bytes after its header, expected {length}"
-                raise _corrupt(path, HEAD_SIZE + min(size, length), what)
+            if size != length:  # check first, so that a corrupt length cannot cause a huge allocation
+                problem = f"it has {size} bytes after its header, expected {length}"
+                raise _corrupt(path, HEAD_SIZE + min(size, length), problem)
             data = file.read(length + 1)
     if len(data) != length or _CHECK.unpack_from(head, _NUMBERS.size)[0] != _check_of(head[: _NUMBERS.size], data):
         raise _corrupt(path, _NUMBERS.size, "its bytes fail their checksum")
@@ -77,10 +76,10 @@ def read_sealed(path: bytes, *, own: bool = True) -> bytes | None:
 
 
 def _read_head(path: bytes, head: bytes) -> int:
-    """Returns the number of bytes that follow the head."""
-    for at, (byte, wanted) in enumerate(zip(head, _MAGIC, strict=False)):
-        if byte != wanted:
-            raise _corrupt(path, at, "unrecognized file header")
+    """Validates the header of a sealed file and returns the length of its payload."""
+    for offset, (byte, expected) in enumerate(zip(head, _MAGIC, strict=False)):
+        if byte != expected:
+            raise _corrupt(path, offset, "unrecognized file header")
     if len(head) < HEAD_SIZE:
         raise _corrupt(path, len(head), f"it ends inside its header of {HEAD_SIZE} bytes")
     _, version, length = _NUMBERS.unpack_from(head)
@@ -89,11 +88,11 @@ def _read_head(path: bytes, head: bytes) -> int:
     return int(length)
 
 
-def _check_of(numbers: bytes, data: bytes) -> int:
-    check = xxh3_64(numbers)
-    check.update(data)
-    return check.intdigest()
+def _check_of(header: bytes, data: bytes) -> int:
+    hasher = xxh3_64(header)
+    hasher.update(data)
+    return hasher.intdigest()
 
 
-def _corrupt(path: bytes, at: int, what: str) -> CorruptionError:
-    return CorruptionError(f"corrupt file: {shown(path)}, byte {at}: {what}")
+def _corrupt(path: bytes, offset: int, problem: str) -> CorruptionError:
+    return CorruptionError(f"corrupt file: {shown(path)}, byte {offset}: {problem}")

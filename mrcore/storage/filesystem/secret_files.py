@@ -9,27 +9,28 @@ from mrcore.errors import InputError, OutputExistsError, shown
 from mrcore.storage.filesystem.files import PRIVATE, reading, write_atomically, writing
 
 SIZE_MAX = 1 << 20
-"""Bytes that are read at most. No secret is as long; a file that was named by mistake may be."""
+"""The maximum number of bytes to read. No secret is this long, but a file given by mistake may be."""
 
 
 def read_secret(path: bytes) -> bytes:
-    """Returns the content of a file that nobody else may read. It may be a pipe, as ``<(command)`` of a shell is.
+    """Returns the content of a file that other users must not have access to.
 
-    If the file belongs to somebody else, our group may read it: that is how Kubernetes gives a secret to a process.
+    The file may be a pipe, such as a shell's ``<(command)``. If another user owns the file, group access is allowed,
+    because that is how Kubernetes passes a secret to a process.
 
     Raises:
-        InputError: there is no such file, it cannot be read, or others may read it.
+        InputError: the file is missing, unreadable, or accessible to other users.
     """
     with reading(path), open(path, "rb") as file:
         status = os.fstat(file.fileno())
-        others = stat.S_IRWXO | (stat.S_IRWXG if status.st_uid == os.geteuid() else 0)
-        if status.st_mode & others:
+        forbidden_bits = stat.S_IRWXO | (stat.S_IRWXG if status.st_uid == os.geteuid() else 0)
+        if status.st_mode & forbidden_bits:
             raise InputError(f"secret file is accessible to other users: {shown(path)}: run 'chmod 600' on it")
         return file.read(SIZE_MAX)
 
 
 def read_public(path: bytes, size_max: int = SIZE_MAX) -> bytes:
-    """Returns the content of a file that goes with a secret and is none, such as a certificate.
+    """Returns the content of a non-secret file that accompanies a secret, such as a certificate.
 
     Raises:
         InputError: it cannot be read.
@@ -39,13 +40,13 @@ def read_public(path: bytes, size_max: int = SIZE_MAX) -> bytes:
 
 
 def write_secret(path: bytes, data: bytes, *, replace: bool = False) -> None:
-    """Writes a file that only we may read. It appears as a whole, and its folder is made if there is none.
+    """Atomically writes a file that only its owner may read, creating its directory if needed.
 
     Args:
-        replace: whether it may take the place of one that is there.
+        replace: whether to overwrite an existing file.
 
     Raises:
-        OutputExistsError: the file is there already, or cannot be written.
+        OutputExistsError: the file already exists, or cannot be written.
         DiskFullError: no space is left.
     """
     if not replace and os.path.lexists(path):

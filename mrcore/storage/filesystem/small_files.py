@@ -1,4 +1,4 @@
-"""Small files that are written as a whole and replaced as a whole."""
+"""Reads and atomically replaces small files."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from mrcore.storage.filesystem.ownership import open_plain_file, own_opener
 
 
 def replace_file(path: bytes, data: bytes, *, sync: bool = True) -> None:
-    """Calls :func:`~mrcore.storage.filesystem.files.write_atomically`, and raises errors for users.
+    """Writes a file with :func:`~mrcore.storage.filesystem.files.write_atomically`, raising user-facing errors.
 
     Args:
-        sync: whether it must survive a power failure.
+        sync: whether the file must survive a power failure.
 
     Raises:
-        OutputExistsError: the place cannot be written.
+        OutputExistsError: the path cannot be written.
         DiskFullError: no space is left.
     """
     with writing(path):
@@ -24,10 +24,10 @@ def replace_file(path: bytes, data: bytes, *, sync: bool = True) -> None:
 
 
 def read_own_file(path: bytes) -> bytes | None:
-    """Returns the content of a small file of ours; None if there is no file.
+    """Returns the content of a small file owned by the current user, or None if the file does not exist.
 
     Raises:
-        InputError: it cannot be read, or belongs to somebody else.
+        InputError: the file cannot be read, or belongs to another user.
     """
     try:
         with reading(path), open(path, "rb", opener=own_opener) as file:
@@ -39,10 +39,10 @@ def read_own_file(path: bytes) -> bytes | None:
 
 
 def read_beginning(path: bytes, size: int) -> bytes | None:
-    """Returns up to so many first bytes of a file of any owner; None if there is no file.
+    """Returns up to the first ``size`` bytes of a file of any owner, or None if the file does not exist.
 
     Raises:
-        InputError: it cannot be read, or is no regular file.
+        InputError: the file cannot be read, or is not a regular file.
     """
     try:
         with closing_fd(open_plain_file(path)) as fd:

@@ -14,21 +14,21 @@ if TYPE_CHECKING:
 
 
 def being_written(paths: Iterable[bytes]) -> set[bytes]:
-    """Returns the paths that another process has open as one opens a log. Cost: some 5 µs for each open file.
+    """Returns the paths that another process is writing like a log: open for appending, or write-only.
 
-    That is for appending, or for writing alone: temporary files, which programs keep open after they have filled them,
-    are open for reading too. A file that this process has open for writing, perhaps by inheritance, is no log.
+    Other read-write files do not count, because programs keep finished temporary files open that way. A file that this
+    process has open for writing, perhaps by inheritance, does not count either. Costs about 5 µs per open file.
     """
-    wanted = {os.path.realpath(path): path for path in paths}
-    found = set[bytes]()
-    own = set[bytes]()
-    for process in _names(b"/proc") if wanted else ():
-        for number in _names(b"/proc/%s/fd" % process) if process.isdigit() else ():
+    paths_by_real_path = {os.path.realpath(path): path for path in paths}
+    written_by_others = set[bytes]()
+    written_by_self = set[bytes]()
+    for pid in _names(b"/proc") if paths_by_real_path else ():
+        for fd in _names(b"/proc/%s/fd" % pid) if pid.isdigit() else ():
             with contextlib.suppress(OSError):  # the descriptor was closed meanwhile
-                path = wanted.get(os.readlink(b"/proc/%s/fd/%s" % (process, number)))
-                if path is not None and _is_writer(process, number):
-                    (own if int(process) == os.getpid() else found).add(path)
-    return found - own
+                path = paths_by_real_path.get(os.readlink(b"/proc/%s/fd/%s" % (pid, fd)))
+                if path is not None and _is_writer(pid, fd):
+                    (written_by_self if int(pid) == os.getpid() else written_by_others).add(path)
+    return written_by_others - written_by_self
 
 
 def _names(folder: bytes) -> list[bytes]:
@@ -38,7 +38,8 @@ def _names(folder: bytes) -> list[bytes]:
         return []
 
 
-def _is_writer(process: bytes, number: bytes) -> bool:
-    with open(b"/proc/%s/fdinfo/%s" % (process, number), "rb") as info:
+def _is_writer(pid: bytes, fd: bytes) -> bool:
+    """Returns whether a descriptor of a process is open for appending or write-only."""
+    with open(b"/proc/%s/fdinfo/%s" % (pid, fd), "rb") as info:
         flags = next((int(line.split()[1], 8) for line in info if line.startswith(b"flags:")), 0)
     return bool(flags & os.O_APPEND) or flags & os.O_ACCMODE == os.O_WRONLY
