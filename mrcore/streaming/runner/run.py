@@ -1,4 +1,4 @@
-"""Opens what a stream needs, runs it, and closes it again."""
+"""Opens a stream's state, sources and sinks, runs the main loop, and closes them."""
 
 from __future__ import annotations
 
@@ -56,27 +56,28 @@ if TYPE_CHECKING:
 
 
 class StreamPlan(NamedTuple):
-    """A stream that can be run: once, or again after it has stopped.
+    """Everything needed to run a stream, or to restart it after it has stopped.
 
     Attributes:
-        code: what the stream does.
-        steps: of the dataset, as text.
-        outages: repeats its calls to servers.
-        state: an absolute path, or the URL of a state in a store. While that is held, it is the path of its cache.
-        ends: where its rows go.
-        memory: bytes that all its processes may hold.
+        code: the compiled program and its user functions.
+        steps: the dataset's transformations, as text.
+        outages: retries calls to servers.
+        state: an absolute path, or the URL of a state in an object store. While this process holds the lease of such a
+            state, it is the path of the local cache.
+        ends: the sinks.
+        memory: the memory budget in bytes, for all processes together.
         sync: see :class:`mrcore.dataflow.streams.StreamOptions`.
-        workers: how many read and group rows. A single one is this process.
+        workers: the number of workers. A single worker runs in this process.
         settings: all options that the user has given.
-        is_command: whether messages name flags instead of arguments.
-        schemas: of the files of each source that has rows, by its number.
-        tables: of its joins.
-        begun: what the state said when this was planned.
-        replan: returns the plan for a state that says something else.
-        url, open_state: those of a state in a store, while it is held.
-        replay_cause: why the replay is expected to differ, for its note; empty: it is not.
-        has_fallback: whether other functions make the replay if these fail in it.
-        supply: of worker processes, if it was started ahead. The stream's handle closes it.
+        is_command: whether messages name command-line flags instead of Python arguments.
+        schemas: the schema of each source that reads rows, by source number.
+        tables: the lookup tables of the joins.
+        begun: the identity that was stored in the state when this plan was built.
+        replan: builds a new plan if the stored identity has changed since.
+        url, open_state: the URL of a state in an object store and its opener, set while the lease is held.
+        replay_cause: why the replay is expected to differ, for the warning; empty if it should not differ.
+        has_fallback: whether the replay is retried with other user functions if these fail.
+        supply: the pool of worker processes, if it was started in advance. The stream's handle closes it.
     """
 
     code: StreamCode
@@ -131,39 +132,39 @@ def run_stream(plan: StreamPlan, began: Began) -> StreamResult:
     """Runs a stream until it is stopped or drained.
 
     Args:
-        began: is told of the loop when it is about to run, and of the views.
+        began: called with the loop and the views just before the loop runs.
 
     Raises:
-        MrcoreError: as of the parts of the stream.
+        MrcoreError: a source, an operator, a sink or the state failed.
     """
     check_place(plan.state)
     wanted = identity_of(plan)
     check_apart(plan, wanted)
-    places = _places_of(plan)
-    for path, kind in places:
-        check_output(path, kind, [own for own, _ in places])
-    if (letters := plan.settings.skipped) is not None:
-        check_output(letters, None, [own for own, _ in places])
+    directories = _places_of(plan)
+    for path, kind in directories:
+        check_output(path, kind, [directory for directory, _ in directories])
+    if (dead_letter_path := plan.settings.skipped) is not None:
+        check_output(dead_letter_path, None, [directory for directory, _ in directories])
     if (olddir := plan.settings.olddir) is not None and not os.path.isdir(olddir):
         name = "--olddir" if plan.is_command else "olddir="
-        note(f"{name}: no such folder: {shown(olddir)}: unless rotation creates it, check the name")
+        note(f"{name}: no such directory: {shown(olddir)}: unless rotation creates it, check the name")
     with StreamControl(plan.state, wanted.output) as control, spelled(is_command=plan.is_command):
-        first = FirstStart(wanted.id, plan.state, [path for path, kind in places if kind == "output"])
+        first_start = FirstStart(wanted.id, plan.state, [path for path, kind in directories if kind == "output"])
         if any(source.messages for source in plan.code.sources.values()):
             from mrcore.streaming.runner.kept_rules import with_rules
 
             wanted = with_rules(plan, wanted)
         identity = fit_state(plan, wanted, _recover)
-        first.is_kept = identity.id != wanted.id
-        with _open_state(plan, identity) as state, first, _opened(plan, state) as (loop, output):
-            for path, _ in places:
+        first_start.is_kept = identity.id != wanted.id
+        with _open_state(plan, identity) as state, first_start, _opened(plan, state) as (loop, output):
+            for path, _ in directories:
                 claim_output(path)
-            if letters is not None:
-                claim_output(letters)
+            if dead_letter_path is not None:
+                claim_output(dead_letter_path)
             if state.program.functions:
                 store_functions(plan.state, state.identity, plan.code.functions)
             state.commit()
-            first.is_kept = True
+            first_start.is_kept = True
             is_drained = _run(loop, control, output, began)
     counters = loop.counters
     if loop.losses:
@@ -177,15 +178,15 @@ def _open_state(plan: StreamPlan, identity: Identity) -> StateFolder:
 
 
 def _places_of(plan: StreamPlan) -> list[tuple[bytes, Kind]]:
-    """Returns the folders that a stream writes."""
-    places: list[tuple[bytes, Kind]] = [(plan.state, "state")]
+    """Returns the path and kind of each directory that a stream writes."""
+    directories: list[tuple[bytes, Kind]] = [(plan.state, "state")]
     for end in plan.ends:
-        places += [(os.fsencode(path), "output" if isinstance(end, FolderEnd) else "view") for path in end.paths]
-    return places
+        directories += [(os.fsencode(path), "output" if isinstance(end, FolderEnd) else "view") for path in end.paths]
+    return directories
 
 
 def identity_of(plan: StreamPlan) -> Identity:
-    """Returns what a new state would say of a stream."""
+    """Returns the identity that a new state would store for this plan, with a fresh stream ID."""
     sources = tuple(
         [
             SourceIdentity(number, inputs_of(source.leaf.paths), plan.schemas.get(number))
@@ -198,7 +199,7 @@ def identity_of(plan: StreamPlan) -> Identity:
         secrets.token_hex(8),
         "mrcore-stream",
         VERSION,
-        tuple([plain_text(os.fsdecode(one.path)) for one in inputs]),
+        tuple([plain_text(os.fsdecode(source_input.path)) for source_input in inputs]),
         plain_text(", ".join([end.name for end in plan.ends])),
         plain_text(plan.steps),
         plan.code.program,
@@ -213,39 +214,39 @@ def identity_of(plan: StreamPlan) -> Identity:
 def _opened(
     plan: StreamPlan, state: StateFolder, reporter: type[Reports] = Reports
 ) -> Iterator[tuple[StreamLoop, EpochSinks]]:
-    """Opens the ends and the source of a stream, and yields its loop, which has not run."""
-    if not state.program.is_shared:  # which may be that of an earlier start
+    """Opens a stream's sinks and sources, and yields its loop, not yet started, and the sinks."""
+    if not state.program.is_shared:  # the stored program, which may date from an earlier start
         plan = plan._replace(workers=1)
-    with contextlib.ExitStack() as opened:
-        opened.enter_context(RunningCode(plan.code.functions).running())
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(RunningCode(plan.code.functions).running())
         supply = None
         open_source = source_opener(plan, state)
         refusals = StreamRefusals(state, plan.settings.skip_bad)
         output = EpochSinks(
             plan.ends, state, plan.memory // 4, plan.sync, plan.outages, refusals, on_partial=plan.settings.on_partial
         )
-        opened.callback(output.leave)
+        stack.callback(output.leave)
         if plan.workers > 1:
-            # A new one loads while the state is read.
-            supply = plan.supply or opened.enter_context(contextlib.closing(start_supply()))
+            # A new pool imports its modules while the state is read.
+            supply = plan.supply or stack.enter_context(contextlib.closing(start_supply()))
         meter = Meter(plan.workers)
-        last = state.records[-1] if state.records else state.snapshot
-        tables = StreamTables(plan.tables, os.path.join(state.path, TABLES), last.tables)
-        opened.callback(tables.close)
-        # Epochs that another program has made are read again with the tables of this one.
+        last_record = state.records[-1] if state.records else state.snapshot
+        tables = StreamTables(plan.tables, os.path.join(state.path, TABLES), last_record.tables)
+        stack.callback(tables.close)
+        # Epochs written by another program are replayed with this program's tables.
         state.records = [
             record if record.tables else replace(record, tables=tables.versions) for record in state.records
         ]
-        totals = dict(last.counters)
+        totals = dict(last_record.counters)
         letters = DeadLetters(
             plan.settings.skipped,
             state.path,
             state.id,
-            last.epoch,
+            last_record.epoch,
             totals.get("records_skipped", 0),
             syncs=plan.sync == "epoch",
         )
-        opened.callback(letters.clear)
+        stack.callback(letters.clear)
         totals = with_refused(totals, letters.refused)
         refusals.recover(letters)
         start = functools.partial(start_workers, supply, plan, state, output, meter, letters)
@@ -266,19 +267,19 @@ def _opened(
             plan.outages,
             Reconciler(plan, state.program, output.sinks, refusals),
         )
-        opened.callback(lambda: loop.source.close())  # the last one
+        stack.callback(lambda: loop.source.close())  # looked up late, because a restart replaces loop.source
         yield loop, output
 
 
 class _NoReports(Reports):
-    """Leaves the reports of a recovery to the run that follows it."""
+    """Suppresses warnings during recovery. The run that follows prints them."""
 
     def _note(self, text: str) -> None:
         pass
 
 
 def _recover(plan: StreamPlan, identity: Identity, records: list[Record], program: Program) -> None:
-    """Makes the epochs behind the last snapshot again, and ends them with a snapshot, before any new row is read."""
+    """Replays the epochs after the last checkpoint and writes a new checkpoint, without reading new rows."""
     with _open_state(plan, identity) as state:
         state.commit()
         state.records = records

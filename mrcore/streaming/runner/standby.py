@@ -1,4 +1,4 @@
-"""Runs a stream when its state is free: at once, or with ``standby=True`` whenever its holder has ended."""
+"""Runs a stream once no other process holds its state. With ``standby=True``, waits for the holder to exit."""
 
 from __future__ import annotations
 
@@ -30,29 +30,32 @@ if TYPE_CHECKING:
     from mrcore.streaming.sinks.served_end import ServedSink
 
 LOOK_S = 0.05
-"""How often a standby looks at the lock of a local state."""
+"""The interval at which a standby polls the lock of a local state."""
 
 
 def run_in_turn(plan: StreamPlan, began: Began, waits: Callable[[], None], stopped: threading.Event) -> StreamResult:
-    """Does what :func:`mrcore.streaming.runner.run.run_stream` does, with a state of either kind.
+    """Acquires a stream's state, local or in an object store, and runs the stream.
+
+    See :func:`mrcore.streaming.runner.run.run_stream`.
 
     Args:
-        began: is told of each turn.
-        waits: is told when the stream has lost its state, and is a standby again.
-        stopped: is set when the stream is to stop.
+        began: called each time that this process starts to run the stream.
+        waits: called when this process has lost the state and is a standby again.
+        stopped: set by the caller to stop the stream.
     """
     if not is_url(plan.state) and not plan.settings.standby:
         return run_stream(plan, began)
     with spelled(is_command=plan.is_command):
         if plan.settings.standby and plan.begun is not None:
-            with rewritten_notes(lambda text: ""):  # a standby that cannot take over should say so before it must
+            with rewritten_notes(lambda text: ""):  # fail now, not at the takeover, if the state is incompatible
                 check_start(plan, plan.begun, identity_of(plan))
         return _run_in_store(plan, began, waits, stopped) if is_url(plan.state) else _run_local(plan, began, stopped)
 
 
 def _run_local(plan: StreamPlan, began: Began, stopped: threading.Event) -> StreamResult:
+    """Stands by until the lock of a local state is free, and then runs the stream unless it was drained."""
     has_begun = False
-    is_told = False
+    has_announced = False
 
     def begin(loop: StreamLoop, views: Mapping[str, ServedSink]) -> None:
         nonlocal has_begun
@@ -61,13 +64,13 @@ def _run_local(plan: StreamPlan, began: Began, stopped: threading.Event) -> Stre
 
     while True:
         while is_stream_running(plan.state):
-            if not is_told:
-                is_told = True
+            if not has_announced:
+                has_announced = True
                 note(f"{shown(plan.state)}: standing by for the process that runs the stream")
             if stopped.wait(LOOK_S):
                 return _without_run(plan)
         if (record := find_record(plan.state)) is not None and record.outcome == "drained":
-            with contextlib.suppress(MrcoreError):  # the record may be that of a state that was deleted
+            with contextlib.suppress(MrcoreError):  # the record may belong to a deleted state
                 if (stored := StoredStream(plan.state)).is_drained:
                     return _without_run(plan, stored.progress.counters, is_drained=True)
         try:
@@ -81,6 +84,7 @@ def _run_local(plan: StreamPlan, began: Began, stopped: threading.Event) -> Stre
 
 
 def _run_in_store(plan: StreamPlan, began: Began, waits: Callable[[], None], stopped: threading.Event) -> StreamResult:
+    """Runs a stream under the lease of a state in an object store. A standby that loses the lease waits again."""
     from mrcore.streaming.failover.holder import Holder, WaitEndedError
 
     url = os.fsdecode(plan.state)
@@ -92,7 +96,8 @@ def _run_in_store(plan: StreamPlan, began: Began, waits: Callable[[], None], sto
             except WaitEndedError:
                 return _without_run(plan)
             except Exception:
-                if not holder.has_lost():  # else the error may be that of a sink which has met the successor
+                # After a lost lease, the error may come from a sink that the successor fenced.
+                if not holder.has_lost():
                     raise
                 if not plan.settings.standby:
                     raise holder.lost() from None
@@ -103,6 +108,10 @@ def _run_in_store(plan: StreamPlan, began: Began, waits: Callable[[], None], sto
 
 
 def _take_turn(plan: StreamPlan, holder: Holder, began: Began) -> StreamResult:
+    """Takes over a leased state, downloads it to the local cache, and runs the stream.
+
+    Starts over if another process changes the journal in the meantime.
+    """
     from mrcore.streaming.failover.journal import JournalChangedError
     from mrcore.streaming.failover.store_folder import StoreFolder, checked_state, counters_of, fill_cache
 
@@ -114,22 +123,22 @@ def _take_turn(plan: StreamPlan, holder: Holder, began: Began) -> StreamResult:
         if holder.journal.contents.is_finished:
             raise UsageError(f"the stream was drained and cannot restart: {shown(holder.url)}: use a new state")
         fill_cache(holder)
-        cached = _planned_for(plan, holder.cache)._replace(
+        local_plan = _planned_for(plan, holder.cache)._replace(
             state=holder.cache, url=holder.url, open_state=functools.partial(StoreFolder, holder)
         )
         with contextlib.suppress(JournalChangedError), _naming_url(holder):
-            return run_stream(cached, began)
+            return run_stream(local_plan, began)
 
 
 def _planned_for(plan: StreamPlan, folder: bytes) -> StreamPlan:
-    """Returns the plan for a state as it is now: its holder may have begun or upgraded it since the plan was made."""
-    begun = read_begun(folder)
-    return plan if plan.replan is None or begun == plan.begun else plan.replan(begun)
+    """Returns the plan, rebuilt if another process has created or upgraded the state since planning."""
+    stored_identity = read_begun(folder)
+    return plan if plan.replan is None or stored_identity == plan.begun else plan.replan(stored_identity)
 
 
 @contextlib.contextmanager
 def _naming_url(holder: Holder) -> Iterator[None]:
-    """Makes the notes and refusals of a block name the state as the user does, instead of its cache."""
+    """Replaces the cache's path with the state's URL in the warnings and usage errors of a ``with`` block."""
 
     def with_url(text: str) -> str:
         return re.sub(rf"{re.escape(shown(holder.cache))}(/(?={ANSWER_NAME})|(?!/))", lambda _: shown(holder.url), text)
@@ -144,4 +153,5 @@ def _naming_url(holder: Holder) -> Iterator[None]:
 
 
 def _without_run(plan: StreamPlan, counters: dict[str, int] | None = None, *, is_drained: bool = False) -> StreamResult:
+    """Returns the result of a process that exits without publishing any epoch."""
     return StreamResult(tuple([path for end in plan.ends for path in end.paths]), counters or {}, 0, 0, is_drained)

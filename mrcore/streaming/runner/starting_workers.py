@@ -33,15 +33,17 @@ def start_workers(
     source: StreamSources,
     retry: Retry | None,
 ) -> Workers:
-    """Starts the workers of a source."""
+    """Starts worker processes from ``supply``, or one in-process worker if ``supply`` is None."""
     memory = plan.memory // plan.workers
     count = plan.workers
     code = plan.code
     limit = plan.settings.skip_bad
     letters.begin(count, is_counted=limit.rows > 0)
-    journalled = letters.count - dict(state.snapshot.counters).get("records_skipped", 0)
-    skipping = Skipping(limit, state.path, code.listener is not None, journalled, retry, plan.has_fallback)
-    sources = {number: SourceSettings(one.idle_us, one.clock) for number, one in code.sources.items()}
+    journalled_skips = letters.count - dict(state.snapshot.counters).get("records_skipped", 0)
+    skipping = Skipping(limit, state.path, code.listener is not None, journalled_skips, retry, plan.has_fallback)
+    sources = {
+        number: SourceSettings(source_code.idle_us, source_code.clock) for number, source_code in code.sources.items()
+    }
     tables = os.path.join(state.path, TABLES)
     ordered_ends = tuple([number for number, end in enumerate(plan.ends) if _sees_order(end, skips_rows=bool(limit))])
     settings = [
@@ -65,5 +67,8 @@ def start_workers(
 
 
 def _sees_order(end: StreamEnd, *, skips_rows: bool) -> bool:
-    """If a sink may refuse rows, even an append shows their order: a unique index refuses the later one of two."""
+    """Returns whether the order of rows is observable in a sink.
+
+    If refused rows are skipped, order matters even for an append: a unique index refuses the later of two duplicates.
+    """
     return getattr(end, "is_ordered", False) or (skips_rows and getattr(end, "is_external", False))

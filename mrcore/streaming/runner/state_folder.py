@@ -1,18 +1,18 @@
-"""The folder that a stream needs to go on after a restart: its journal, its program, and the state of open windows.
+"""The state directory from which a stream restarts: its journal, its program and the state of open windows.
 
 ::
 
     STATE/journal          see mrcore/storage/epochs/epoch_records.py; one process holds it at a time
-    STATE/program.json     what the stream computes, so that no other program goes on with it
+    STATE/program.json     what the stream computes, so that a different program cannot resume it
     STATE/functions        see mrcore/streaming/runner/stored_functions.py
-    STATE/first-look       of source 0, and first-look-N of the others; see mrcore/connectors/files/unseen_logs.py
+    STATE/first-look       for source 0 (first-look-N for source N); see mrcore/connectors/files/unseen_logs.py
     STATE/tables/*.table   see mrcore/streaming/state/table_files.py
-    STATE/upgrade          the next program and journal, while both are replaced
-    STATE/runs/*.run       sorted runs; the journal's snapshot names those that count
-    STATE/live-N           of end N, if it is a view; see mrcore/streaming/sinks/live_part.py
-    STATE/socket           while the stream runs; see mrcore/streaming/runner/control.py
+    STATE/upgrade          the next program and journal, while both are being replaced
+    STATE/runs/*.run       sorted runs; the journal's checkpoint lists the valid ones
+    STATE/live-N           for sink N, if it is a view; see mrcore/streaming/sinks/live_part.py
+    STATE/socket           exists while the stream runs; see mrcore/streaming/runner/control.py
 
-For a state in an object store, the folder is a cache: see mrcore/streaming/failover/store_folder.py.
+For a state in an object store, the directory is a cache: see mrcore/streaming/failover/store_folder.py.
 """
 
 from __future__ import annotations
@@ -52,10 +52,13 @@ if TYPE_CHECKING:
 
 READABLE = (1, 2, 3, 4, 5, 6, 7, 8)
 VERSION = 8
-"""Of ``program.json`` and the journal's records; :mod:`mrcore.streaming.conversion` reads the earlier ones. A state
-that goes on gets this version, so earlier releases refuse it."""
+"""The format version of ``program.json`` and the journal's records.
+
+:mod:`mrcore.streaming.conversion` reads earlier versions. A resumed state is converted to this version, after which
+earlier releases refuse it.
+"""
 SYNC_S = 1.0
-_CLOSE_DELAY_SINCE = 5  # the version
+_CLOSE_DELAY_SINCE = 5  # a format version, as is the next constant
 _NEW_DEFAULTS_SINCE = 8
 PROGRAM = b"program.json"
 _CHANGE = b"upgrade"
@@ -68,11 +71,11 @@ class StateTakenError(OutputExistsError):
 
 
 class StateChangedError(UsageError):
-    """Another process has changed the state since this one looked at it."""
+    """Another process has changed the state since this process read it."""
 
 
 class Checkpoint(msgspec.Struct, frozen=True):
-    """A snapshot. It was on the disk ``at`` these seconds since 1970, which is ``seconds`` after its epoch."""
+    """The timing of a checkpoint: it was on disk at Unix time ``at``, ``seconds`` after its epoch ended."""
 
     epoch: int
     at: float
@@ -88,18 +91,20 @@ class SourceIdentity(msgspec.Struct, frozen=True):
 
 
 class Identity(msgspec.Struct, frozen=True):
-    """What a stream does. :mod:`mrcore.streaming.runner.upgrade` says what may differ when it goes on.
+    """The stored description of a stream: the contents of ``program.json``.
+
+    :mod:`mrcore.streaming.runner.upgrade` defines what may change on a restart.
 
     Attributes:
-        id: of the stream, which its output has, too.
-        inputs, output, steps: as text.
-        program: of its first start or its last upgrade.
-        began: the version with which it began; 0: it is ``version``.
-        sources: those of the program.
-        ends: their names, with the links in paths resolved.
-        columns_since: the epochs up to this one have other columns than the later ones.
+        id: the stream's ID, which is also stored in its output.
+        inputs, output, steps: descriptions as text.
+        program: the program of the first start or the last upgrade.
+        began: the format version with which the state was created; 0 means ``version``.
+        sources: the inputs and schema of each source of the program.
+        ends: the names of the sinks, with symlinks in paths resolved.
+        columns_since: the last epoch before the output columns changed.
         dropped: ``drop_state`` of the last start. A restart with the same option does not drop that state again.
-        upgraded: the version of its last start with ``upgrade=True``; 0: there was none since version 8.
+        upgraded: the format version at the last start with ``upgrade=True``; 0 if there was none since version 8.
     """
 
     id: str
@@ -131,39 +136,41 @@ class Identity(msgspec.Struct, frozen=True):
 
     @property
     def paths(self) -> dict[int, list[bytes]]:
-        """Their paths."""
+        """The input paths of each source, by source number."""
         return {number: [place.path for place in places] for number, places in self.places.items()}
 
     @property
     def close_delay(self) -> int:
-        """That of its sessions; see :data:`mrcore.windowing.times.CLOSE_DELAY`."""
+        """The close delay of the stream's sessions; see :data:`mrcore.windowing.times.CLOSE_DELAY`."""
         is_old = (self.began or self.version) < _CLOSE_DELAY_SINCE
         return 0 if is_old and "window(Sessions(" in self.steps else CLOSE_DELAY
 
     def kept_schema(self, number: int) -> KeptSchema | None:
-        """Returns the schema of a source's files, or as much of it as the program has; None: they are text."""
+        """Returns a source's stored schema, or else the columns that the program reads; None for plain text."""
         schema = next(source.schema for source in self.sources if source.number == number)
         rows = next(source.rows for source in self.program.sources if source.number == number)
         if schema is not None or rows is None:
             return schema
-        inner = tuple([column for column in rows.columns if len(column.path) > 1])
-        return KeptSchema(rows.form, tuple([one for one in rows.columns if one not in inner]), inner)
+        nested_columns = tuple([column for column in rows.columns if len(column.path) > 1])
+        return KeptSchema(
+            rows.form, tuple([column for column in rows.columns if column not in nested_columns]), nested_columns
+        )
 
 
 class _Change(msgspec.Struct, frozen=True):
-    """A change of both program and journal. It counts once it is in its file, and any start can complete it."""
+    """A pending replacement of both program and journal. Writing its file commits it; any start can complete it."""
 
     identity: bytes
     records: list[bytes]
 
 
-def state_url(given: str | bytes) -> str:
-    """Returns the URL of a state in a store, with a slash at its end, or raises UsageError."""
-    return checked_url(given, "state").removesuffix("/") + "/"
+def state_url(url: str | bytes) -> str:
+    """Validates the URL of a state in an object store and returns it with a trailing slash, or raises UsageError."""
+    return checked_url(url, "state").removesuffix("/") + "/"
 
 
 def read_begun(state: bytes) -> Identity | None:
-    """Returns what the state of a stream says of it; None if it has not begun, or :class:`StateFolder` refuses it.
+    """Returns the identity stored in a state, or None if it has none or :class:`StateFolder` would refuse it.
 
     Args:
         state: a path or a URL. Another process may hold the state, and change it afterwards.
@@ -181,11 +188,13 @@ def read_begun(state: bytes) -> Identity | None:
 
 
 class _Fields(msgspec.Struct):
+    """Decodes only ``sources`` of ``program.json``, to detect the old formats that lack this field."""
+
     sources: msgspec.Raw = msgspec.Raw()
 
 
 def decode_identity(path: bytes, text: bytes | None) -> Identity:
-    """Returns what the ``program.json`` at a path says, or raises CorruptionError."""
+    """Decodes the text of a ``program.json`` of any version, or raises CorruptionError naming ``path``."""
     try:
         if not msgspec.json.decode(text or b"", type=_Fields).sources:
             from mrcore.streaming.conversion import converted_identity
@@ -197,10 +206,10 @@ def decode_identity(path: bytes, text: bytes | None) -> Identity:
 
 
 def decode_records(state: bytes, encoded: Sequence[bytes], program: Program | None) -> list[Record]:
-    """Returns the records of the journal of a state, or raises CorruptionError.
+    """Decodes the records of a state's journal, or raises CorruptionError.
 
     Args:
-        program: for which records of earlier versions are converted; None: there are none.
+        program: used to convert records of earlier format versions; None if there are no such records.
     """
     try:
         records = [decode(record) for record in encoded]
@@ -214,6 +223,7 @@ def decode_records(state: bytes, encoded: Sequence[bytes], program: Program | No
 
 
 def _read_change(state: bytes) -> _Change | None:
+    """Returns the pending change left by an interrupted upgrade, or None."""
     data = read_own_file(path := os.path.join(state, _CHANGE))
     try:
         return None if data is None else msgspec.msgpack.decode(data, type=_Change)
@@ -222,34 +232,35 @@ def _read_change(state: bytes) -> _Change | None:
 
 
 class Spooled(Protocol):
-    """What the stream reads, if nobody but the stream keeps it."""
+    """Input of which the stream holds the only copy, such as the spool of ``listen()``."""
 
     def sync(self) -> None:
-        """Makes durable what was read."""
+        """Syncs the input read so far to disk."""
 
     def release(self, snapshot: Snapshot) -> None:
-        """Takes note that nothing before a snapshot is read again."""
+        """Releases the input before a checkpoint, which is never read again."""
 
 
 class StateFolder:
-    """The open state of a stream; a context manager.
+    """The open state directory of a stream; a context manager.
 
     Args:
-        identity: what a new state is to say. Any other one must say it already.
-        sync: what a power failure may take: with ``epoch`` nothing, with ``interval`` about a second; ``none``: more.
+        identity: stored in a new state. An existing state must already have this identity.
+        sync: how much a power failure may lose: nothing with ``epoch``, about a second with ``interval``, and more with
+            ``none``.
 
     Attributes:
-        identity, id, program: what the state says of its stream.
-        records: what the journal had.
-        runs: the folder for runs.
-        settled: the last epoch that is in a snapshot of the journal. None up to there is ever published again.
-        settled_snapshot: that snapshot.
-        spooled: is synced before the journal says that it was read; None: the input is others' business.
+        identity, id, program: the stored description of the stream.
+        records: the journal's records when it was opened.
+        runs: the directory of sorted runs.
+        settled: the epoch of the last checkpoint in the journal. Epochs up to it are never published again.
+        settled_snapshot: that checkpoint.
+        spooled: input to sync before the journal records it as read; None if the stream does not own its input.
 
     Raises:
-        OutputExistsError: another process runs the stream, or the folder is somebody else's.
-        UsageError: it says something else.
-        CorruptionError: it is damaged.
+        OutputExistsError: another process runs the stream, or the directory belongs to another user.
+        UsageError: the stored identity differs.
+        CorruptionError: the state is corrupt.
     """
 
     def __init__(self, path: bytes, identity: Identity, sync: str) -> None:
@@ -261,19 +272,22 @@ class StateFolder:
             fd = open_own_folder(path)
             try:
                 if others_may_write(os.fstat(fd), fd):
-                    raise OutputExistsError(f"writable by other users: {shown(path)}: chmod 700 it, or choose another")
+                    raise OutputExistsError(
+                        f"the state directory is writable by other users: {shown(path)}: chmod 700 it, or choose "
+                        "another"
+                    )
             finally:
                 os.close(fd)
             os.makedirs(self.runs, 0o700, exist_ok=True)
         self.spooled: Spooled | None = None
         try:
-            self._journal, found = open_journal(RealDisk(path), secrets.randbits(64))
+            self._journal, contents = open_journal(RealDisk(path), secrets.randbits(64))
         except OutputExistsError as error:
             if isinstance(error.__context__, BlockingIOError):
                 raise StateTakenError(*error.args) from None
             raise
         try:
-            encoded = [*([] if found.snapshot is None else [found.snapshot]), *found.records]
+            encoded = [*([] if contents.snapshot is None else [contents.snapshot]), *contents.records]
             if (change := _read_change(path)) is not None:
                 self._apply(change)
                 encoded = change.records
@@ -285,24 +299,25 @@ class StateFolder:
         except BaseException:
             self._journal.close()
             raise
-        self._snapshot = self.snapshot  # the last one, which the journal may not have yet
+        self._snapshot = self.snapshot  # the last checkpoint, which may not be in the journal yet
         self.settled = self._snapshot.epoch
         self.settled_snapshot = self._snapshot
-        self._kept: tuple[str, ...] = ()  # what the ends of the stream had at the last mark
+        self._kept: tuple[str, ...] = ()  # the files that the sinks needed at the last mark()
         self._sweep(self._snapshot, 1 << 62)
-        # What takes a sync happens beside the stream, one thing after the other.
+        # Work that needs an fsync runs in order on one background thread. Each job returns whether it compacted the
+        # journal.
         self._beside = ThreadPool(1, "mrcore-stream-state")
         self._left: collections.deque[Future[bool]] = collections.deque()
-        self._compaction: Future[bool] | None = None  # the last one
-        self._marked = self._journal.position  # where the records behind the next snapshot begin
+        self._compaction: Future[bool] | None = None  # the most recent compaction
+        self._marked = self._journal.position  # where the records after the next checkpoint begin
         self._synced_s = time.monotonic()
         self._is_synced = True
         self._marked_s = time.monotonic()
-        self.checkpoint: Checkpoint | None = None  # the last snapshot that is on the disk
+        self.checkpoint: Checkpoint | None = None  # the last checkpoint that is on disk
 
     @property
     def snapshot(self) -> Snapshot:
-        """With which the journal began; that of an empty state if it had none."""
+        """The checkpoint at the start of ``records``, or an empty checkpoint if there is none."""
         first = self.records[0] if self.records else None
         return first if isinstance(first, Snapshot) else Snapshot(0, (), 0, TIME_MIN, ())
 
@@ -312,45 +327,46 @@ class StateFolder:
         return not self.records
 
     def check_held(self) -> None:
-        """Raises if another process has taken over the state. Nobody can while this one has the lock of a local state.
+        """Raises if another process has taken over the state, which cannot happen to a locked local state.
 
-        A sink calls it before it opens or reopens a connection that would fence the other process. Any thread may.
+        A sink calls this before it opens or reopens a connection that would fence the other process. Any thread may
+        call it.
         """
 
     def check_recent(self) -> None:
-        """Does what :meth:`check_held` does, but asks a store only if the lease may have expired."""
+        """Works like :meth:`check_held`, but queries the object store only if the lease may have expired."""
 
     def commit(self) -> None:
-        """Says that the stream is about to run. A local state has all of its start already."""
+        """Commits the start-up changes just before the stream runs. A local state has already written them."""
 
     def finish(self) -> None:
-        """Says that the stream was drained, and that its sinks have all rows."""
+        """Records that the stream was drained and its sinks have all rows. A local state needs no such record."""
 
     def sync_refusal_log(self, path: bytes, offset: int) -> None:
-        """Makes a log of :mod:`mrcore.streaming.sinks.refused_rows` durable, which it is up to an offset already."""
+        """Syncs a log of :mod:`mrcore.streaming.sinks.refused_rows`, which is already durable up to ``offset``."""
         with writing(path):
             sync_file(path)
             sync_file(self.path)
 
     def publish_refused(self, stem: str) -> None:
-        """Says that the dead-letter file has got refused rows, whose object in a store is named ``stem``."""
+        """Uploads new dead letters for refused rows as the object ``stem``. Does nothing for a local state."""
 
     def remove_refusal_log(self, path: bytes) -> None:
-        """Removes the log of a settled epoch."""
+        """Removes the refusal log of an epoch whose dead letters were published."""
         with writing(path):
             os.unlink(path)
 
     def keep_first_look(self, source: int) -> bytes:
-        """Returns which logs of a source were there when the stream began, and stores that if it begins now."""
+        """Returns the encoded list of a source's logs at the stream's first start, storing it if that is now."""
         path = os.path.join(self.path, _FIRST_LOOK + (b"-%d" % source if source else b""))
         stored = read_own_file(path) or b""
-        look = first_look(self.identity.paths[source], stored, has_read=bool(self.records))
-        if look != stored:
-            replace_file(path, look, sync=self._sync != "none")
-        return look
+        listing = first_look(self.identity.paths[source], stored, has_read=bool(self.records))
+        if listing != stored:
+            replace_file(path, listing, sync=self._sync != "none")
+        return listing
 
     def append(self, record: Epoch) -> None:
-        """Appends an epoch, so that the end of this process does not take it; with ``sync="epoch"``, nothing does."""
+        """Journals an epoch so that it survives a crash, and with ``sync="epoch"`` also a power failure."""
         if self.spooled is not None and self._sync == "epoch":
             self.spooled.sync()
         self._write_epoch(record)
@@ -360,7 +376,7 @@ class StateFolder:
         self._journal.append([encode(record)], sync=self._sync == "epoch")
 
     def do_beside(self, work: Callable[[], None]) -> None:
-        """Does something beside the stream, before the journal begins anew. If it fails, so does the stream."""
+        """Runs ``work`` in the background, before the next journal compaction. If it fails, the stream fails."""
 
         def done() -> bool:
             work()
@@ -369,46 +385,50 @@ class StateFolder:
         self._left.append(self._beside.submit(done))
 
     def mark(self, kept: tuple[str, ...]) -> None:
-        """Notes where the journal is, because the next snapshot has the state of this moment.
+        """Records the current journal position as the point that the next checkpoint captures.
 
         Args:
-            kept: files that the ends of the stream go on with. They stay, even if that snapshot is never complete.
+            kept: files that the sinks still need. They are retained even if that checkpoint never completes.
         """
-        if self._compaction is not None:  # the place must be one of the journal that the snapshot will end
+        if self._compaction is not None:  # the position must refer to the journal after the previous compaction
             self._compaction.result()
         self._marked = self._journal.position
         self._kept = kept
         self._marked_s = time.monotonic()
 
     def compact(self, snapshot: Snapshot, sync_output: Callable[[], None]) -> None:
-        """Begins the journal anew with a snapshot, and the records behind its mark; removes the runs that nothing needs
-        any more. It does not wait for that.
+        """Starts to compact the journal in the background, and returns at once.
+
+        The new journal holds the checkpoint and the records after the last :meth:`mark`. Runs that are no longer needed
+        are removed.
 
         Args:
-            sync_output: makes durable what was published: the journal will not have what makes it again.
+            sync_output: syncs the published output, which cannot be recomputed once the journal is compacted.
         """
         self._snapshot = snapshot
         self._compaction = self._beside.submit(self._compact, snapshot, self._marked, sync_output)
         self._left.append(self._compaction)
 
     def go_back(self) -> None:
-        """Removes the runs that were written since the last snapshot, because nobody goes on with them."""
-        while self._left:  # the journal may not have that snapshot yet
+        """Removes the runs written since the last checkpoint, before workers restart from that checkpoint."""
+        while self._left:  # that checkpoint may not be in the journal yet
             self._left.popleft().result()
         self._sweep(self._snapshot, 1 << 62)
 
     def look_after(self, sync_output: Callable[[], None]) -> bool:
-        """Syncs the journal about once a second; to be called more often than that. It does not wait for that.
+        """Collects finished background jobs, and starts a journal sync about once a second.
+
+        It does not block. Call it more often than once a second.
 
         Args:
-            sync_output: makes durable what was published. If it had all of that to do when a snapshot is complete, the
-                file system would hold up new epochs meanwhile.
+            sync_output: syncs the published output. If all output were synced only at a checkpoint, the file system
+                would stall new epochs in the meantime.
 
         Returns:
-            Whether the journal has begun anew since the last call.
+            Whether the journal was compacted since the last call.
 
         Raises:
-            MrcoreError: what was done beside the stream has failed.
+            MrcoreError: a background job failed.
         """
         has_compacted = False
         while self._left and self._left[0].done():
@@ -420,11 +440,12 @@ class StateFolder:
         return has_compacted
 
     def sync(self, sync_output: Callable[[], None]) -> None:
-        """Waits until no power failure takes an epoch from the journal; the argument is that of :meth:`look_after`."""
+        """Calls ``sync_output``, syncs the journal and waits for both, unless the sync mode is ``none``."""
         if self._sync != "none":
             self._beside.submit(self._sync_journal, sync_output).result()
 
     def _sync_journal(self, sync_output: Callable[[], None]) -> bool:
+        """Syncs the spooled input, the output and the journal. Returns False, meaning no compaction."""
         if self.spooled is not None:
             self.spooled.sync()
         sync_output()  # before the journal, whose sync would wait for these bytes with the file system locked
@@ -432,6 +453,7 @@ class StateFolder:
         return False
 
     def _compact(self, snapshot: Snapshot, position: Position, sync_output: Callable[[], None]) -> bool:
+        """Writes a checkpoint and removes the data that it supersedes. Returns True, meaning a compaction."""
         if self.spooled is not None:
             self.spooled.sync()
         self._write_snapshot(snapshot, position, sync_output)
@@ -444,6 +466,7 @@ class StateFolder:
         return True
 
     def _write_snapshot(self, snapshot: Snapshot, position: Position, sync_output: Callable[[], None]) -> None:
+        """Syncs the output and a checkpoint's files, then replaces the journal up to ``position`` with it."""
         if self._sync != "none":
             sync_output()
             for name in dict.fromkeys([*[run.file for run in snapshot.runs], *snapshot.kept]):
@@ -452,20 +475,21 @@ class StateFolder:
         self._journal.compact(encode(snapshot), position)
 
     def _sweep(self, snapshot: Snapshot, epoch: int) -> None:
-        """Removes the runs up to an epoch that a snapshot does not name."""
-        named = {*self._kept, *[run.file for run in snapshot.runs], *snapshot.kept}
+        """Removes the run files of epochs up to ``epoch`` that neither the checkpoint nor a sink refers to."""
+        referenced = {*self._kept, *[run.file for run in snapshot.runs], *snapshot.kept}
         for name in list_names(os.fsdecode(self.runs)):
-            if name not in named and int(name.partition("-")[0]) <= epoch:
+            if name not in referenced and int(name.partition("-")[0]) <= epoch:
                 os.unlink(os.path.join(self.runs, name.encode()))
 
     def replace(self, identity: Identity, records: Sequence[Record]) -> None:
-        """Replaces program and journal atomically. Nothing but leaving the context may follow."""
+        """Replaces the program and the journal atomically. The caller must then exit the context."""
         text = msgspec.json.encode(identity)
         path = os.path.join(self.path, PROGRAM)
         if list(records) == self.records:
             replace_file(path, text)
             return
-        if self.identity.version != identity.version:  # an earlier release would not see the file of the change
+        # Bump the version first: an earlier release would ignore the upgrade file.
+        if self.identity.version != identity.version:
             began = self.identity.began or self.identity.version
             replace_file(path, msgspec.json.encode(replace(self.identity, version=identity.version, began=began)))
         change = _Change(text, [encode(record) for record in records])
@@ -473,6 +497,7 @@ class StateFolder:
         self._apply(change)
 
     def _apply(self, change: _Change) -> None:
+        """Rewrites the journal and ``program.json`` from a committed change, then removes the upgrade file."""
         self._journal.compact(change.records[0])
         for number, record in enumerate(change.records[1:], 2):
             self._journal.append([record], sync=number == len(change.records))
@@ -482,15 +507,15 @@ class StateFolder:
             sync_file(self.path)
 
     def _check(self, identity: Identity, *, has_records: bool) -> None:
-        """Checks that the state is that of this stream, or notes whose it will be."""
+        """Checks that the stored identity equals ``identity``, or stores it if the state is new."""
         path = os.path.join(self.path, PROGRAM)
         text = read_own_file(path)
         if text is None and not has_records:
             replace_file(path, msgspec.json.encode(identity))
             return
         if msgspec.json.encode(decode_identity(path, text)) != msgspec.json.encode(identity):
-            what = f"another process has just changed the state: {shown(self.path)}"
-            raise StateChangedError(f"{what}: start the stream again")
+            problem = f"another process has just changed the state: {shown(self.path)}"
+            raise StateChangedError(f"{problem}: start the stream again")
 
     def __enter__(self) -> StateFolder:
         return self

@@ -1,4 +1,4 @@
-"""How far a stream is, in words and numbers for people and for other programs."""
+"""Builds the status of a stream, for display and for other programs."""
 
 from __future__ import annotations
 
@@ -27,23 +27,23 @@ if TYPE_CHECKING:
     from mrcore.streaming.runner.stream_sources import StreamSources
 
 PARTITIONS_MAX = 100
-"""How many partitions a status has."""
+"""The maximum number of partitions listed in a status."""
 
 
 class PartitionStatus(msgspec.Struct, frozen=True):
-    """How far a partition was read.
+    """The read progress of a partition.
 
     Attributes:
-        name: as its source calls it.
+        name: its name within its source.
         state: see :class:`mrcore.storage.epochs.epoch_records.PartitionCut`.
-        rows: how many rows or lines were read.
+        rows: the number of rows or lines read.
         watermark: as text; see :func:`mrcore.streaming.runner.operator_status.show_time`.
-        path: of the file at work, which has another name than the partition if it was rotated.
-        offset: bytes of that file that were read; or the offset of the next message.
-        lag_bytes: bytes of it that were not read yet; None: it has gone from its path, or is no followed file.
+        path: the file being read, which differs from the partition's name after a rotation.
+        offset: the bytes read of that file, or the offset of the next message.
+        lag_bytes: the unread bytes of that file; None if it is no longer at its path, or is not a followed file.
         source: the name of the operator that reads it.
-        lag_messages: of a partition of messages, how many offsets lie behind ``offset``; None: it is a file, or the
-            stream does not run.
+        lag_messages: the number of offsets still to read after ``offset``; None for a file, or if the stream is not
+            running.
     """
 
     name: str
@@ -58,29 +58,29 @@ class PartitionStatus(msgspec.Struct, frozen=True):
 
 
 class StreamStatus(msgspec.Struct, frozen=True):
-    """How far a stream was at its last epoch.
+    """The status of a stream as of its last epoch.
 
     Attributes:
-        state: ``running``, or how it has ended; see :class:`mrcore.storage.job_history.stream_records.StreamRecord`.
-        epoch: number of that epoch; 0: there was none.
-        watermark: windows that end up to this time have closed.
-        counters: totals since the state began.
-        lag_bytes: of all partitions, less what was read since that epoch; None: nobody knows it of one.
-        partitions: those that hold up the others first, and at most ``PARTITIONS_MAX``.
-        partition_count: how many there are.
-        pid: the process that runs it; 0: none does.
-        epochs, rows: how many this process has published.
-        rows_in, bytes_in: how many it has read, also those that it has read again after a crash.
+        state: ``running``, or how it ended; see :class:`mrcore.storage.job_history.stream_records.StreamRecord`.
+        epoch: the number of that epoch; 0 if there was none.
+        watermark: windows that end at or before this time have closed.
+        counters: totals since the state was created.
+        lag_bytes: the lag of all partitions, minus the bytes read since that epoch; None if any lag is unknown.
+        partitions: at most ``PARTITIONS_MAX``, starting with those that hold back the watermark.
+        partition_count: the total number of partitions.
+        pid: the ID of the process that runs the stream; 0 if it is not running.
+        epochs, rows: the numbers published by this process.
+        rows_in, bytes_in: the numbers read by this process, including input replayed after a crash.
         at: the time of this status, in seconds since 1970.
-        state_bytes: of the files of the state.
-        checkpoint: the last snapshot; None: there is none, or nobody knows when it was written.
-        rows_per_s, bytes_per_s, rows_out_per_s, processes: of about the last ten seconds.
+        state_bytes: the total size of the state's files.
+        checkpoint: the last checkpoint; None if there is none or its time is unknown.
+        rows_per_s, bytes_per_s, rows_out_per_s, processes: measured over about the last ten seconds.
         operators: the load of each stage in that time.
         series: a sample for about each second of the last two minutes.
-        graph: the operators of its program, each behind its inputs.
-        lag_messages: of all partitions of messages; None: there are none, or the stream does not run.
-        outages: the errors of the servers for which it waits.
-        waits: what else has kept it waiting for some seconds, without an error.
+        graph: the program's operators, in topological order.
+        lag_messages: the lag of all message partitions; None if there are none or the stream is not running.
+        outages: the errors of the unavailable servers that the stream is waiting for.
+        waits: anything else that has blocked the stream for several seconds without an error.
     """
 
     state: str
@@ -111,11 +111,14 @@ class StreamStatus(msgspec.Struct, frozen=True):
 
 
 def status_of_stream(state: str, progress: StreamProgress, sources: StreamSources | None = None) -> StreamStatus:
-    """Returns the status of a stream, with its sources if it runs. Cost: a look at each of its files."""
+    """Returns the status for a stream's progress, at the cost of one ``stat`` per input file.
+
+    Pass ``sources`` for a running stream, to include the lag of message partitions.
+    """
     cuts = sorted(progress.partitions, key=lambda cut: (cut.state == "finished", cut.watermark, cut.number))
     partitions = [_status_of_partition(cut, None if sources is None else sources.lag(cut)) for cut in cuts]
-    message_lags = [one.lag_messages for one in partitions if one.lag_messages is not None]
-    lags = [one.lag_bytes for one in partitions]
+    message_lags = [partition.lag_messages for partition in partitions if partition.lag_messages is not None]
+    lags = [partition.lag_bytes for partition in partitions]
     return StreamStatus(
         state,
         progress.epoch,
@@ -136,10 +139,11 @@ def status_of_loop(loop: StreamLoop) -> StreamStatus:
     sizes: dict[bytes, int] = {}
     old = meter.oldest
     now = meter.totals(loop.rows_out)
-    (rows, read, out) = now.rates_since(old)
+    (rows_per_s, bytes_per_s, rows_out_per_s) = now.rates_since(old)
     processes = now.processes_since(old)
-    lag = status.lag_bytes and max(0, status.lag_bytes - max(0, now.size - meter.cut_size))  # an epoch may be long
-    with contextlib.suppress(OSError):  # no descriptor is free, or somebody has removed the folder
+    # Subtract the bytes read since the last epoch, because an epoch may be long.
+    lag = status.lag_bytes and max(0, status.lag_bytes - max(0, now.size - meter.cut_size))
+    with contextlib.suppress(OSError):  # out of file descriptors, or the directory was removed
         sizes = sizes_in(loop.state.path)
     return msgspec.structs.replace(
         status,
@@ -152,9 +156,9 @@ def status_of_loop(loop: StreamLoop) -> StreamStatus:
         lag_bytes=lag,
         state_bytes=sum(sizes.values()),
         checkpoint=loop.state.checkpoint,
-        rows_per_s=rows,
-        bytes_per_s=read,
-        rows_out_per_s=out,
+        rows_per_s=rows_per_s,
+        bytes_per_s=bytes_per_s,
+        rows_out_per_s=rows_out_per_s,
         operators=operators_of(processes),
         processes=processes,
         series=meter.series,
@@ -165,7 +169,7 @@ def status_of_loop(loop: StreamLoop) -> StreamStatus:
 
 
 def status_of_stored(stored: StoredStream) -> StreamStatus:
-    """Returns the status of a stream that does not run."""
+    """Returns the status of a stream that is not running."""
     checkpoint = published_checkpoint(stored.path, 0 if stored.snapshot is None else stored.snapshot.epoch)
     status = status_of_stream(stored.status, stored.progress)
     sizes = stored.sizes()
@@ -176,18 +180,20 @@ def status_of_stored(stored: StoredStream) -> StreamStatus:
 
 
 def published_checkpoint(state: bytes, epoch: int) -> Checkpoint | None:
-    """Returns what an earlier run has said of the snapshot of this epoch; None: nothing."""
+    """Returns the timing of the checkpoint of ``epoch`` from an earlier run's status file, or None."""
     status = read_status(state, StreamStatus)
-    found = None if status is None else status.checkpoint
-    return found if found is not None and found.epoch == epoch else None
+    checkpoint = None if status is None else status.checkpoint
+    return checkpoint if checkpoint is not None and checkpoint.epoch == epoch else None
 
 
 def place_of(cut: PartitionCut) -> tuple[bytes, int]:
-    """Returns the path of the file at which a partition is, and the offset there."""
+    """Returns a partition's current file and byte offset, or else its name and message offset."""
     position = _position_of(cut)
     if position is None:
-        in_log = offset_position(cut.position)
-        return os.fsencode(split_partition_name(cut.name)[1]), 0 if in_log is None else in_log.offset
+        message_position = offset_position(cut.position)
+        return os.fsencode(
+            split_partition_name(cut.name)[1]
+        ), 0 if message_position is None else message_position.offset
     return position.path, position.offset
 
 
@@ -208,6 +214,7 @@ def _status_of_partition(cut: PartitionCut, lag_messages: int | None) -> Partiti
 
 
 def _lag_of(path: bytes, position: Position | None) -> int | None:
+    """Returns the unread bytes of a followed file, or None if it is remote, missing or replaced."""
     if is_url(path):
         return None
     try:
@@ -220,7 +227,7 @@ def _lag_of(path: bytes, position: Position | None) -> int | None:
 
 
 def _position_of(cut: PartitionCut) -> Position | None:
-    """Returns the position of a partition; None: nothing of it was read, or it is no followed file."""
+    """Decodes a partition's file position; None if nothing was read yet or it is not a followed file."""
     try:
         return msgspec.msgpack.decode(cut.position, type=Position | None) if cut.position else None
     except msgspec.MsgspecError:

@@ -1,4 +1,4 @@
-"""The state of a stream as others see it: it is read while the stream runs or not, and nothing is changed."""
+"""Read-only access to the state of a stream, whether or not the stream is running."""
 
 from __future__ import annotations
 
@@ -34,20 +34,20 @@ _TRIES = 3
 
 
 class StoredStream:
-    """What the folder of a state holds.
+    """The contents of a stream's state directory.
 
     Args:
-        path: of the folder.
+        path: the state directory.
 
     Attributes:
-        path: absolute, without links.
-        identity: with what the stream began.
-        snapshot: the last one; None: there is none yet.
-        epochs: those behind it.
+        path: its absolute path, with symlinks resolved.
+        identity: the stored description of the stream.
+        snapshot: the last checkpoint, or None if there is none yet.
+        epochs: the journal's epochs after that checkpoint.
 
     Raises:
-        UsageError: no stream has its state there.
-        InputError, CorruptionError: it cannot be read.
+        UsageError: the directory holds no stream state.
+        InputError, CorruptionError: the state cannot be read.
     """
 
     def __init__(self, path: bytes) -> None:
@@ -58,26 +58,27 @@ class StoredStream:
         self.identity = decode_identity(program, read_own_file(program))
         records = decode_records(self.path, self._read_journal(), self.identity.program)
         self.snapshot = records[0] if records and isinstance(records[0], Snapshot) else None
-        self.epochs = [one for one in records if isinstance(one, Epoch)]
+        self.epochs = [record for record in records if isinstance(record, Epoch)]
 
     def _read_journal(self) -> list[bytes]:
+        """Returns the journal's encoded records, the checkpoint first, without locking the journal."""
         path = os.path.join(self.path, NAME.encode())
         for tries_left in reversed(range(_TRIES)):
             with reading(path):
                 fd = open_own_file(path)
                 try:
-                    found = Replay(RealFile(fd), path)
+                    contents = Replay(RealFile(fd), path)
                     break
-                except CorruptionError:  # or the stream has written a batch while it was read
+                except CorruptionError:  # may be a torn read while the running stream appends
                     if not tries_left or not self.is_running:
                         raise
                 finally:
                     os.close(fd)
-        return [*([] if found.snapshot is None else [found.snapshot]), *found.records]
+        return [*([] if contents.snapshot is None else [contents.snapshot]), *contents.records]
 
     @property
     def runs(self) -> bytes:
-        """The folder with the state of open windows."""
+        """The directory that holds the state of open windows."""
         return os.path.join(self.path, RUNS.encode())
 
     @property
@@ -87,12 +88,12 @@ class StoredStream:
 
     @property
     def is_drained(self) -> bool:
-        """Whether the stream has ended for good."""
+        """Whether the stream was drained, which ends it permanently."""
         return bool(self.epochs) and self.epochs[-1].is_last
 
     @property
     def status(self) -> str:
-        """How the stream is, as :attr:`mrcore.storage.job_history.stream_records.StreamRecord.status` says."""
+        """The stream's status; see :attr:`mrcore.storage.job_history.stream_records.StreamRecord.status`."""
         record = find_record(self.path)
         if record is not None:
             return record.status
@@ -100,13 +101,13 @@ class StoredStream:
 
     @property
     def error(self) -> str:
-        """Why the stream has failed; empty: it has not, or nobody knows."""
+        """The error with which the stream failed; empty if it did not fail or no record exists."""
         record = find_record(self.path)
         return "" if record is None else record.error
 
     @property
     def progress(self) -> StreamProgress:
-        """How far the stream was at its last epoch."""
+        """The stream's progress as of its last epoch."""
         cuts: dict[str, PartitionCut] = {}
         epoch = 0
         watermark = TIME_MIN
@@ -121,34 +122,34 @@ class StoredStream:
         return StreamProgress(epoch, watermark, tuple(cuts.values()), counters)
 
     def sizes(self) -> dict[bytes, int]:
-        """Returns the bytes of each file of the state; see :func:`sizes_in`."""
+        """Returns the size in bytes of each state file; see :func:`sizes_in`."""
         with reading(self.path):
             return sizes_in(self.path)
 
 
 def sizes_in(state: bytes) -> dict[bytes, int]:
-    """Returns the bytes of each file of a state by its relative path, except of those that disappear meanwhile.
+    """Returns the size in bytes of each state file by relative path, skipping files that vanish meanwhile.
 
     Raises:
-        OSError: it cannot be listed.
+        OSError: the directory cannot be listed.
     """
     paths = os.listdir(state)
     for folder in (RUNS.encode(), TABLES) if TABLES in paths else (RUNS.encode(),):
         paths += [os.path.join(folder, name) for name in os.listdir(os.path.join(state, folder))]
-    found = {}
+    sizes = {}
     for path in paths:
         with contextlib.suppress(FileNotFoundError):
             status = os.lstat(os.path.join(state, path))
             if stat.S_ISREG(status.st_mode):
-                found[path] = status.st_size
-    return found
+                sizes[path] = status.st_size
+    return sizes
 
 
 def check_place(path: bytes) -> None:
-    """Checks that a stream may have its state in a folder, which need not exist.
+    """Checks that a directory, which need not exist, can be used for a stream's state.
 
     Raises:
-        OutputExistsError: another process runs the stream, or the folder has other files.
+        OutputExistsError: another process runs the stream, or the directory contains unrelated files.
     """
     if not os.path.isdir(path):
         return
@@ -157,5 +158,5 @@ def check_place(path: bytes) -> None:
     with reading(path):
         names = list_names(os.fsdecode(path))
     if PROGRAM not in names and (others := sorted(set(names) - set(_OURS))):
-        there = shown(others[0])
-        raise OutputExistsError(f"not a stream state directory: {shown(path)}: it contains {there}: choose a new one")
+        example = shown(others[0])
+        raise OutputExistsError(f"not a stream state directory: {shown(path)}: it contains {example}: choose a new one")

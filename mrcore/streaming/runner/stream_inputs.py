@@ -18,11 +18,11 @@ if TYPE_CHECKING:
 
 
 class Input(msgspec.Struct, frozen=True, array_like=True):
-    """A file, folder or pattern, or the URL of messages.
+    """An input of a stream: a file, a directory, a pattern, or the URL of a message source.
 
     Attributes:
-        path: absolute. It keeps its links, because rotation may point them elsewhere.
-        resolved: the same without links, when the stream was last started.
+        path: the absolute path. Symlinks are not resolved, because rotation may retarget them.
+        resolved: the path with symlinks resolved as of the stream's last start.
     """
 
     path: bytes
@@ -30,11 +30,11 @@ class Input(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Match(NamedTuple):
-    """The inputs with which a stream goes on.
+    """The inputs with which a stream resumes.
 
     Attributes:
-        inputs: those of the state in their order, spelled as the user has them now, and then the new ones.
-        removed: the numbers of those among them that the user no longer names.
+        inputs: the stored inputs in their order, spelled as the user gives them now, followed by the new inputs.
+        removed: the indexes in ``inputs`` of those that the user no longer gives.
     """
 
     inputs: tuple[Input, ...]
@@ -42,15 +42,15 @@ class Match(NamedTuple):
 
 
 def absolute(path: bytes) -> bytes:
-    """Returns an absolute path. Unlike ``abspath``, it takes ``link/..`` as the system does."""
+    """Returns an absolute path. Unlike ``abspath``, it resolves ``symlink/..`` as the OS does."""
     before, dots, after = (path + b"/").rpartition(b"/../")
     return os.path.abspath(os.path.join(os.path.realpath(before + dots), after.lstrip(b"/")) if dots else path)
 
 
 def inputs_of(paths: Iterable[str | bytes]) -> tuple[Input, ...]:
-    """Returns the inputs that the paths of a reader name."""
-    found = [path if path == STDIN or is_url(path) else absolute(path) for path in map(os.fsencode, paths)]
-    return tuple([Input(path, _resolved(path)) for path in found])
+    """Returns an :class:`Input` for each path given to a reader."""
+    absolute_paths = [path if path == STDIN or is_url(path) else absolute(path) for path in map(os.fsencode, paths)]
+    return tuple([Input(path, _resolved(path)) for path in absolute_paths])
 
 
 def _resolved(path: bytes) -> bytes:
@@ -58,35 +58,40 @@ def _resolved(path: bytes) -> bytes:
 
 
 def is_same_input(old: Input, new: Input) -> bool:
-    """Whether two inputs lead to the same place now, or did when the old one was last used."""
+    """Returns whether two inputs resolve to the same path now, or did when the old one was last used."""
     return _is_spelled_alike(old, new) or new.resolved in (old.resolved, _resolved(old.path))
 
 
 def _is_spelled_alike(old: Input, new: Input) -> bool:
-    return old.path in (new.path, plain_text(os.fsdecode(new.path)).encode())  # as a state of version 3 has it
+    # The second form is how version 3 stored paths.
+    return old.path in (new.path, plain_text(os.fsdecode(new.path)).encode())
 
 
 def match_inputs(before: Sequence[Input], now: Sequence[Input]) -> Match:
-    """Matches the inputs of a start with those of the state.
+    """Matches the inputs given now with the inputs stored in the state.
 
-    An old input that a wider one includes stays, as ``logs/app.log`` does under ``logs/``: it knows what was read.
+    An old input is kept if a wider input includes it, as ``logs/`` includes ``logs/app.log``, because it holds the read
+    offsets.
     """
-    left = list(dict.fromkeys(now))
-    matched = {number: new for number, old in enumerate(before) for new in left if _is_spelled_alike(old, new)}
-    left = [new for new in left if new not in matched.values()]
+    unmatched = list(dict.fromkeys(now))
+    matched = {number: new for number, old in enumerate(before) for new in unmatched if _is_spelled_alike(old, new)}
+    unmatched = [new for new in unmatched if new not in matched.values()]
     for number, old in enumerate(before):
-        if number not in matched and (new := next((one for one in left if is_same_input(old, one)), None)):
+        if number not in matched and (
+            new := next((candidate for candidate in unmatched if is_same_input(old, candidate)), None)
+        ):
             matched[number] = new
-            left.remove(new)
+            unmatched.remove(new)
     removed = [
         number
         for number, old in enumerate(before)
         if number not in matched and not any(includes(new.resolved, _folder_resolved(old.path)) for new in now)
     ]
-    return Match((*[matched.get(number, old) for number, old in enumerate(before)], *left), tuple(removed))
+    return Match((*[matched.get(number, old) for number, old in enumerate(before)], *unmatched), tuple(removed))
 
 
 def _folder_resolved(path: bytes) -> bytes:
+    """Resolves symlinks in the directories of a path, but not in a final file name or pattern."""
     if is_url(path):
         return path
     folder, name = os.path.split(path)

@@ -1,4 +1,4 @@
-"""All sources of a stream as one: their partitions have names that begin with the number of their source."""
+"""Combines all sources of a stream into one, prefixing partition names with the source's number."""
 
 from __future__ import annotations
 
@@ -24,16 +24,18 @@ if TYPE_CHECKING:
 
 
 class StreamSources:
-    """The open sources; most methods are those of :class:`mrcore.connectors.partitions.PartitionEnumerator`.
+    """The open sources of a stream.
+
+    Most methods forward to the :class:`mrcore.connectors.partitions.PartitionEnumerator` of each source.
 
     Args:
-        sources: by their numbers.
-        paths: the inputs of each.
-        snapshot: has what they knew.
-        outages, on_gap, is_first_start: as of :class:`mrcore.connectors.partitions.EnumeratorPlace`.
+        sources: the sources by number.
+        paths: the inputs of each source.
+        snapshot: the checkpoint from which the enumerators restore their state.
+        outages, on_gap, is_first_start: see :class:`mrcore.connectors.partitions.EnumeratorPlace`.
 
     Attributes:
-        last_cuts: where the stream has ended.
+        last_cuts: the source offsets at which the stream ended.
     """
 
     def __init__(
@@ -64,42 +66,59 @@ class StreamSources:
             enumerator.start(drain)
 
     def descriptors(self) -> list[int]:
-        """Returns those that can be read when there may be something new; none: ask often."""
+        """Returns the fds that become readable on new input, or an empty list if the caller must poll."""
         descriptors = [enumerator.fileno() for enumerator in self._enumerators.values()]
         return [] if min(descriptors) < 0 else descriptors
 
     def clear(self) -> bool:
-        return any([one.clear() for one in self._enumerators.values()])  # noqa: C419 - all must be cleared
+        """Consumes the sources' pending notifications, and returns whether there may be new partitions."""
+        return any([enumerator.clear() for enumerator in self._enumerators.values()])  # noqa: C419 - all must be cleared
 
     def check(self) -> None:
+        """Raises the error of any source that has failed."""
         for enumerator in self._enumerators.values():
             enumerator.check()
 
     def check_replay(self) -> None:
-        """Does the same for a replay, which nothing else could stop while it waits for a server."""
+        """Runs :meth:`check`, and raises Unavailable if the stream has given up waiting for a server.
+
+        Nothing else could stop a replay during an outage.
+        """
         self.check()
         if self._outages.has_given_up and (errors := self._outages.current):
             raise Unavailable(next(iter(errors.values())))
 
     def look(self, now_s: float) -> list[str]:
-        return [partition_name(number, name) for number, one in self._enumerators.items() for name in one.look(now_s)]
+        """Scans all sources, and returns the prefixed names of the partitions discovered."""
+        return [
+            partition_name(number, name)
+            for number, enumerator in self._enumerators.items()
+            for name in enumerator.look(now_s)
+        ]
 
     def hand_over(self, name: str, send: Callable[[int, Any], None], *, is_remote: bool) -> Any:
-        """Returns the handle of a partition. ``send`` gets the number of the source before each message."""
-        number, own_name = split_partition_name(name)
-        return self._enumerators[number].hand_over(own_name, lambda message: send(number, message), is_remote=is_remote)
+        """Returns the handle with which a worker opens a partition.
+
+        Messages for that worker are passed to ``send(source_number, message)``.
+        """
+        number, local_name = split_partition_name(name)
+        return self._enumerators[number].hand_over(
+            local_name, lambda message: send(number, message), is_remote=is_remote
+        )
 
     def take(self, number: int, worker: int, note: Any) -> bool:
+        """Passes a worker's message to the enumerator of source ``number``, and returns its answer."""
         return self._enumerators[number].take(worker, note)
 
     def wants_snapshot(self) -> bool:
-        return any([one.wants_snapshot() for one in self._enumerators.values()])  # noqa: C419 - each resets its wish
+        return any([enumerator.wants_snapshot() for enumerator in self._enumerators.values()])  # noqa: C419 - each call resets a flag
 
     def finish(self) -> None:
         for enumerator in self._enumerators.values():
             enumerator.finish()
 
     def forget(self) -> None:
+        """Lets each source release its remaining input after the stream was drained."""
         for number, enumerator in self._enumerators.items():
             enumerator.forget(_by_source(self.last_cuts)[number])
 
@@ -134,21 +153,26 @@ class StreamSources:
     # ---- cuts
 
     def check_cuts(self) -> None:
+        """Raises UsageError if the sources do not support ``cut()``."""
         for enumerator in self._enumerators.values():
             enumerator.check_cuts()
         if len({tuple(paths) for paths in self._paths.values()}) < len(self._paths):
             raise UsageError(
-                "cut() of a stream that reads the same files twice: give them one reader and one with_time()"
+                "cannot cut() a stream that reads the same files twice: give them one reader and one with_time()"
             )
 
     def cut(self, epoch: int, partitions: Iterable[PartitionCut], future: Sequence[FutureRows]) -> Cut:
-        """Returns how far each source was read."""
+        """Returns the offsets of all sources at the end of an epoch."""
         unfinished = _by_source([cut for cut in partitions if cut.state != "finished"])
         cuts = [
-            (self._paths[number], one.cut(epoch, [(cut.name, cut.position) for cut in unfinished[number]], future))
-            for number, one in self._enumerators.items()
+            (
+                self._paths[number],
+                enumerator.cut(epoch, [(cut.name, cut.position) for cut in unfinished[number]], future),
+            )
+            for number, enumerator in self._enumerators.items()
         ]
-        for index, number in enumerate(self._enumerators):  # a batch job resolves Avro as the stream has
+        # So that a batch job resolves Avro schemas as the stream did.
+        for index, number in enumerate(self._enumerators):
             message_format = self.sources[number].message_format
             if message_format is not None and message_format.rules.resolution == "inferred":
                 paths, cut = cuts[index]
@@ -158,9 +182,9 @@ class StreamSources:
 
 
 def _by_source(cuts: Iterable[PartitionCut]) -> collections.defaultdict[int, list[PartitionCut]]:
-    """Returns the cuts of each source, with the names that it has for their partitions."""
-    found = collections.defaultdict[int, list["PartitionCut"]](list)
+    """Groups partition offsets by source number, stripping the source prefix from the partition names."""
+    cuts_by_source = collections.defaultdict[int, list["PartitionCut"]](list)
     for cut in cuts:
         number, name = split_partition_name(cut.name)
-        found[number].append(replace(cut, name=name))
-    return found
+        cuts_by_source[number].append(replace(cut, name=name))
+    return cuts_by_source

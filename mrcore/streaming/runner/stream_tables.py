@@ -1,4 +1,4 @@
-"""Loads the tables of a stream's joins, and loads them again beside the stream if they have ``refresh=``."""
+"""Loads the tables of a stream's joins, and reloads those with ``refresh=`` in the background."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class TableSource(NamedTuple):
 
     Attributes:
         write: reads the table, writes its file at a path, and returns the number of its rows.
-        refresh_us: how often it is read again; 0: never.
+        refresh_us: the reload interval; 0 means never.
     """
 
     write: Callable[[bytes], int]
@@ -34,14 +34,14 @@ class TableSource(NamedTuple):
 
 
 class StreamTables:
-    """The tables of one run.
+    """The lookup tables of a stream's joins, for one run.
 
     Args:
-        folder: of their files; see :mod:`mrcore.streaming.state.table_files`.
-        stored: the versions that the journal's last record has; empty: the tables are read now.
+        folder: the directory of the table files; see :mod:`mrcore.streaming.state.table_files`.
+        stored: the table versions in the journal's last record. If empty, the tables are loaded now.
 
     Attributes:
-        versions: the newest ones.
+        versions: the newest version of each table.
     """
 
     def __init__(self, sources: Sequence[TableSource], folder: bytes, stored: tuple[int, ...]) -> None:
@@ -49,7 +49,7 @@ class StreamTables:
         self._folder = folder
         self._beside: ThreadPool | None = None
         self._loading: Future[tuple[int, ...]] | None = None
-        self._row_counts: dict[TableSource, int] = {}  # when each was read last
+        self._row_counts: dict[TableSource, int] = {}  # as of each table's last load
         self._last_version = max([0, *stored, *self._present()])
         self.versions = stored or tuple(map(self._load, sources))
         self._due_s = [
@@ -58,23 +58,25 @@ class StreamTables:
         ]
 
     def _present(self) -> list[int]:
+        """Returns the versions of the table files in the directory."""
         names = list_names(self._folder) if os.path.isdir(self._folder) else []
         return [int(stem) for name in names if (stem := name.partition(b".")[0]).isdigit()]
 
     def _load(self, source: TableSource) -> int:
+        """Loads a table into a new file, and returns the file's version."""
         self._last_version += 1
         with writing(self._folder):
             os.makedirs(self._folder, 0o700, exist_ok=True)
         row_count = source.write(table_path(self._folder, self._last_version))
         if not row_count and self._row_counts.get(source) != 0:
-            note("the table of a join is empty, so no row finds a partner: replace its files only when they are whole")
+            note("the table of a join is empty, so no row has a match: replace its files only with complete ones")
         self._row_counts[source] = row_count
         with writing(self._folder):
             sync_file(self._folder)
         return self._last_version
 
     def look(self) -> bool:
-        """Begins to read the tables that are due. Returns whether :attr:`versions` has changed since the last call."""
+        """Starts to reload the tables that are due. Returns whether :attr:`versions` changed since the last call."""
         if self._loading is None:
             due = [number for number, due_s in enumerate(self._due_s) if due_s <= time.time()]
             if due:
@@ -89,6 +91,7 @@ class StreamTables:
         return self.versions != before
 
     def _refresh(self, due: Sequence[int]) -> tuple[int, ...]:
+        """Reloads the tables at the indexes ``due``, and returns all versions. A failed load keeps the old one."""
         versions = list(self.versions)
         for number in due:
             source = self._sources[number]
@@ -100,7 +103,7 @@ class StreamTables:
         return tuple(versions)
 
     def sweep(self, settled: tuple[int, ...]) -> None:
-        """Removes the files that are older than the versions of a checkpoint, which no epoch will use again."""
+        """Removes the table files superseded by a checkpoint's versions (``settled``), which no epoch uses again."""
         newest = max(settled) if settled else math.inf if not self.versions else 0
         for version in self._present():
             if version < newest and version not in settled:
@@ -108,6 +111,6 @@ class StreamTables:
                     os.unlink(table_path(self._folder, version))
 
     def close(self) -> None:
-        """Waits for a table that is being read."""
+        """Waits for any reload in progress."""
         if self._beside is not None:
             self._beside.shutdown()
