@@ -378,11 +378,11 @@ class StateFolder:
     def do_beside(self, work: Callable[[], None]) -> None:
         """Runs ``work`` in the background, before the next journal compaction. If it fails, the stream fails."""
 
-        def done() -> bool:
+        def job() -> bool:
             work()
             return False
 
-        self._left.append(self._beside.submit(done))
+        self._left.append(self._beside.submit(job))
 
     def mark(self, kept: tuple[str, ...]) -> None:
         """Records the current journal position as the point that the next checkpoint captures.

@@ -97,7 +97,9 @@ class StoredStream:
         record = find_record(self.path)
         if record is not None:
             return record.status
-        return "running" if self.is_running else "drained" if self.is_drained else "stopped"
+        if self.is_running:
+            return "running"
+        return "drained" if self.is_drained else "stopped"
 
     @property
     def error(self) -> str:

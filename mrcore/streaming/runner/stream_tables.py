@@ -104,7 +104,11 @@ class StreamTables:
 
     def sweep(self, settled: tuple[int, ...]) -> None:
         """Removes the table files superseded by a checkpoint's versions (``settled``), which no epoch uses again."""
-        newest = max(settled) if settled else math.inf if not self.versions else 0
+        newest: float = 0
+        if settled:
+            newest = max(settled)
+        elif not self.versions:  # the program has no tables, so all files are obsolete
+            newest = math.inf
         for version in self._present():
             if version < newest and version not in settled:
                 with contextlib.suppress(FileNotFoundError):
