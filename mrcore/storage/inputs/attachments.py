@@ -1,13 +1,13 @@
 """Environment variables and data files that are sent with a job.
 
-Worker processes are started with the variables, so they count from the first import on, and such a process is never
-used for a job with other variables. The files are copied into the job's folder on each machine, and one more variable
-tells :func:`data_file` where they are.
+Worker processes are started with the variables, so the variables apply from the first import, and such a process is
+never reused for a job with other variables. The files are copied into the job's directory on each machine, and an
+additional variable gives their paths to :func:`data_file`.
 
-Values of variables may be secrets. On one machine they are written nowhere. To other machines they travel in one
-private blob (:data:`mrcore.storage.inputs.blobs.PRIVATE`), together with the files::
+The values of variables may be secrets. A job on one machine never writes them to disk. They are sent to other machines
+in one private blob (:data:`mrcore.storage.inputs.blobs.PRIVATE`), together with the files::
 
-    blob   := PRIVATE salt:16 length:u32 header file*      the salt keeps the blob's name from giving a value away
+    blob   := PRIVATE salt:16 length:u32 header file*      the salt prevents guessing a value from the blob's hash
     header := msgpack of [{name: value}, [[name, size], ...]], `length` bytes; names and values are bytes
 """
 
@@ -31,16 +31,16 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-# leaves room for code in a bundle of the service
+# These limits leave space for the job's code in a bundle that is uploaded to the service.
 FILES_MAX = 100
 FILES_BYTES_MAX = 50 << 20
-VARIABLES_BYTES_MAX = 100 << 10  # Linux starts no process with a variable of 128 KiB
+VARIABLES_BYTES_MAX = 100 << 10  # Linux cannot start a process with a variable of 128 KiB
 FILES_VARIABLE = "MRCORE_FILES"
-"""Has the path of each data file by its name, as JSON."""
+"""The variable with a JSON object that maps the name of each data file to its path."""
 STORES_VARIABLE = "MRCORE_STORES"
-"""Has the settings of stores (:mod:`mrcore.storage.stores.settings`)."""
+"""The variable with the settings of object stores (:mod:`mrcore.storage.stores.settings`)."""
 SOURCES_VARIABLE = "MRCORE_SOURCES"
-"""Has the sources of messages (:mod:`mrcore.engine.scan.job_sources`). It travels in a blob that is never written."""
+"""The variable with the message sources (:mod:`mrcore.engine.scan.job_sources`), sent in a memory-only blob."""
 _NAME_BYTES_MAX = 200
 _SALT_BYTES = 16
 _PIECE_BYTES = 1 << 20
@@ -48,11 +48,11 @@ _environment_lock = threading.RLock()
 
 
 class Attachments(NamedTuple):
-    """What is sent with a job.
+    """The environment variables and data files that are sent with a job.
 
     Attributes:
-        env: values of variables by name.
-        files: absolute paths by name, which is the last part of the path as it was given.
+        env: the values of the variables, by name.
+        files: the absolute paths of the files, by the base name of the path that the user gave.
     """
 
     env: Mapping[str, str]
@@ -65,13 +65,13 @@ class Attachments(NamedTuple):
         """Returns the XXH3-128 of each file by its name."""
         from xxhash import xxh3_128
 
-        found = {}
+        checksums = {}
         for name, path in sorted(self.files.items()):
             checksum = xxh3_128()
             for piece in _read(path, _size_of(path)):
                 checksum.update(piece)
-            found[name] = checksum.hexdigest()
-        return found
+            checksums[name] = checksum.hexdigest()
+        return checksums
 
     def digest(self) -> bytes:
         """Returns a digest of the values and of the files' contents. It stays in memory, as values may be secrets."""
@@ -80,16 +80,16 @@ class Attachments(NamedTuple):
         return xxh3_128_digest(json.dumps([dict(self.env), self.checksums()], sort_keys=True).encode())
 
     def place(self, folder: bytes) -> dict[str, str]:
-        """Copies the files into the folder of a job; returns the variables of its workers."""
+        """Copies the files into a job's directory, and returns the environment variables for its workers."""
         copies = {name: _write(folder, name, _read(path, _size_of(path))) for name, path in self.files.items()}
         return Attachments(self.env, copies).variables()
 
     def variables(self) -> dict[str, str]:
-        """Returns the variables of a process that reads the files where they are."""
+        """Returns the environment variables for a process that reads the files at their current paths."""
         return {**self.env, **({FILES_VARIABLE: json.dumps(self.files)} if self.files else {})}
 
     def pack(self, folder: bytes) -> bytes:
-        """Writes the blob into the folder of a job, and returns its path."""
+        """Writes the variables and files as one blob into a job's directory, and returns its path."""
         import msgspec
 
         from mrcore.storage.inputs.blobs import PRIVATE
@@ -106,10 +106,10 @@ class Attachments(NamedTuple):
 
 
 def unpack(blob: bytes, folder: bytes) -> dict[str, str]:
-    """Writes the files of a blob into the folder of a job; returns the variables of its workers.
+    """Extracts the files of a blob into a job's directory, and returns the environment variables for its workers.
 
     Raises:
-        CorruptionError, UsageError: the blob is not one that :meth:`Attachments.pack` writes.
+        CorruptionError, UsageError: the blob is not valid output of :meth:`Attachments.pack`.
     """
     import msgspec
 
@@ -120,33 +120,37 @@ def unpack(blob: bytes, folder: bytes) -> dict[str, str]:
         try:
             header = file.read(min(length, 2 * VARIABLES_BYTES_MAX))
             env, sizes = msgspec.msgpack.decode(header, type=tuple[dict[bytes, bytes], list[tuple[bytes, int]]])
-        except msgspec.DecodeError:  # whose text may quote a value
+        except msgspec.DecodeError:  # not chained, because its message may quote a secret
             raise CorruptionError(f"corrupt file: {shown(blob)}: cannot decode the job's variables and files") from None
-        given = {os.fsdecode(name): os.fsdecode(value) for name, value in env.items()}
-        stores = {STORES_VARIABLE: given.pop(STORES_VARIABLE)} if STORES_VARIABLE in given else {}
-        variables = variables_of(given) | stores
-        names = {_checked_name(os.fsdecode(name)): size for name, size in sizes[: 2 * FILES_MAX]}  # stores add some
-        copies = {name: _write(folder, name, _pieces(file, size, name)) for name, size in names.items()}
+        decoded_env = {os.fsdecode(name): os.fsdecode(value) for name, value in env.items()}
+        stores = {STORES_VARIABLE: decoded_env.pop(STORES_VARIABLE)} if STORES_VARIABLE in decoded_env else {}
+        variables = variables_of(decoded_env) | stores
+        # The limit is doubled because the settings of object stores can add files.
+        sizes_by_name = {_checked_name(os.fsdecode(name)): size for name, size in sizes[: 2 * FILES_MAX]}
+        copies = {name: _write(folder, name, _pieces(file, size, name)) for name, size in sizes_by_name.items()}
     return Attachments(variables, copies).variables()
 
 
 def attachments_of(env: object, files: object) -> Attachments | None:
-    """Returns what a user's ``env`` and ``files`` stand for; None if that is nothing.
+    """Returns the validated attachments for the user's ``env`` and ``files``, or None if both are empty.
 
     Raises:
-        UsageError: a name or a value is invalid, a variable is not set, or there is too much.
+        UsageError: a name or a value is invalid, a variable is not set, or a size limit is exceeded.
         InputError: a file cannot be read.
     """
-    found = Attachments(variables_of(env), files_of(files))
-    return found if found.env or found.files else None
+    attachments = Attachments(variables_of(env), files_of(files))
+    return attachments if attachments.env or attachments.files else None
 
 
 def variables_of(env: object) -> dict[str, str]:
-    """Returns variables from a mapping, or from names whose values are in this process. No error shows a value."""
+    """Returns validated environment variables, given as a mapping or as names to look up in ``os.environ``.
+
+    Error messages never include a value.
+    """
     env = () if env is None else [env] if isinstance(env, str) else env
     if not isinstance(env, Mapping | list | tuple):
         raise UsageError(f"env needs a dict or a list of names, got {type(env).__name__}")
-    found = {}
+    variables = {}
     for name in env:
         if isinstance(name, str) and "=" in name:
             name = shown(name.partition("=")[0])
@@ -158,29 +162,29 @@ def variables_of(env: object) -> dict[str, str]:
             raise UsageError(f"the environment variable {name} is not set: export it, or leave it out")
         if not isinstance(value, str) or "\0" in value:
             raise UsageError(f"the value of the variable {name} must be a str without NUL")
-        found[name] = value
-    if sum(len(os.fsencode(name + value)) for name, value in found.items()) > VARIABLES_BYTES_MAX:
+        variables[name] = value
+    if sum(len(os.fsencode(name + value)) for name, value in variables.items()) > VARIABLES_BYTES_MAX:
         raise UsageError(f"more than {VARIABLES_BYTES_MAX >> 10} KiB of variables: send large values as files")
-    return found
+    return variables
 
 
 def files_of(files: object) -> dict[str, str]:
-    """Returns the absolute paths of files by their names. Errors are those of :func:`attachments_of`."""
+    """Validates data files and returns their absolute paths by name. Raises as :func:`attachments_of` does."""
     files = () if files is None else [files] if isinstance(files, str | bytes | os.PathLike) else files
-    if not isinstance(files, list | tuple) or not all(isinstance(one, str | bytes | os.PathLike) for one in files):
+    if not isinstance(files, list | tuple) or not all(isinstance(file, str | bytes | os.PathLike) for file in files):
         raise UsageError(f"files needs a list of paths, got {files!r}")
-    found: dict[str, str] = {}
-    size = 0
-    for path in [os.path.abspath(os.fsdecode(one)) for one in files]:
+    paths_by_name: dict[str, str] = {}
+    total_size = 0
+    for path in [os.path.abspath(os.fsdecode(file)) for file in files]:
         name = _checked_name(os.path.basename(path))
-        if name not in found:
-            size += _size_of(path)
-        if found.setdefault(name, path) != path:
-            raise UsageError(f"two data files named {name}: {shown(found[name])} and {shown(path)}: rename one")
-        if size > FILES_BYTES_MAX or len(found) > FILES_MAX:
-            most = f"{FILES_MAX} data files, or {FILES_BYTES_MAX >> 20} MiB of them"
-            raise UsageError(f"more than {most}: {shown(path)}: put it where all workers can read it")
-    return found
+        if name not in paths_by_name:
+            total_size += _size_of(path)
+        if paths_by_name.setdefault(name, path) != path:
+            raise UsageError(f"two data files named {name}: {shown(paths_by_name[name])} and {shown(path)}: rename one")
+        if total_size > FILES_BYTES_MAX or len(paths_by_name) > FILES_MAX:
+            limits = f"{FILES_MAX} data files, or {FILES_BYTES_MAX >> 20} MiB of them"
+            raise UsageError(f"more than {limits}: {shown(path)}: put it where all workers can read it")
+    return paths_by_name
 
 
 def data_file(name: str) -> str:
@@ -217,28 +221,30 @@ def read_data_file(path: str) -> bytes:
 
 @contextlib.contextmanager
 def variables_set(variables: Mapping[str, str]) -> Iterator[None]:
-    """Sets variables of this process while the body runs. Other threads that want to do so wait."""
+    """Sets environment variables while the body runs. Concurrent calls from other threads wait."""
     if not variables:
         yield
         return
     with _environment_lock:
-        before = {name: os.environ.get(name) for name in variables}
+        previous_values = {name: os.environ.get(name) for name in variables}
         try:
             os.environ.update(variables)
             yield
         finally:
-            for name, value in before.items():
+            for name, value in previous_values.items():
                 os.environ.pop(name, None)
                 os.environ.update({} if value is None else {name: value})
 
 
 def _checked_name(name: str) -> str:
+    """Returns the name of a data file, or raises UsageError if it is invalid."""
     if not name.isprintable() or "/" in name or not 0 < len(name.encode()) <= _NAME_BYTES_MAX:
         raise UsageError(f"invalid data file name: {shown(name)}: use up to {_NAME_BYTES_MAX} bytes of text")
     return name
 
 
 def _size_of(path: str) -> int:
+    """Returns the size of a data file, or raises InputError if it is not a regular file."""
     with reading(os.fsencode(path)):
         status = os.stat(path)
     if not stat.S_ISREG(status.st_mode):
@@ -247,11 +253,13 @@ def _size_of(path: str) -> int:
 
 
 def _read(path: str, size: int) -> Iterator[bytes]:
+    """Yields the first ``size`` bytes of a file in blocks."""
     with reading(os.fsencode(path)), open(path, "rb") as file:
         yield from _pieces(file, size, path)
 
 
 def _pieces(file: BinaryIO, size: int, name: str) -> Iterator[bytes]:
+    """Yields the next ``size`` bytes of a file in blocks. Raises InputError if the file ends early."""
     while size > 0:
         if not (piece := file.read(min(size, _PIECE_BYTES))):
             raise InputError(f"a data file changed while it was read: {shown(name)}: run the job again")
@@ -260,7 +268,7 @@ def _pieces(file: BinaryIO, size: int, name: str) -> Iterator[bytes]:
 
 
 def _write(folder: bytes, name: str, pieces: Iterable[bytes]) -> str:
-    """Writes a data file that nobody may change, and returns its absolute path."""
+    """Writes a read-only data file, and returns its absolute path."""
     path = os.path.abspath(os.path.join(folder, b"data-" + name.encode()))
     with writing(path):
         with contextlib.suppress(FileNotFoundError):  # left by the run that this one resumes

@@ -1,12 +1,12 @@
 """Blobs: files that are named by the SHA-256 of their bytes.
 
-What tasks on other machines need of a driver (programs, documents, specs) is sent as blobs. A coordinator keeps those
-of all drivers, and each worker those that its tasks have needed, so the same bytes are sent to a machine once. A blob
-appears when it is complete and, except in a worker's cache, durable. If there is no room for a new one, the store
-removes those that were not used for the longest time, but none that a job has pinned.
+A driver sends the data that remote tasks need (programs, documents, specs) as blobs. The coordinator keeps the blobs of
+all drivers, and each worker keeps the blobs that its tasks have used, so the same bytes are sent to a machine only
+once. A blob becomes visible when it is complete and, except in a worker's cache, durable. A full store evicts the least
+recently used blobs that no job has pinned.
 
-An *unwritten* blob is kept in memory alone, because it may hold a password. No step lists it, so no coordinator depends
-on having it after a restart. A driver sends it unasked, as one piece, before each step and after each reconnection::
+An *unwritten* blob is kept only in memory, because it may hold a password. No step lists it, so a restarted coordinator
+does not depend on having it. The driver pushes it in one piece before each step and after each reconnection::
 
     blob := UNWRITTEN salt:16 data
 """
@@ -35,19 +35,23 @@ if TYPE_CHECKING:
 
 _NAME = re.compile(r"[0-9a-f]{64}")
 PRIVATE = b"\0mrcore private\0"
-"""Begins a blob that may hold secrets, and is not kept for later jobs."""
+"""The prefix of a blob that may hold secrets and is not kept for later jobs."""
 UNWRITTEN = b"\0mrcore unwritten\0"
-"""Begins a blob that stays in memory, because it may hold passwords: ``UNWRITTEN salt:16 data``. The driver sends it
-unasked before each step and after each reconnection, so a detached job can fail if its coordinator restarts."""
+"""The prefix of a blob that stays in memory because it may hold passwords: ``UNWRITTEN salt:16 data``.
+
+The driver pushes it before each step and after each reconnection, so a detached job can fail if its coordinator
+restarts.
+"""
 UNWRITTEN_MAX = 256
-"""How many such blobs a store keeps: those that came last."""
-UNSYNCED_BYTES_MAX = 1 << 20  # of a blob in a cache; sending it again costs about as much as a sync
-_SALT_BYTES = 16  # which keep the name of a blob from giving a password away
-_PART = ".part-"  # between the name of a blob that is being written, and a number
+"""The number of most recent memory-only blobs that a store keeps."""
+# A cache does not sync blobs up to this size: resending one costs about as much as a sync.
+UNSYNCED_BYTES_MAX = 1 << 20
+_SALT_BYTES = 16  # the salt prevents guessing a password from the blob's hash
+_PART = ".part-"  # an incomplete blob is stored as NAME.part-NUMBER
 
 
 def is_blob_name(name: str) -> bool:
-    """Whether a blob can have this name, which may come from another machine."""
+    """Returns whether ``name``, which may come from another machine, is a valid blob name."""
     return _NAME.fullmatch(name) is not None
 
 
@@ -57,7 +61,7 @@ def name_of_bytes(data: bytes) -> str:
 
 
 def name_of_file(path: bytes, size: int = sys.maxsize) -> str:
-    """Returns the name of the blob with the bytes of a file, which may be anybody's, or with its first ``size``."""
+    """Returns the blob name (SHA-256) of a file of any owner, or of its first ``size`` bytes."""
     digest = hashlib.sha256()
     with open(open_plain_file(path), "rb", buffering=0) as file:
         while data := file.read(min(size, 1 << 18)):
@@ -67,23 +71,23 @@ def name_of_file(path: bytes, size: int = sys.maxsize) -> str:
 
 
 def read_piece(path: bytes, offset: int, size: int) -> bytes:
-    """Returns up to so many bytes of a file, from an offset on."""
+    """Returns up to ``size`` bytes of a file, starting at ``offset``."""
     with closing_fd(open_plain_file(path)) as fd:
         return os.pread(fd, size, offset)
 
 
 def unwritten_blob(data: bytes) -> bytes:
-    """Returns a blob with some data, which stores keep in memory alone."""
+    """Returns ``data`` wrapped in a blob that stores keep only in memory."""
     return UNWRITTEN + os.urandom(_SALT_BYTES) + data
 
 
 def data_of_unwritten(blob: bytes) -> bytes:
-    """Returns what :func:`unwritten_blob` was given."""
+    """Returns the payload of a blob created by :func:`unwritten_blob`."""
     return blob[len(UNWRITTEN) + _SALT_BYTES :]
 
 
 def write_blob(folder: bytes, data: bytes) -> tuple[str, bytes]:
-    """Writes a blob into a folder that is no store, from where it will be sent; returns its name and its path."""
+    """Writes a blob that is about to be sent into a plain directory, and returns its name and path."""
     name = name_of_bytes(data)
     path = os.path.join(folder, b"sent-" + name.encode())
     # Steps may share a blob, and another thread may be sending it. So the file is overwritten, but never truncated.
@@ -93,12 +97,12 @@ def write_blob(folder: bytes, data: bytes) -> tuple[str, bytes]:
 
 
 class BlobStore:
-    """The blobs in a directory, which belongs to this object alone. Any thread may call this.
+    """A thread-safe, size-limited store of blobs in a directory that it owns exclusively.
 
     Args:
-        folder: the directory; it exists.
-        limit: bytes that all blobs may have together.
-        budget: counts them beside other files; None: nobody does.
+        folder: the directory, which must exist.
+        limit: the maximum total size of the blobs in bytes.
+        budget: a disk budget that the blobs share with other files, or None.
         is_cache: lost blobs can be fetched again. Small ones are then not synced, which takes seconds on a busy disk
             and would delay each step's first task. The next process discards them, since they may be torn.
     """
@@ -109,27 +113,27 @@ class BlobStore:
         self._limit = limit
         self._budget = budget
         self._lock = threading.RLock()
-        self._sizes: dict[str, int] = {}  # the blob that was not used for the longest time is in front
+        self._sizes: dict[str, int] = {}  # least recently used first
         self._pins: dict[str, set[str]] = {}  # by owner
-        self._unwritten: dict[str, bytes] = {}  # the oldest is in front
-        self._written = 0  # number of blobs that were begun
-        self._arrived = 0  # bytes of those that are not complete
-        found = []
+        self._unwritten: dict[str, bytes] = {}  # memory-only blobs, oldest first
+        self._written = 0  # makes temporary file names unique
+        self._arrived = 0  # bytes received so far for incomplete blobs
+        existing_blobs = []
         for entry in os.scandir(os.fsdecode(folder)):
             if _PART in entry.name:  # left by a process that died
                 os.unlink(entry.path)
             elif is_blob_name(entry.name):
                 status = entry.stat()
                 if self.is_synced(status.st_size):
-                    found.append((status.st_mtime_ns, entry.name, status.st_size))
+                    existing_blobs.append((status.st_mtime_ns, entry.name, status.st_size))
                 else:
                     os.unlink(entry.path)
-        self._sizes = {name: size for _, name, size in sorted(found)}
+        self._sizes = {name: size for _, name, size in sorted(existing_blobs)}
         self.give(-self.held)
 
     @property
     def held(self) -> int:
-        """Bytes of all blobs."""
+        """The total size of all blobs in bytes."""
         return sum(self._sizes.values())
 
     def is_synced(self, size: int) -> bool:
@@ -137,7 +141,7 @@ class BlobStore:
         return not self._is_cache or size > UNSYNCED_BYTES_MAX
 
     def give(self, size: int) -> None:
-        """Gives bytes back to the budget, if there is one."""
+        """Releases ``size`` bytes of the disk budget, if there is one. A negative size reserves bytes."""
         if self._budget is not None:
             self._budget.give(size)
 
@@ -145,26 +149,26 @@ class BlobStore:
         return name in self._sizes
 
     def size(self, name: str) -> int:
-        """Returns the bytes of a blob; 0 if it is not there."""
+        """Returns the size of a blob in bytes, or 0 if the store does not have it."""
         return self._sizes.get(name, 0)
 
     def path(self, name: str) -> bytes:
-        """Returns the path of a blob that is there, and counts it as used now."""
+        """Returns the path of an existing blob, and marks it as most recently used."""
         with self._lock:
             self._sizes[name] = self._sizes.pop(name)
             path = self._path(name)
-            with contextlib.suppress(OSError):  # it matters only to the next process
+            with contextlib.suppress(OSError):  # the time only affects the eviction order after a restart
                 os.utime(path)
             return path
 
     def read(self, name: str) -> bytes:
-        """Returns a blob that is there."""
+        """Returns the content of an existing blob."""
         path = self.path(name)
         with reading(path), open(path, "rb", opener=own_opener) as file:
             return file.read()
 
     def map(self, name: str) -> mmap.mmap | bytes:
-        """Returns the bytes of a blob that is there. They stay readable when it has gone."""
+        """Returns a mapping of an existing blob, which stays readable after the blob is evicted."""
         path = self.path(name)
         with reading(path), open(path, "rb", opener=own_opener) as file:
             return map_read_only(file.fileno()) if self._sizes[name] else b""
@@ -178,40 +182,40 @@ class BlobStore:
                 del self._unwritten[next(iter(self._unwritten))]
 
     def unwritten(self, name: str) -> bytes:
-        """Returns a blob that is kept in memory; no bytes if there is none."""
+        """Returns a memory-only blob, or empty bytes if the store does not have it."""
         return self._unwritten.get(name, b"")
 
     def pin(self, owner: str, names: Iterable[str]) -> None:
-        """Keeps blobs, also such that will come, until their owner is done."""
+        """Protects blobs from eviction until ``owner`` unpins them. They need not have arrived yet."""
         with self._lock:
             self._pins.setdefault(owner, set()).update(names)
 
     def unpin(self, owner: str) -> None:
-        """Lets the blobs of an owner go, as soon as their room is needed. Private ones go at once.
+        """Makes the blobs of an owner evictable, and removes its private and memory-only blobs immediately.
 
-        An unknown owner is no error.
+        An unknown owner is ignored.
         """
         with self._lock:
             names = self._pins.pop(owner, set())
             for name in sorted(names & self._unwritten.keys()):
                 del self._unwritten[name]
             for name in sorted(names & self._sizes.keys()):
-                with contextlib.suppress(OSError):  # then it stays until its room is needed
+                with contextlib.suppress(OSError):  # on failure, the blob stays until it is evicted
                     if read_piece(self._path(name), 0, len(PRIVATE)) == PRIVATE and name not in self.pinned:
                         os.unlink(self._path(name))
                         self.give(self._sizes.pop(name))
 
     @property
     def pinned(self) -> set[str]:
-        """The blobs that somebody needs."""
+        """The names of the blobs that any owner has pinned."""
         return set().union(*self._pins.values())
 
     def begin(self, name: str, size: int) -> BlobWriter:
-        """Begins to write a blob that is not there yet.
+        """Reserves space for a new blob and returns a writer for it.
 
         Raises:
-            BudgetError, DiskFullError: there is no room for it.
-            CorruptionError: no blob can have this name or size.
+            BudgetError, DiskFullError: there is not enough space.
+            CorruptionError: the name or size is invalid.
         """
         with self._lock:
             if not is_blob_name(name) or size < 0:
@@ -227,16 +231,16 @@ class BlobStore:
                 raise
 
     def put(self, name: str, data: bytes) -> None:
-        """Writes a whole blob, unless it is there."""
+        """Writes a whole blob, unless the store already has it."""
         if name not in self:
             with self.begin(name, len(data)) as writer:
                 writer.write(data)
 
     def arrive(self, size: int) -> None:
-        """Counts bytes that a blob takes before it is complete, or gives back; for :class:`BlobWriter` alone.
+        """Adds ``size``, which may be negative, to the bytes of incomplete blobs. Only for :class:`BlobWriter`.
 
         Raises:
-            BudgetError: there is no room for them, because several blobs come at a time.
+            BudgetError: there is not enough space, because several blobs are arriving concurrently.
         """
         with self._lock:
             if size > 0:
@@ -244,7 +248,7 @@ class BlobStore:
             self._arrived += size
 
     def add(self, name: str, size: int, path: bytes) -> None:
-        """Takes a blob that :class:`BlobWriter` has written; for that class alone."""
+        """Moves a complete blob from its temporary path into the store. Only for :class:`BlobWriter`."""
         with self._lock:
             publish(path, self._path(name))
             if self.is_synced(size):
@@ -253,14 +257,15 @@ class BlobStore:
             self._sizes[name] = size
 
     def _make_room(self, size: int) -> None:
+        """Evicts blobs until ``size`` more bytes fit within the limit, or raises BudgetError."""
         while self.held + self._arrived + size > self._limit:
             if not self._remove_oldest():
-                what = f"running jobs use {self.held:,} of {self._limit:,} bytes in {shown(self._folder)}"
-                how = "run fewer jobs at a time, or send less data with the job"
-                raise BudgetError(f"no space for {size:,} bytes of job files: {what}: {how}")
+                usage = f"running jobs use {self.held:,} of {self._limit:,} bytes in {shown(self._folder)}"
+                remedy = "run fewer jobs at a time, or send less data with the job"
+                raise BudgetError(f"no space for {size:,} bytes of job files: {usage}: {remedy}")
 
     def _remove_oldest(self) -> bool:
-        """Removes the blob that was not used for the longest time; returns whether there was one that nobody needs."""
+        """Evicts the least recently used unpinned blob, and returns whether there was one."""
         pinned = self.pinned
         name = next((name for name in self._sizes if name not in pinned), None)
         if name is None:
@@ -270,7 +275,7 @@ class BlobStore:
         return True
 
     def _take(self, size: int) -> None:
-        """Takes bytes from the budget. Blobs that nobody needs make room."""
+        """Reserves exactly ``size`` bytes of the disk budget, evicting unpinned blobs as needed."""
         while self._budget is not None:
             try:
                 self._budget.give(self._budget.take(size, self._folder) - size)
@@ -284,11 +289,11 @@ class BlobStore:
 
 
 class BlobWriter:
-    """Writes a blob; a context manager. Its store has the blob after a clean exit, and nothing of it after an error.
+    """A context manager that writes a blob, adds it to the store on a clean exit and discards it on an error.
 
     Attributes:
-        name, size: of the blob.
-        written: bytes so far.
+        name, size: the expected SHA-256 and size of the blob.
+        written: the number of bytes written so far.
     """
 
     def __init__(self, store: BlobStore, name: str, size: int, path: bytes) -> None:
@@ -300,14 +305,14 @@ class BlobWriter:
         self._digest = hashlib.sha256()
         with writing(path):
             fd = open_own_file(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL)
-            self._file = open(fd, "wb", CHECK_BYTES)  # noqa: SIM115 - closed in leave()
+            self._file = open(fd, "wb", CHECK_BYTES)  # noqa: SIM115 - the writer owns the file
 
     def write(self, data: bytes) -> None:
         """Appends bytes.
 
         Raises:
-            CorruptionError: these are more than the blob has.
-            BudgetError, DiskFullError: there is no room for them.
+            CorruptionError: the data exceeds the blob's declared size.
+            BudgetError, DiskFullError: there is not enough space.
         """
         self._store.arrive(len(data))
         self.written += len(data)
@@ -321,7 +326,7 @@ class BlobWriter:
         """Adds the blob to its store.
 
         Raises:
-            CorruptionError: the bytes are not those of the blob.
+            CorruptionError: the data does not match the blob's size or hash.
         """
         if self.written != self.size or self._digest.hexdigest() != self.name:
             raise self._wrong()
@@ -332,11 +337,12 @@ class BlobWriter:
         self._store.add(self.name, self.size, self._path)
 
     def leave(self) -> None:
-        """Closes the file, and removes it if the store has not taken it."""
-        arrived = self.written
+        """Closes the temporary file, and removes it unless it was added to the store."""
+        received_bytes = self.written
         self.written = 0
-        self._store.arrive(-arrived)
-        with contextlib.suppress(OSError):  # what a full disk did not take was told by then, and is tried once more
+        self._store.arrive(-received_bytes)
+        # close() retries a flush that failed on a full disk, which was already reported.
+        with contextlib.suppress(OSError):
             self._file.close()
         with contextlib.suppress(FileNotFoundError):
             os.unlink(self._path)

@@ -28,7 +28,7 @@ class ByteRanges(Protocol):
         """Returns the bytes at an offset."""
 
     def read_into(self, buffer: memoryview, offset: int) -> int:
-        """Fills a buffer with the bytes at an offset, and returns their number."""
+        """Fills a buffer with the bytes at an offset, and returns the number of bytes read."""
 
 
 class FileRanges:
@@ -44,19 +44,19 @@ class FileRanges:
         self.version: Hashable = state
 
     def read(self, offset: int, size: int) -> bytes:
-        """See :meth:`ByteRanges.read`."""
+        """Returns ``size`` bytes at an offset, or fewer at the end of the file."""
         return read_fully(self._fd, size, offset)
 
     def read_into(self, buffer: memoryview, offset: int) -> int:
-        """See :meth:`ByteRanges.read_into`."""
-        done = os.preadv(self._fd, [buffer], offset)
-        while done < len(buffer) and (more := os.preadv(self._fd, [buffer[done:]], offset + done)):
-            done += more
-        return done
+        """Fills a buffer with the bytes at an offset, and returns the number of bytes read."""
+        filled = os.preadv(self._fd, [buffer], offset)
+        while filled < len(buffer) and (count := os.preadv(self._fd, [buffer[filled:]], offset + filled)):
+            filled += count
+        return filled
 
 
 class ObjectRanges:
-    """The :class:`ByteRanges` of a descriptor that stands for an object."""
+    """The :class:`ByteRanges` of an object in an object store, read through its placeholder descriptor."""
 
     def __init__(self, fd: int, size: int, version: Hashable) -> None:
         self._fd = fd
@@ -64,19 +64,21 @@ class ObjectRanges:
         self.version = version
 
     def read(self, offset: int, size: int) -> bytes:
-        """See :meth:`ByteRanges.read`."""
+        """Returns ``size`` bytes at an offset, or fewer at the end of the object."""
         return read_at(self._fd, size, offset)
 
     def read_into(self, buffer: memoryview, offset: int) -> int:
-        """See :meth:`ByteRanges.read_into`."""
-        done = 0
-        while more := read_into(self._fd, buffer[done:], offset + done):
-            done += more
-        return done
+        """Fills a buffer with the bytes at an offset, and returns the number of bytes read."""
+        filled = 0
+        while count := read_into(self._fd, buffer[filled:], offset + filled):
+            filled += count
+        return filled
 
 
 def ranges_of(fd: int) -> ByteRanges:
-    """Returns the bytes of a descriptor from :func:`mrcore.storage.inputs.mapped.open_input`: a local file or an
-    object.
-    """
-    return FileRanges(fd) if (one := object_of(fd)) is None else ObjectRanges(fd, one.size, one)
+    """Returns a range reader for a file or object opened by :func:`mrcore.storage.inputs.mapped.open_input`."""
+    return (
+        FileRanges(fd)
+        if (stored_object := object_of(fd)) is None
+        else ObjectRanges(fd, stored_object.size, stored_object)
+    )

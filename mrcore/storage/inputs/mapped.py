@@ -1,9 +1,9 @@
 """Opens input: large files are mapped, and small ones are read into a buffer.
 
 The kernels read a mapped file in windows, directly from the page cache. If another process truncates the file
-meanwhile, a touch of the lost pages raises SIGBUS, which the kernels turn into
-:class:`~mrcore.kernels.base.fault.TruncatedError`. So no Python code here or above may index a map. Small files are
-read whole, because a map costs more than it saves.
+meanwhile, accessing the lost pages raises SIGBUS, which the kernels turn into
+:class:`~mrcore.kernels.base.fault.TruncatedError`. Python has no such protection, so neither this module nor its
+callers may index a mapping. Small files are read whole, because mapping them costs more than it saves.
 """
 
 from __future__ import annotations
@@ -37,17 +37,18 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
+# Mappings up to this size are not checked against the address space limit.
 _MAPPED_UNCHECKED = 16 << 20
 MAP_MIN = 1 << 20
-"""Files of fewer bytes are read, not mapped."""
+"""Files smaller than this are read instead of mapped."""
 
 HEAD_BYTES = 512
-"""How many first bytes of a file are given to the function that checks its format."""
+"""The number of leading bytes passed to the function that checks a file's format."""
 
 STDIN = b"-"
 
 SAMPLED_BYTES = 64 << 10
-"""The limit of a :func:`prefix_checksum` that other machines compute again and again."""
+"""The ``limit`` for a :func:`prefix_checksum` that other machines compute repeatedly."""
 _HASHED_BYTES = 256 << 10
 _SAMPLES = 16
 
@@ -58,12 +59,12 @@ def shown_name(path: bytes) -> bytes:
 
 
 def show_input(path: bytes) -> str:
-    """Returns what a message calls an input."""
+    """Returns the name of an input for use in messages."""
     return "standard input" if shown_name(path) == STDIN else shown(path)
 
 
 GROWS = -1
-"""The time of the last write in the state of a file to which others may add: only its first bytes are read."""
+"""The ``FileState.mtime_ns`` of a file that may be appended to. Only its first ``size`` bytes are read."""
 
 
 class FileState(NamedTuple):
@@ -78,9 +79,9 @@ class FileState(NamedTuple):
     mtime_ns: int  # or GROWS
 
     def is_kept(self, status: os.stat_result) -> bool:
-        """Whether a file is still in this state, or has become longer.
+        """Returns whether ``status`` describes the same file, either unchanged or longer.
 
-        Only a checksum tells whether a longer file begins as before: see :mod:`mrcore.formats.discovery.growing`.
+        Only a checksum can show whether a longer file has the same prefix: see :mod:`mrcore.formats.discovery.growing`.
         """
         if (status.st_dev, status.st_ino) != self[:2] or status.st_size < self.size:
             return False
@@ -88,12 +89,15 @@ class FileState(NamedTuple):
 
 
 def state_of(status: os.stat_result) -> FileState:
-    """Returns the state of a file, from what the system says of it."""
+    """Returns the state of a file, given its ``stat`` result."""
     return FileState(status.st_dev, status.st_ino, status.st_size, status.st_mtime_ns)
 
 
 def prefix_checksum(fd: int, size: int, limit: int) -> int:
-    """Returns the XXH3-64 of a file's first ``size`` bytes, or of ``limit`` bytes in blocks from end to end of them."""
+    """Returns the XXH3-64 of a file's first ``size`` bytes.
+
+    If ``size`` exceeds ``limit``, only ``limit`` bytes are hashed, in evenly spaced blocks that include both ends.
+    """
     if size <= limit:
         blocks = [(start, min(_HASHED_BYTES, size - start)) for start in range(0, size, _HASHED_BYTES)]
     else:
@@ -107,17 +111,21 @@ def prefix_checksum(fd: int, size: int, limit: int) -> int:
 
 
 def changed(path: bytes, state: FileState | None = None) -> InputError:
-    """Returns the error for an input that has changed since the job was planned, when it had this state."""
+    """Returns the error for an input that has changed since planning. ``state`` is its state at planning time."""
     if state is not None and state.mtime_ns == GROWS:
         return InputError(f"moved or truncated while it was read: {shown(path)}: run the job again to locate it")
     return InputError(f"input changed while it was read: {shown(path)}: run the job again when nothing writes to it")
 
 
 def _open(path: bytes, state: FileState | None) -> int:
+    """Opens a local input and returns its descriptor. Raises InputError if it no longer matches ``state``.
+
+    A log that was rotated, or a stream's output file that was merged, is opened at its new path.
+    """
     fd = -1
     try:
-        here = _name_now(path, state) if state is not None and state.mtime_ns == GROWS else path
-        fd = os.dup(standard_input.descriptor()) if path == STDIN else where_it_is(here, _open_to_read)
+        current_path = _name_now(path, state) if state is not None and state.mtime_ns == GROWS else path
+        fd = os.dup(standard_input.descriptor()) if path == STDIN else where_it_is(current_path, _open_to_read)
         status = os.fstat(fd)
         if stat.S_ISDIR(status.st_mode):
             raise IsADirectoryError(21, "is a directory")
@@ -137,7 +145,7 @@ def _open(path: bytes, state: FileState | None) -> int:
 
 
 def _name_now(path: bytes, state: FileState) -> bytes:
-    """Returns the name that a log has beside its path, if somebody has renamed it since the job was planned."""
+    """Returns the current path of a log that may have been renamed within its directory since planning."""
     with contextlib.suppress(FileNotFoundError):
         if os.stat(path).st_ino == state.inode:
             return path
@@ -156,15 +164,16 @@ def open_input(path: bytes, state: FileState | None = None) -> Iterator[int]:
     Input files may be remote, so read from the descriptor with :func:`mrcore.storage.inputs.remote_files.read_at`.
 
     Args:
-        state: the state that the file must have when it is opened, and still when the body has ended; None: any.
+        state: the state that the file must have both when it is opened and when the body ends. None skips the check.
 
     Raises:
-        InputError: the input is missing, unreadable, a directory, or in another state.
+        InputError: the input is missing, unreadable or a directory, or has changed.
     """
     if path.startswith(VIRTUAL):
         yield int(path.removeprefix(VIRTUAL))
         return
-    if is_remote(path) and (remote := find_object(path) or find_remote(path)):  # each answer is about what was found
+    # No state check is needed: every remote read refers to the version that was listed.
+    if is_remote(path) and (remote := find_object(path) or find_remote(path)):
         fd = open_remote(path, remote)
         try:
             yield fd
@@ -181,7 +190,7 @@ def open_input(path: bytes, state: FileState | None = None) -> Iterator[int]:
 
 
 def _crowds_address_space(size: int) -> bool:
-    """Whether a mapping would take addresses that the task's memory may need: by default, half of them."""
+    """Returns whether a mapping could use address space that the task needs for memory (by default, half of it)."""
     limit = address_space_limit()
     return limit is not None and size > limit // 8
 
@@ -190,14 +199,14 @@ def _crowds_address_space(size: int) -> bool:
 def open_bytes(
     path: bytes, size: int, check_head: Callable[[bytes, bytes], None] | None = None, state: FileState | None = None
 ) -> Iterator[mmap.mmap | bytes]:
-    """Yields the first ``size`` bytes of a file as one buffer. Cost: some 10 µs besides the reading.
+    """Yields the first ``size`` bytes of a file as one buffer. The overhead is about 10 µs.
 
     Args:
         check_head: called with the path and the first bytes, up to :data:`HEAD_BYTES`.
         state: see :func:`open_input`.
 
     Raises:
-        InputError: the file cannot be read, is shorter than ``size``, or in another state.
+        InputError: the file cannot be read, is shorter than ``size``, or has changed.
         NoMappingError: its file system or ``ulimit -v`` does not allow a mapping, so the caller has to read it.
     """
     fd = _open(path, state)
@@ -235,7 +244,8 @@ def open_bytes(
 def read_unchanged(path: bytes, size: int, state: FileState | None) -> bytes | None:
     """Returns the first ``size`` bytes of a file or object with the fewest calls, for jobs with very many files.
 
-    Returns None if anything is unusual, such as an error or another state. :func:`open_input` then says what it is.
+    Returns None if anything is unusual, such as an error or a changed file. The caller then falls back to
+    :func:`open_input`, which reports the problem.
     """
     if state is None or state.mtime_ns == GROWS:
         return None
@@ -253,6 +263,6 @@ def read_unchanged(path: bytes, size: int, state: FileState | None) -> bytes | N
 
 
 def sample(path: bytes, start: int, size: int) -> bytes:
-    """Returns up to ``size`` bytes from ``start`` on, which show what the input is like."""
+    """Returns a sample of an input: up to ``size`` bytes starting at ``start``."""
     with open_input(path) as fd, reading(path):
         return read_at(fd, size, start)

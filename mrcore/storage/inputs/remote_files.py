@@ -1,15 +1,15 @@
-"""Input files elsewhere: objects in stores, ``HOST:PATH``, and ``cluster:NAME``, a dataset that workers keep.
+"""Remote input files: objects in stores, ``HOST:PATH``, and cluster datasets (``cluster:NAME``).
 
-Objects are read by :mod:`mrcore.storage.stores`, which only jobs with a URL load. The other files are on the disk of
-another machine. The worker of a cluster there gives them by its data port (``docs/reference/formats/fetch.md``). It has
-looked at the files and keeps a list of them, so a file is named by the list and its number there. Whoever knows the key
-of the list may read its files.
+Objects are read by :mod:`mrcore.storage.stores`, which is imported only for jobs with a URL. The other files are on
+another machine's disk, and the cluster worker there serves them through its data port
+(``docs/reference/formats/fetch.md``). That worker keeps a list of the files that it has discovered, so a file is
+identified by the list and its index in it. The key of a list grants read access to its files.
 
-:func:`mrcore.storage.inputs.mapped.open_input` opens such a file, too, and then gives a descriptor that only stands for
-it. The functions here read from descriptors of both kinds. From this one, the system lets nobody read anything. So code
-that does not use these functions gets an error, and never other bytes than those of the file.
+For a remote file, :func:`mrcore.storage.inputs.mapped.open_input` returns a *placeholder descriptor*. The functions
+here read from both real and placeholder descriptors. The OS rejects reads from a placeholder, so code that bypasses
+these functions gets an error rather than wrong bytes.
 
-Which files were found is known to the whole process, as with streams: this module has global state.
+This module has global state: as with pipes, the discovered files are registered for the whole process.
 """
 
 from __future__ import annotations
@@ -28,27 +28,27 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
 _GIVEN = rb"(?s)([A-Za-z0-9][A-Za-z0-9._-]*):(/(?!/).*)"  # with two slashes, it is a URL
-_DATASET = rb"(?s)cluster:((?!/).*)"  # also what cannot be a name, so that somebody says so
+_DATASET = rb"(?s)cluster:((?!/).*)"  # also matches invalid names, so that they get a specific error
 _PARTIAL = rb"[A-Za-z0-9][A-Za-z0-9._-]*:[^/]"
 CLUSTER = "cluster"
-"""Stands in the place of a host before the name of a dataset."""
-_REFERENCE = b"\0"  # begins no path of a file
-VIRTUAL = b"virtual\0"  # begins the path of a virtual file, before its descriptor
+"""The pseudo host name in ``cluster:NAME``."""
+_REFERENCE = b"\0"  # the prefix of an encoded reference, which no real path can have
+VIRTUAL = b"virtual\0"  # the path of a virtual file is this prefix and its descriptor
 _PIECE_BYTES = 1 << 20  # read at a time
 
 
 class RemoteFile(NamedTuple):
-    """Where a file is, and how it can be read.
+    """The location of a file on another machine, and the credentials to read it.
 
     Attributes:
-        host: the machine, by the name that its worker registers with.
-        place: the path there.
-        addresses: of the worker's data port.
-        list, key: the list that has the file, and what proves that somebody may read it.
-        number: of the file in the list.
-        size, mtime_ns: when it was found.
-        hosts: of a part of a dataset: all that have it. Each address leads to one of them then.
-        stored: the part on this machine, if it is there.
+        host: the name under which the machine's worker registers.
+        place: the path on that machine.
+        addresses: the addresses of the worker's data port.
+        list, key: the ID of the worker's file list, and the key that grants read access to it.
+        number: the index of the file in the list.
+        size, mtime_ns: the size and modification time when the file was listed.
+        hosts: for a part of a cluster dataset, all hosts with a replica. Each address then leads to one of them.
+        stored: the path of the part's replica on this machine, if there is one.
     """
 
     host: str
@@ -73,35 +73,35 @@ class RemoteFile(NamedTuple):
 
 
 class RemoteReader(Protocol):
-    """Reads one remote file. Several threads may call that of a worker's file."""
+    """Reads one remote file. The reader for a file on a worker is thread-safe."""
 
     @property
     def file(self) -> RemoteFile | StoredObject:
-        """What it reads."""
+        """The file or object being read."""
 
     def read(self, view: memoryview, offset: int) -> int:
-        """Reads some bytes from an offset on, and returns how many; 0 only at the end.
+        """Reads into ``view`` from ``offset``, and returns the number of bytes read, which is 0 only at the end.
 
         Raises:
             InputError: the file has changed, or its machine does not answer.
         """
 
     def count(self, byte: int, start: int, stop: int) -> int:
-        """Returns how often a byte occurs in a range of the file, which stays where it is. Errors are those of read."""
+        """Returns how often a byte occurs in a range, without copying the file. Raises as :meth:`read` does."""
 
     def check(self) -> None:
-        """Checks that the file is as it was found. If its machine does not answer, it counts as unchanged.
+        """Checks that the file is unchanged since it was listed. It counts as unchanged if its machine is unreachable.
 
         Raises:
-            InputError: it was replaced, or somebody has written to it.
+            InputError: the file was replaced or modified.
         """
 
     def close(self) -> None:
-        """Ends the connection."""
+        """Closes the connection."""
 
 
 class FoundFile(NamedTuple):
-    """A remote file that was found; ``packing`` is the format in which it is compressed, if it is."""
+    """An entry in a listing of remote files. ``packing`` is the file's compression format, if any."""
 
     file: RemoteFile
     inode: int
@@ -109,42 +109,42 @@ class FoundFile(NamedTuple):
 
 
 Finder: TypeAlias = "Callable[[str, bytes, bool], list[FoundFile]]"
-"""Returns the files that a path stands for on a host. If the last argument is true, they are not to be unpacked."""
+"""Lists the files that match a path on a host. The last argument is true if they will not be decompressed."""
 
 _finders: list[Finder] = []  # one at most
-_makers: list[Callable[[RemoteFile, bytes], RemoteReader]] = []  # of readers; one at most
+_makers: list[Callable[[RemoteFile, bytes], RemoteReader]] = []  # one at most
 _found: dict[bytes, RemoteFile] = {}  # by the path that the user sees
-_objects: dict[bytes, StoredObject] = {}  # by URL, as the latest listing has them
+_objects: dict[bytes, StoredObject] = {}  # by URL, from the latest listing
 _open: dict[int, RemoteReader] = {}  # by descriptor
-_virtual: dict[int, Callable[[memoryview, int], int]] = {}  # likewise
+_virtual: dict[int, Callable[[memoryview, int], int]] = {}  # the read functions of virtual files, by descriptor
 
 
-def host_and_place(given: bytes) -> tuple[str, bytes] | None:
-    """Returns the two parts of ``HOST:PATH``; None if the text has another form, or names something on this machine.
+def host_and_place(path: bytes) -> tuple[str, bytes] | None:
+    """Splits ``HOST:PATH`` into host and path. Returns None if the text has another form or exists as a local path.
 
-    Of ``cluster:NAME`` or ``cluster:NAME/PART``, the second one has no slash at its beginning.
+    For ``cluster:NAME`` and ``cluster:NAME/PART``, the returned path has no leading slash.
     """
-    if (dataset := dataset_of(given)) is not None:
+    if (dataset := dataset_of(path)) is not None:
         return CLUSTER, dataset
-    found = re.fullmatch(_GIVEN, given) if b":" in given else None  # so that most programs compile no pattern
-    return None if found is None or os.path.lexists(given) else (found[1].decode(), found[2])
+    match = re.fullmatch(_GIVEN, path) if b":" in path else None  # so that most programs compile no pattern
+    return None if match is None or os.path.lexists(path) else (match[1].decode(), match[2])
 
 
-def dataset_of(given: bytes) -> bytes | None:
-    """Returns what follows in ``cluster:NAME``; None if it has another form, or names something on this machine."""
-    found = re.fullmatch(_DATASET, given) if b":" in given else None
-    return None if found is None or os.path.lexists(given) else found[1]
+def dataset_of(path: bytes) -> bytes | None:
+    """Returns the text after ``cluster:``, or None if the path has another form or exists locally."""
+    match = re.fullmatch(_DATASET, path) if b":" in path else None
+    return None if match is None or os.path.lexists(path) else match[1]
 
 
-def check_whole(given: bytes) -> None:
-    """Refuses ``HOST:PATH`` with a path that does not begin at the root: a worker has no current folder of the user's.
+def check_whole(path: bytes) -> None:
+    """Rejects ``HOST:PATH`` with a relative path, because a worker does not share the user's current directory.
 
     Raises:
-        InputError: it is one, and names nothing on this machine.
+        InputError: the path has this form and does not exist locally.
     """
-    if _finders and re.match(_PARTIAL, given) and not os.path.lexists(given):
-        how = f"give the absolute path of a file on a worker, as in {shown(given.partition(b':')[0])}:/var/log"
-        raise InputError(f"cannot read: {shown(given)}: no such file or directory: {how}")
+    if _finders and re.match(_PARTIAL, path) and not os.path.lexists(path):
+        remedy = f"give the absolute path of a file on a worker, as in {shown(path.partition(b':')[0])}:/var/log"
+        raise InputError(f"cannot read: {shown(path)}: no such file or directory: {remedy}")
 
 
 def has_finder() -> bool:
@@ -152,41 +152,43 @@ def has_finder() -> bool:
     return bool(_finders)
 
 
-def set_reader(make: Callable[[RemoteFile, bytes], RemoteReader]) -> None:
-    """Says what reads remote files in this process. ``make`` gets a file, and its path for errors."""
-    _makers[:] = [make]
+def set_reader(factory: Callable[[RemoteFile, bytes], RemoteReader]) -> None:
+    """Registers the function that creates readers of remote files. It receives a file, and its path for messages."""
+    _makers[:] = [factory]
 
 
 def set_finder(finder: Finder) -> None:
-    """Says how this process finds remote files from now on."""
+    """Registers the function that lists remote files for this process."""
     _finders[:] = [finder]
 
 
-def look_there(host: str, place: bytes, *, is_raw: bool) -> list[tuple[bytes, FoundFile]]:
-    """Returns the files that a path stands for on a host, each with its path in this process: ``HOST:PATH``.
+def look_there(host: str, remote_path: bytes, *, is_raw: bool) -> list[tuple[bytes, FoundFile]]:
+    """Lists and registers the files that match a path on a host, and returns each with its name ``HOST:PATH``.
 
     Raises:
-        InputError: there are none, or nobody has said in which cluster the host is.
+        InputError: no file matches, or no cluster is configured.
     """
     if not _finders:
-        refuse_folded(f"{host}:{os.fsdecode(place)}")
+        refuse_folded(f"{host}:{os.fsdecode(remote_path)}")
         raise InputError(
-            f"no such file, and no cluster with a host {host}: {shown(b'%s:%s' % (host.encode(), place))}: "
+            f"no such file, and no cluster with a host {host}: {shown(b'%s:%s' % (host.encode(), remote_path))}: "
             "add --executor cluster, or set MRCORE_COORDINATOR"
         )
-    found = [(b"%s:%s" % (host.encode(), one.file.place), one) for one in _finders[-1](host, place, is_raw)]
-    _found.update((path, one.file) for path, one in found)
-    return found
+    listing = [
+        (b"%s:%s" % (host.encode(), entry.file.place), entry) for entry in _finders[-1](host, remote_path, is_raw)
+    ]
+    _found.update((path, entry.file) for path, entry in listing)
+    return listing
 
 
-def remember_object(one: StoredObject) -> bytes:
-    """Lets this process open an object by its URL, and returns that."""
-    _objects[path := one.url.encode()] = one
+def remember_object(stored_object: StoredObject) -> bytes:
+    """Registers an object so that this process can open it by its URL, and returns the URL."""
+    _objects[path := stored_object.url.encode()] = stored_object
     return path
 
 
 def find_object(path: bytes) -> StoredObject | None:
-    """Returns the object that a URL or a reference stands for; None for other paths."""
+    """Returns the object for a registered URL or an encoded reference, or None for other paths."""
     if not path.startswith(OBJECT):
         return _objects.get(path)
     size, url, version = path[len(OBJECT) :].decode().split("\0", 2)
@@ -194,44 +196,56 @@ def find_object(path: bytes) -> StoredObject | None:
 
 
 def is_object(reference: bytes) -> bool:
-    """Whether a path is the reference of an object."""
+    """Returns whether a path is an encoded reference to an object in a store."""
     return reference.startswith(OBJECT)
 
 
 def is_remote(path: bytes) -> bool:
-    """Whether a path stands for an object, or for a file on another machine."""
+    """Returns whether a path refers to an object in a store or to a file on another machine."""
     return path.startswith(_REFERENCE) or path in _objects or path in _found
 
 
-def expect_samples(places: Iterable[tuple[bytes, int, int]]) -> contextlib.AbstractContextManager[None]:
-    """Fetches in parallel those ranges that are in objects, for a body that reads them in this order.
+def expect_samples(samples: Iterable[tuple[bytes, int, int]]) -> contextlib.AbstractContextManager[None]:
+    """Returns a context manager that prefetches ranges of objects in parallel. Its body must read them in order.
 
     Args:
-        places: each a path, a start and a stop. They are not even iterated if this process has only local files.
+        samples: tuples of path, start and stop. Paths that are not objects are ignored. If this process has only local
+            files, the iterable is not consumed.
     """
     if not _objects and not _open:
         return contextlib.nullcontext()
-    if not (ranges := [(one, start, stop) for path, start, stop in places if (one := find_object(path)) is not None]):
+    if not (
+        ranges := [
+            (stored_object, start, stop)
+            for path, start, stop in samples
+            if (stored_object := find_object(path)) is not None
+        ]
+    ):
         return contextlib.nullcontext()
     from mrcore.storage.stores.object_reader import is_cached
     from mrcore.storage.stores.read_ahead import SAMPLES_BYTES, expecting
 
-    return expecting([[one] for one in ranges if not is_cached(*one)], SAMPLES_BYTES, keeps=True)
+    return expecting(
+        [[object_range] for object_range in ranges if not is_cached(*object_range)], SAMPLES_BYTES, keeps=True
+    )
 
 
 def is_beside_output(path: bytes) -> bool:
-    """Whether a file like ``_manifest.json`` exists. One in a store can then be opened by its URL."""
+    """Returns whether a file like ``_manifest.json`` exists. An object is also registered for opening by URL."""
     if not is_url(path):
         return os.path.isfile(path)
     from mrcore.storage.stores.access import head
 
-    with suppress_unless_outage(InputError):  # the rights may not reach so far
-        return (found := head(path.decode())) is not None and bool(remember_object(found))
+    with suppress_unless_outage(InputError):  # the credentials may not cover this object
+        return (stored_object := head(path.decode())) is not None and bool(remember_object(stored_object))
     return False
 
 
 def local_copy(path: bytes, *, must_exist: bool = False) -> contextlib.AbstractContextManager[bytes]:
-    """Gives code that reads only local files a local path; see :func:`mrcore.storage.stores.object_reader.download`."""
+    """Returns a context manager that yields a local path for ``path``, downloading it first if it is a URL.
+
+    See :func:`mrcore.storage.stores.object_reader.download`.
+    """
     if not is_url(path):
         return contextlib.nullcontext(path)
     from mrcore.storage.stores.object_reader import download
@@ -240,7 +254,7 @@ def local_copy(path: bytes, *, must_exist: bool = False) -> contextlib.AbstractC
 
 
 def find_remote(path: bytes) -> RemoteFile | None:
-    """Returns the file on another machine that a path stands for; None for other paths."""
+    """Returns the file on another machine that a path refers to, or None for other paths."""
     if not path.startswith(_REFERENCE) or path.startswith(OBJECT):
         return _found.get(path)
     import msgspec
@@ -248,11 +262,11 @@ def find_remote(path: bytes) -> RemoteFile | None:
     return msgspec.msgpack.decode(path[len(_REFERENCE) :], type=RemoteFile)
 
 
-# ---- descriptors of both kinds ------------------------------------------------------------------
+# ---- real and placeholder descriptors -----------------------------------------------------------
 
 
 def open_remote(path: bytes, file: RemoteFile | StoredObject) -> int:
-    """Returns a descriptor that stands for a remote file until :func:`close_remote`."""
+    """Opens a remote file and returns a placeholder descriptor, which is valid until :func:`close_remote`."""
     reader = _reader_of(path, file)
     _open[fd := os.open("/", os.O_PATH | os.O_CLOEXEC)] = reader
     return fd
@@ -260,7 +274,7 @@ def open_remote(path: bytes, file: RemoteFile | StoredObject) -> int:
 
 @contextlib.contextmanager
 def virtual_file(read: Callable[[memoryview, int], int]) -> Iterator[bytes]:
-    """Yields the path of an input whose bytes a function makes. ``read(view, offset)`` fills the view if it can."""
+    """Yields the path of an input whose bytes come from ``read(view, offset)``, which fills the view if it can."""
     fd = os.open("/", os.O_PATH | os.O_CLOEXEC)
     try:
         _virtual[fd] = read
@@ -271,16 +285,17 @@ def virtual_file(read: Callable[[memoryview, int], int]) -> Iterator[bytes]:
 
 
 def object_of(fd: int) -> StoredObject | None:
-    """Returns the object that a descriptor stands for, if it does."""
+    """Returns the object that a placeholder descriptor refers to, or None for any other descriptor."""
     return reader.file if (reader := _open.get(fd)) is not None and isinstance(reader.file, StoredObject) else None
 
 
 def size_of(fd: int) -> int:
-    """Returns the bytes of an input file."""
+    """Returns the size in bytes of an open local or remote input file."""
     return os.fstat(fd).st_size if (reader := _open.get(fd)) is None else reader.file.size
 
 
 def _reader_of(path: bytes, file: RemoteFile | StoredObject) -> RemoteReader:
+    """Returns a new reader for an object or for a file on another machine."""
     if isinstance(file, StoredObject):
         from mrcore.storage.stores.object_reader import ObjectReader
 
@@ -289,20 +304,20 @@ def _reader_of(path: bytes, file: RemoteFile | StoredObject) -> RemoteReader:
 
 
 def check_remote(path: bytes, file: RemoteFile) -> None:
-    """Checks that a remote file is as it was found: see :meth:`RemoteReader.check`."""
+    """Checks that a remote file is unchanged since it was listed: see :meth:`RemoteReader.check`."""
     _reader_of(path, file).check()
 
 
 def close_remote(fd: int) -> None:
-    """Closes the descriptor, and the connection that it has needed."""
+    """Closes a placeholder descriptor and the connection of its reader."""
     _open.pop(fd).close()
     os.close(fd)
 
 
 def read_into(fd: int, view: memoryview, offset: int) -> int:
-    """Reads some bytes of an input file from an offset on, and returns how many; 0 only at its end.
+    """Reads an input into ``view`` from ``offset``. Returns the number of bytes read, which is 0 only at the end.
 
-    Its errors for a remote file are those of :meth:`RemoteReader.read`.
+    For a remote file, it raises as :meth:`RemoteReader.read` does.
     """
     if _open and (remote := _open.get(fd)) is not None:
         return remote.read(view, offset)
@@ -312,47 +327,50 @@ def read_into(fd: int, view: memoryview, offset: int) -> int:
 
 
 def block_at(fd: int, offset: int) -> tuple[int, memoryview]:
-    """Returns the start and the bytes of an object's block with an offset, valid until the next read; else no bytes."""
-    lend = getattr(_open.get(fd), "block_at", None)
-    return (offset, memoryview(b"")) if lend is None else lend(offset, 1)
+    """Returns the start and the bytes of the object's block that contains ``offset``.
+
+    The view is valid until the next read. It is empty if the descriptor does not refer to an object.
+    """
+    get_block = getattr(_open.get(fd), "block_at", None)
+    return (offset, memoryview(b"")) if get_block is None else get_block(offset, 1)
 
 
 def read_at(fd: int, size: int, offset: int) -> bytes:
-    """Returns up to so many bytes of an input file from an offset on; see :func:`read_into`."""
+    """Returns up to ``size`` bytes of an input file, starting at ``offset``; see :func:`read_into`."""
     if fd in _virtual:
         with memoryview(bytearray(size)) as view:
             return bytes(view[: _virtual[fd](view, offset)])
     if not _open or (remote := _open.get(fd)) is None:
         return os.pread(fd, size, offset)
     data = bytearray(max(0, min(size, remote.file.size - offset)))
-    at = 0
+    filled = 0
     with memoryview(data) as view:
-        while at < len(data):
-            at += remote.read(view[at:], offset + at)
+        while filled < len(data):
+            filled += remote.read(view[filled:], offset + filled)
     return bytes(data)
 
 
 def reader_from(fd: int) -> Callable[[memoryview], int] | None:
-    """Returns what reads a remote file from its beginning, one piece after the other; None: the file is not remote."""
+    """Returns a function that reads a remote file sequentially from its start, or None for a local file."""
     if fd not in _open:
         return None
-    at = 0
+    offset = 0
 
     def read(view: memoryview) -> int:
-        nonlocal at
-        count = read_into(fd, view, at)
-        at += count
+        nonlocal offset
+        count = read_into(fd, view, offset)
+        offset += count
         return count
 
     return read
 
 
 def count_byte(fd: int, byte: bytes, start: int, stop: int) -> int:
-    """Returns how often a byte occurs in a range of an input file. A worker that has the file counts itself."""
+    """Returns how often a byte occurs in a range of an input file. A file on a worker is counted by that worker."""
     if (remote := _open.get(fd)) is not None:
         return remote.count(byte[0], start, stop)
     count = 0
     while start < stop and (piece := read_at(fd, min(_PIECE_BYTES, stop - start), start)):
-        count += piece.count(byte) if byte in piece else 0  # to find none is three times as fast as to count
+        count += piece.count(byte) if byte in piece else 0  # an unsuccessful search is three times as fast as count()
         start += len(piece)
     return count

@@ -1,4 +1,4 @@
-"""Reads a user's Python file once, so that the job runs what was read, whatever happens to the file later."""
+"""Reads a user's Python file once, so that later changes to the file do not affect the job."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ def read_source(path: bytes) -> bytes:
     """Returns the bytes of a file, or of a pipe such as a shell's ``<(...)``.
 
     Raises:
-        InputError: the file cannot be read, is a directory, or is larger than any program.
+        InputError: the file cannot be read, is a directory, or is larger than ``SOURCE_BYTES_MAX``.
     """
     with reading(path):
         fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)

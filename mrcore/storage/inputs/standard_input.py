@@ -1,8 +1,8 @@
-"""Moves this process's standard input away from descriptor 0 while users' functions run, and past what was read.
+"""Hides standard input from user functions, and advances its offset past the bytes that a job has read.
 
-Meanwhile descriptor 0 is /dev/null, so that a program that a function starts reads nothing of the job's input. The
-stream is then on another descriptor, which no program inherits, and which is /dev/null in forked processes. This module
-has global state, because descriptor 0 belongs to the whole process, too.
+While user functions run, descriptor 0 is /dev/null, so that their subprocesses cannot read the job's input. The real
+standard input is moved to another descriptor, which is closed on exec and replaced with /dev/null in forked processes.
+This module has global state, because descriptor 0 belongs to the whole process.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 _aside = 0
 _is_watched = False
-_consumed: tuple[int, int, int] | None = None  # the device and inode of a file, and where consume() has left its offset
+_consumed: tuple[int, int, int] | None = None  # the file's device and inode, and the offset set by consume()
 
 
 def descriptor() -> int:
@@ -42,13 +42,13 @@ def is_named(path: bytes) -> bool:
 
 
 def consume(size: int | None = None) -> None:
-    """Moves the offset of a file that is standard input behind what was read, as if it were a pipe.
+    """Advances the offset of standard input past the bytes read, if it is a file, so that it acts like a pipe.
 
     Such a file is read through descriptors of its own. Without this, the next command that shares the offset, as in
     ``{ mrcore sort; cat; } < file``, would get the same bytes again.
 
     Args:
-        size: the file was read from its start up to here. None: whatever was left of it counts as read.
+        size: the number of bytes read from the start of the file. None moves the offset to the end.
     """
     global _consumed
     status = os.fstat(_aside)
@@ -61,7 +61,10 @@ def consume(size: int | None = None) -> None:
 
 
 def is_whole_file() -> bool:
-    """Whether standard input is a file from which nobody else has read. A program's jobs may each read all of it."""
+    """Returns whether standard input is a regular file that no other reader has advanced.
+
+    An offset set by :func:`consume` does not count, so each job of a program may read the whole file.
+    """
     status = os.fstat(_aside)
     if not stat.S_ISREG(status.st_mode):
         return False
@@ -99,7 +102,7 @@ def put_back() -> None:
 
 @contextlib.contextmanager
 def kept_apart() -> Iterator[None]:
-    """Puts standard input aside for the body, and then moves it back if it was not aside before."""
+    """Moves standard input away from descriptor 0 while the body runs, unless it was already moved."""
     if _aside:
         yield
         return
@@ -111,13 +114,13 @@ def kept_apart() -> Iterator[None]:
 
 
 def _forget() -> None:
-    """Replaces the stream by /dev/null in a forked process, which could otherwise read it or keep its pipe open."""
+    """Replaces standard input with /dev/null in a forked child, which could otherwise read it or keep its pipe open."""
     if _aside:
         _read_nothing(_aside, inheritable=False)
 
 
 def _read_nothing(fd: int, *, inheritable: bool) -> None:
-    nothing = os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
-    if nothing != fd:
-        os.dup2(nothing, fd, inheritable)
-        os.close(nothing)
+    null_fd = os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC)
+    if null_fd != fd:
+        os.dup2(null_fd, fd, inheritable)
+        os.close(null_fd)

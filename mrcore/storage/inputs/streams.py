@@ -1,7 +1,7 @@
-"""Keeps the first bytes of streams, which the planner reads to find the columns of rows, until the job reads the rest.
+"""Buffers the first bytes of pipes, which the planner reads for schema inference, until the job reads the rest.
 
-A stream can be read once: a second open of a pipe gives other bytes, or none. So what was read of it, and the
-descriptor, belong to the whole process, and this module has global state. The job that reads the stream takes both.
+A pipe can be read only once: opening it again gives other bytes, or none. So the buffered bytes and the descriptor are
+global state of the process. The job that reads the pipe takes ownership of both.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ _PIECE = 1 << 16
 
 
 class Stream:
-    """A stream, and what was read of it so far.
+    """An input that can be read only once, such as a pipe, with the bytes that were read ahead.
 
     Attributes:
-        head: its first bytes.
-        is_whole: whether these are all.
+        head: the buffered first bytes.
+        is_whole: whether reading ahead reached the end of the input.
     """
 
     def __init__(self, path: bytes) -> None:
@@ -33,12 +33,12 @@ class Stream:
         with reading(path):
             self._fd = os.dup(standard_input.descriptor()) if path == STDIN else open_apart(path, os.O_RDONLY)
 
-    def look(self, least: int, *, line: bool = True) -> None:
-        """Reads on until ``head`` has so many bytes and, with ``line``, the end of a line; or the stream has ended."""
+    def look(self, min_bytes: int, *, line: bool = True) -> None:
+        """Reads until ``head`` has ``min_bytes`` bytes and, if ``line`` is set, a newline, or until the input ends."""
         pieces = [self.head]
         size = len(self.head)
         has_line = not line or b"\n" in self.head
-        while not self.is_whole and (size < least or not has_line):
+        while not self.is_whole and (size < min_bytes or not has_line):
             with reading(self.path):
                 piece = os.read(self._fd, _PIECE)
             pieces.append(piece)
@@ -48,7 +48,7 @@ class Stream:
         self.head = b"".join(pieces)
 
     def readinto(self, view: memoryview) -> int:
-        """Reads the head, and then what follows it."""
+        """Reads from the buffered head, or from the pipe once that is empty. Returns the number of bytes read."""
         if self.head:
             count = min(len(view), len(self.head))
             view[:count] = self.head[:count]
@@ -57,7 +57,7 @@ class Stream:
         return 0 if self.is_whole else os.readv(self._fd, [view])
 
     def is_ready(self, seconds: float) -> bool:
-        """Waits until there is something to read, or the stream has ended."""
+        """Waits up to ``seconds`` for data or the end of the input, and returns whether a read would not block."""
         import select
 
         poll = select.poll()
@@ -73,35 +73,35 @@ _held: dict[bytes, Stream | None] = {}  # None: a job has taken it
 
 
 def memory_file() -> io.FileIO:
-    """Returns a file without a name, whose bytes are in memory."""
+    """Returns an anonymous in-memory file."""
     return io.FileIO(memfd_create("head"), "r+b")
 
 
-def look(path: bytes, least: int, *, line: bool = True) -> Stream:
-    """Returns a stream of whose bytes at least so many are in its ``head``; see :meth:`Stream.look`.
+def look(path: bytes, min_bytes: int, *, line: bool = True) -> Stream:
+    """Opens a pipe if needed, and returns it with ``min_bytes`` bytes buffered; see :meth:`Stream.look`.
 
     Raises:
-        InputError: it cannot be read, or a job has read it.
+        InputError: the pipe cannot be read, or it is standard input and a job has already consumed it.
     """
     stream = _held.get(path)
     if stream is None:
         if path == STDIN and path in _held:
             raise read_before(path)
-        # a pipe with a name may have another writer now
+        # A consumed named pipe is opened again, because it may have a new writer.
         stream = Stream(path)
         _held[path] = stream
-    stream.look(least, line=line)
+    stream.look(min_bytes, line=line)
     return stream
 
 
-def looked_at(path: bytes, least: int = 0) -> Stream:
-    """Returns a stream at which somebody has looked, or looks at it as :func:`look` does if nobody has.
+def looked_at(path: bytes, min_bytes: int = 0) -> Stream:
+    """Returns the open pipe for a path. On first use, opens it and buffers ``min_bytes`` bytes.
 
     Raises:
-        InputError: a job has taken it.
+        InputError: a job has already taken the pipe.
     """
     if path not in _held:
-        return look(path, least, line=False)
+        return look(path, min_bytes, line=False)
     stream = _held[path]
     if stream is None:
         raise read_before(path)
@@ -109,19 +109,19 @@ def looked_at(path: bytes, least: int = 0) -> Stream:
 
 
 def first_bytes(path: bytes, size: int) -> bytes:
-    """Returns up to so many of the bytes that were read of a stream; none if a job has taken it."""
+    """Returns up to ``size`` buffered bytes of a pipe, or empty bytes if a job has taken it."""
     stream = _held.get(path)
     return b"" if stream is None else stream.head[:size]
 
 
 def take(path: bytes) -> Stream:
-    """Returns a stream as :func:`looked_at` does, for the only reader of the rest. The caller closes it."""
+    """Returns a pipe with its buffered bytes, and transfers ownership to the caller, who must close it."""
     stream = looked_at(path)
     _held[path] = None
     return stream
 
 
 def read_before(path: bytes) -> InputError:
-    """Returns the error for a stream that is wanted again."""
+    """Returns the error for an attempt to read a pipe a second time."""
     name = "standard input" if path == STDIN else shown(path)
     return InputError(f"a pipe can be read only once: {name}: save it to a file first")

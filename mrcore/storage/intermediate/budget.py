@@ -1,16 +1,16 @@
-"""Disk budgets: how many bytes of intermediate files a job may have at a time, over all its processes.
+"""Disk budgets, which limit the total size of a job's intermediate files across all its processes.
 
-The processes share counters in a file of the work directory, which each of them maps and changes by atomic
-instructions. A process takes bytes in steps before it writes them, and gives them back when the file is gone. So the
-sum of the files never exceeds the limit, and the peak is known afterwards::
+The processes share counters in a file in the work directory, which they map and update with atomic instructions. A
+process reserves bytes in steps before it writes them, and releases them when the file is deleted. So the total size
+never exceeds the limit, and the peak is known afterwards::
 
     file := held:i64 peak:i64 slot:i64*      in the machine's byte order, SLOTS_MAX slots
 
-A worker that is killed gives nothing back. So each worker has a slot with the bytes that its attempt has taken so far,
-and the process that removes a dead worker's files gives these bytes back: :meth:`DiskBudget.reclaim`. ``held`` is
-raised before the slot and lowered after it. So a worker that dies between the two leaves too much counted, never too
-little, and no more than a step. Slot 0 belongs to the coordinator and counts nothing, because the coordinator's death
-ends the job.
+A killed worker cannot release its bytes. So each worker has a slot that counts the bytes reserved by its current
+attempt, and the process that removes a dead worker's files releases them with :meth:`DiskBudget.reclaim`. ``held`` is
+increased before the slot and decreased after it. If a worker dies between the two updates, the total is therefore too
+high by at most one step, and never too low. Slot 0 belongs to the coordinator and is not updated, because the
+coordinator's death ends the job.
 """
 
 from __future__ import annotations
@@ -39,13 +39,15 @@ T = TypeVar("T")
 
 RAISE = "raise --tmp-limit"
 STEP = 1 << 20
-"""Bytes taken at a time. Processes would compete for the counter with small steps, and be refused too early with large
-ones."""
+"""The number of bytes reserved at a time.
+
+Smaller steps would cause contention on the counter, and larger steps would hit the limit too early.
+"""
 
 SLOTS_MAX = 1024 + 1
 """Slots of a counter: one for the coordinator, and one for each of up to 1024 workers."""
 
-# places of the numbers, the last one that of the first slot
+# Indexes of the 64-bit numbers in the counter file. _SLOTS is the index of the first slot.
 _HELD = 0
 _PEAK = 1
 _SLOTS = 2
@@ -53,21 +55,21 @@ _BYTES = 8 * (_SLOTS + SLOTS_MAX)
 
 
 class DiskQuota(NamedTuple):
-    """What a process has to know of a budget to take bytes from it."""
+    """The parameters that another process needs to open a disk budget."""
 
-    path: bytes  # of the counter's file
+    path: bytes  # the path of the counter file
     limit: int | None
     remedy: str = RAISE  # advice for when the limit is too low
-    is_machines: bool = False  # the limit is that of one machine, and another one may have room
+    is_machines: bool = False  # the limit applies to one machine, so another machine may have space
 
 
 class DiskBudget:
-    """The bytes that a job's intermediate files may take.
+    """Tracks and limits the disk space of a job's intermediate files.
 
     Args:
-        path: of the counter's file, made by :meth:`create`.
-        limit: bytes, or None to count only.
-        slot: the slot of this process, below :data:`SLOTS_MAX`; 0: the process is no worker.
+        path: the counter file, created by :meth:`create`.
+        limit: the limit in bytes, or None to only count.
+        slot: the slot of this process, below :data:`SLOTS_MAX`. It is 0 if the process is not a worker.
         remedy, is_machines: as in :class:`DiskQuota`.
 
     Raises:
@@ -98,16 +100,16 @@ class DiskBudget:
         remedy: str = RAISE,
         is_machines: bool = False,
     ) -> DiskBudget:
-        """Returns a budget whose counter is a new file.
+        """Creates a counter file and returns a budget that uses it.
 
         Args:
-            held: bytes of files that a resumed job has already. If they are more than the limit, nothing can be taken
-                before some are given back.
-            replace: another counter may be at ``path``. Whoever has it open goes on counting in that one.
+            held: the size of the files that a resumed job already has. If it exceeds the limit, reservations fail until
+                enough bytes are released.
+            replace: whether to replace an existing counter file. Processes that have the old file open keep using it.
             remedy, is_machines: as in :class:`DiskQuota`.
 
         Raises:
-            OutputExistsError: the file cannot be made, or it exists and may not be replaced.
+            OutputExistsError: the file cannot be created, or it exists and ``replace`` is false.
         """
         with writing(path):
             if replace:
@@ -119,47 +121,49 @@ class DiskBudget:
 
     @property
     def quota(self) -> DiskQuota:
-        """What other processes need to take bytes from this budget."""
+        """The parameters that other processes need to open this budget."""
         return DiskQuota(self.path, self.limit, self._remedy, self._is_machines)
 
     def take(self, size: int, path: bytes) -> int:
-        """Takes at least ``size`` bytes for the file at ``path``, and returns how many.
+        """Reserves at least ``size`` bytes for the file at ``path``, and returns the number of bytes reserved.
 
         Raises:
-            BudgetError: the job would have more than its limit; DiskFullError if that is one machine's.
+            BudgetError: the job's limit would be exceeded.
+            DiskFullError: the limit would be exceeded, and it applies to this machine only.
         """
         step = max(size, STEP)
         if self.limit is None:
-            held = self._counter.apply(atomic_add, _HELD, step)
+            total = self._counter.apply(atomic_add, _HELD, step)
         else:
             limit = max(0, self.limit)
-            held = self._counter.apply(atomic_add_below, _HELD, step, limit)
-            if held < 0:
+            total = self._counter.apply(atomic_add_below, _HELD, step, limit)
+            if total < 0:
+                # A whole step does not fit, so try the exact size.
                 step = size
-                held = self._counter.apply(atomic_add_below, _HELD, step, limit)
-            if held < 0:
+                total = self._counter.apply(atomic_add_below, _HELD, step, limit)
+            if total < 0:
                 raise (DiskFullError if self._is_machines else BudgetError)(
                     f"temporary files would take more than {self.limit:,} bytes: {shown(path)}: {self._remedy}"
                 )
         if self.slot:
             self._counter.apply(atomic_add, _SLOTS + self.slot, step)
-        self._counter.apply(atomic_max, _PEAK, held)
+        self._counter.apply(atomic_max, _PEAK, total)
         return step
 
     def give(self, size: int) -> None:
-        """Gives bytes back."""
+        """Releases ``size`` reserved bytes."""
         if self.slot:
             self._counter.apply(atomic_add, _SLOTS + self.slot, -size)
         self._counter.apply(atomic_add, _HELD, -size)
 
     def begin(self) -> None:
-        """Begins an attempt in this process. What the attempt before it has left stays held, but leaves this slot."""
+        """Resets this process's slot for a new attempt. The bytes of the previous attempt stay reserved."""
         self.settle(self.slot)
 
     def settle(self, slot: int) -> int:
-        """Empties a worker's slot after its attempt has ended, so that its bytes stay held even if the worker dies.
+        """Resets a worker's slot after its attempt has ended, and returns the number of bytes that the slot had.
 
-        Returns how many these are.
+        These bytes then stay reserved even if the worker dies.
         """
         assert 0 <= slot < SLOTS_MAX, slot
         size = self._counter.apply(atomic_add, _SLOTS + slot, 0)
@@ -167,10 +171,10 @@ class DiskBudget:
         return size
 
     def reclaim(self, slot: int) -> int:
-        """Gives back what the attempt of a dead worker has taken, once its files are gone, and returns how many bytes.
+        """Releases the bytes reserved by a dead worker's attempt, and returns their number.
 
-        If the output of an attempt is kept, :meth:`settle` has to come before its worker dies or begins another
-        attempt.
+        Call it after deleting the attempt's files. If the output of an attempt is kept, :meth:`settle` must be called
+        before its worker dies or begins another attempt.
         """
         size = max(0, self.settle(slot))
         self._counter.apply(atomic_add, _HELD, -size)
@@ -178,12 +182,12 @@ class DiskBudget:
 
     @property
     def held(self) -> int:
-        """Bytes taken now."""
+        """The number of bytes currently reserved."""
         return self._counter.apply(atomic_add, _HELD, 0)
 
     @property
     def peak(self) -> int:
-        """The most bytes that were taken at any time."""
+        """The highest number of bytes reserved at any time."""
         return self._counter.apply(atomic_add, _PEAK, 0)
 
     def close(self) -> None:
@@ -192,10 +196,13 @@ class DiskBudget:
 
 
 class _MappedCounter:
+    """Updates the budget's counters with atomic instructions on a shared mapping."""
+
     def __init__(self, shared: mmap.mmap) -> None:
         self._shared = shared
 
     def apply(self, operation: Callable[..., T], index: int, *arguments: int) -> T:
+        """Applies an atomic operation to the counter at ``index``, and returns its result."""
         return operation(self._shared, index, *arguments)
 
     def close(self) -> None:
@@ -203,13 +210,14 @@ class _MappedCounter:
 
 
 class _LockedCounter:
-    """Reads and writes the numbers under the lock of their file, where the file system has no shared mappings."""
+    """Updates the budget's counters under a file lock, for file systems without shared mappings."""
 
     def __init__(self, fd: int) -> None:
         self._file = io.FileIO(os.dup(fd), "r+")
-        self._threads = threading.Lock()  # they share the descriptor, and so its lock
+        self._threads = threading.Lock()  # threads share the descriptor, so the file lock does not exclude them
 
     def apply(self, operation: Callable[..., T], index: int, *arguments: int) -> T:
+        """Applies an operation to the counter at ``index`` under the file lock, and returns its result."""
         fd = self._file.fileno()
         with self._threads:
             try:
