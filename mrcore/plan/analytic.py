@@ -1,4 +1,4 @@
-"""What the planner needs to know of an :class:`~mrcore.plan.nodes.Over` node: which columns it needs and gives."""
+"""Derives the input and output columns of :class:`~mrcore.plan.nodes.Over` nodes: window functions and their joins."""
 
 from __future__ import annotations
 
@@ -18,31 +18,32 @@ if TYPE_CHECKING:
 
 
 def schema_after(step: AnalyticStep, inputs: Sequence[Schema]) -> Schema:
-    """Returns the schema of the rows that a step makes of those of its inputs."""
+    """Returns the output schema of an analytic step, given the schemas of its inputs."""
     rows = inputs[0]
-    kept = [rows.field(name) for name in step.kept]
-    inner = rows.renamed_inner_fields({name: name for name in step.kept})
+    kept_fields = [rows.field(name) for name in step.kept]
+    inner_fields = rows.renamed_inner_fields({name: name for name in step.kept})
     if isinstance(step, Over):
-        return Schema([*kept, *[_result_field(function, rows) for function in step.functions]], inner)
+        return Schema([*kept_fields, *[_result_field(function, rows) for function in step.functions]], inner_fields)
     right = inputs[1]
-    taken = [right.field(old)._replace(column=replace(right[old], name=new, path=())) for new, old in step.taken]
-    inner += right.renamed_inner_fields({old: new for new, old in step.taken})
-    own_names = {field.name for field in (*kept, *taken)}
-    return Schema([*kept, *taken], [field for field in inner if field.name not in own_names])
+    right_fields = [right.field(old)._replace(column=replace(right[old], name=new, path=())) for new, old in step.taken]
+    inner_fields += right.renamed_inner_fields({old: new for new, old in step.taken})
+    column_names = {field.name for field in (*kept_fields, *right_fields)}
+    return Schema([*kept_fields, *right_fields], [field for field in inner_fields if field.name not in column_names])
 
 
 def _result_field(function: WindowFunction, rows: Schema) -> Field:
+    """Returns the field for the result of a window function, given the input schema ``rows``."""
     if not function.keeps_type:
         logical = rows.logical_type(function.argument) if function.function == "rolling_mean" else PLAIN
         return computed_field(Column(function.name, function.result_type("")), logical)
     argument = rows.field(function.argument)
     source = argument.column
-    if logical_type(source.type) == "json":  # only the lineage knows what is inside the values
+    if logical_type(source.type) == "json":  # the types of nested values are recorded only in the lineage
         return argument._replace(column=Column(function.name, source.type, arrow=source.arrow))
-    non_numbers = source.markers if source.type == "string" and not source.numbers else ()  # which error messages show
+    non_numbers = source.markers if source.type == "string" and not source.numbers else ()  # quoted in error messages
     column = Column(function.name, source.type, markers=non_numbers)
     keeps_width = not function.function.endswith("sum") and float_width(argument.lineage)
-    if source.type == "string" or keeps_width:  # texts keep their format
+    if source.type == "string" or keeps_width:  # keep the lineage, which gives the text format or the float width
         return Field(column, argument.logical, argument.lineage.as_computed())
     return computed_field(column, argument.logical)
 
@@ -51,19 +52,23 @@ def _result_field(function: WindowFunction, rows: Schema) -> Field:
 
 
 def pruned_step(step: AnalyticStep, names: Collection[str]) -> AnalyticStep:
-    """Returns a step that gives these columns and as few others as it can."""
-    kept = tuple([name for name in step.kept if name in names])
+    """Returns a copy of the step that outputs the columns ``names`` and as few others as possible."""
+    kept_names = tuple([name for name in step.kept if name in names])
     if isinstance(step, Over):
         functions = [function for function in step.functions if function.name in names]
         cheapest = WindowFunction(step.functions[0].name, "len")  # a step needs a function
-        return replace(step, kept=kept, functions=tuple(functions) or (cheapest,))
-    taken = tuple([(new, old) for new, old in step.taken if new in names])
-    return replace(step, kept=kept, taken=taken if taken or kept else step.taken[:1]) if kept or step.taken else step
+        return replace(step, kept=kept_names, functions=tuple(functions) or (cheapest,))
+    right_columns = tuple([(new, old) for new, old in step.taken if new in names])
+    return (
+        replace(step, kept=kept_names, taken=right_columns if right_columns or kept_names else step.taken[:1])
+        if kept_names or step.taken
+        else step
+    )
 
 
 def columns_required(step: AnalyticStep) -> list[set[str]]:
-    """Returns the columns that a step needs of each input."""
-    of_rows = {*step.kept, *step.operands}
+    """Returns the names of the columns that a step reads, as one set per input."""
+    left_names = {*step.kept, *step.operands}
     if isinstance(step, Over):
-        return [of_rows]
-    return [of_rows, {*step.right_operands, *[old for _, old in step.taken]}]
+        return [left_names]
+    return [left_names, {*step.right_operands, *[old for _, old in step.taken]}]

@@ -1,10 +1,11 @@
-"""Cardinality estimation: how many rows a node has, and how many distinct values a column.
+"""Cardinality estimation: the row count of a plan node, and the number of distinct values in a column.
 
-Files have no counts of distinct values. A column is therefore taken to have as many as its rows and its range allow,
-and of two columns that are joined, the one with fewer to be the key to which the other refers.
+Files do not record distinct counts. A column is therefore assumed to have as many distinct values as its row count and
+value range allow. In a join, the key column with fewer distinct values is assumed to be the primary key that the other
+column references.
 
-The error is then on the safe side: a short list of ids counts as no filter. Rows are not sampled, because the driver
-would have to load the kernels, which takes as long as a small query.
+These assumptions err on the safe side: a join with a short list of ids is not treated as a filter. Rows are not
+sampled, because the driver would have to load the kernels, which takes as long as a small query.
 """
 
 from __future__ import annotations
@@ -24,17 +25,18 @@ if TYPE_CHECKING:
     from mrcore.plan.nodes import Node
     from mrcore.plan.table_statistics import Bounds, TableStatistics
 
-DEPTH_MAX = 48  # of the nodes through which a column is traced to its files
-ANTI_MIN = 0.1  # the least share of rows that an anti join is taken to keep
+DEPTH_MAX = 48  # a column is traced back to its files through at most this many nodes
+ANTI_MIN = 0.1  # an anti join is assumed to keep at least this fraction of its rows
 _KEEPS_ROWS = nodes.Select | nodes.Order | nodes.Checkpoint | nodes.Cache | nodes.RowIndex
 
 
 class Values(NamedTuple):
-    """The estimate for a column.
+    """The estimated statistics of a column.
 
     Attributes:
-        domain: its distinct values in the files.
-        distinct: those that filters and joins have left.
+        domain: the number of distinct values in the files.
+        distinct: the number of distinct values that remain after filters and joins.
+        bounds: the minimum and maximum value, if known.
     """
 
     domain: float
@@ -43,7 +45,7 @@ class Values(NamedTuple):
 
 
 class Estimator:
-    """Estimates the nodes of one plan, each once. It reads the footers of Parquet files when it first needs them."""
+    """Computes and caches the estimates for one plan. Parquet footers are read on first use."""
 
     def __init__(self) -> None:
         self._rows: dict[bytes, float | None] = {}
@@ -51,7 +53,7 @@ class Estimator:
         self._tables: dict[bytes, TableStatistics] = {}
 
     def rows(self, node: Node) -> float | None:
-        """Returns the row count of a node, at least 1; None if a user's function or a pipe decides it."""
+        """Returns a node's estimated row count, at least 1, or None if it depends on a user function or a pipe."""
         stack = [node]
         while node.digest not in self._rows:
             if missing := [source for source in stack[-1].inputs if source.digest not in self._rows]:
@@ -68,12 +70,13 @@ class Estimator:
         return self._values[node.digest, name]
 
     def known_rows(self, node: Node) -> float:
-        """Returns the row count of a node that has one."""
+        """Returns the estimated row count of a node for which :meth:`rows` is not None."""
         rows = self.rows(node)
         assert rows is not None
         return rows
 
     def _count(self, node: Node) -> float | None:
+        """Estimates a node's row count from the cached estimates of its inputs. Returns None if it is unknown."""
         if isinstance(node, nodes.Table):
             self._tables[node.digest] = statistics_of_table(node)
             return self._tables[node.digest].rows
@@ -94,23 +97,25 @@ class Estimator:
         return rows if isinstance(node, _KEEPS_ROWS | nodes.Union) else None
 
     def _count_joined(self, join: nodes.Join) -> float:
+        """Estimates the number of rows that a join outputs."""
         left_rows, right_rows = map(self.known_rows, join.inputs)
-        pairs = [
+        key_estimates = [
             (self.values(join.left, left_key), self.values(join.right, right_key))
             for left_key, right_key in zip(join.left_on, join.right_on, strict=True)
         ]
-        domains = [min(left.domain, right.domain) for left, right in pairs]
+        domains = [min(left.domain, right.domain) for left, right in key_estimates]
         if join.how in ("semi", "anti"):
-            matched = min(right.distinct / max(left.domain, right.domain) for left, right in pairs)
-            return left_rows * share_kept(join.how, matched)
-        # Several keys are seldom independent, so only the finest counts.
+            matched_fraction = min(right.distinct / max(left.domain, right.domain) for left, right in key_estimates)
+            return left_rows * share_kept(join.how, matched_fraction)
+        # Key columns are seldom independent, so use only the column with the most distinct values.
         rows = left_rows * right_rows / max(domains, default=1.0)
         if len(domains) > 1:
             rows = min(rows, max(left_rows, right_rows))
-        padded = {"left": left_rows, "right": right_rows, "outer": max(left_rows, right_rows)}
-        return max(rows, padded.get(join.how, 0.0))
+        min_rows_by_kind = {"left": left_rows, "right": right_rows, "outer": max(left_rows, right_rows)}
+        return max(rows, min_rows_by_kind.get(join.how, 0.0))
 
     def _trace(self, node: Node, name: str, depth: int) -> Values:
+        """Returns the estimate for a column by tracing it back to its table. ``depth`` counts the nodes passed."""
         rows = self.known_rows(node)
         if isinstance(node, nodes.Table):
             column = next((column for column in node.columns if column.name == name), None)
@@ -126,8 +131,8 @@ class Estimator:
         if isinstance(node, nodes.Where | nodes.Join):
             distinct = distinct_left(values.distinct, self.known_rows(source), rows)
         if isinstance(node, nodes.Join) and node.how in ("inner", "semi") and name in node.left_on:
-            partners = self.values(node.right, node.right_on[node.left_on.index(name)], depth + 1)
-            return Values(min(values.domain, partners.domain), min(distinct, partners.distinct), values.bounds)
+            right_key = self.values(node.right, node.right_on[node.left_on.index(name)], depth + 1)
+            return Values(min(values.domain, right_key.domain), min(distinct, right_key.distinct), values.bounds)
         return values._replace(distinct=distinct)
 
 
@@ -140,12 +145,12 @@ def distinct_left(distinct: float, rows_before: float, rows_after: float) -> flo
 
 
 def share_kept(how: str, share_matched: float) -> float:
-    """Returns the share of its left rows that a semi or anti join keeps."""
+    """Returns the fraction of its left rows that a semi or anti join keeps."""
     return min(1.0, share_matched) if how == "semi" else max(ANTI_MIN, 1 - share_matched)
 
 
 def _origin_of(node: Node, name: str) -> tuple[Node, str] | None:
-    """Returns the input and its column whose values a column has; None if it is computed."""
+    """Returns the input node and column from which column ``name`` is copied, or None if it is computed."""
     if isinstance(node, nodes.Select):
         value = dict(node.columns).get(name, Col(name))
         return (node.input, value.name) if isinstance(value, Col) else None

@@ -1,7 +1,8 @@
-"""Gives rows of a plan their event times, where these are needed: before windows, joins by time and ``process()``.
+"""Adds event times to the rows that feed windows, joins by time and ``process()``.
 
-Such rows have the columns :data:`~mrcore.engine.column_names.TIMES`. A row that was read gets them from the clock of
-its file. A row that an operator has made takes its time from there, and is never late.
+The event time and the watermark are carried in the hidden columns :data:`~mrcore.engine.column_names.TIMES`. A row read
+from a file gets both from that file's clock. A row emitted by an operator gets its time from the operator and is never
+late.
 """
 
 from __future__ import annotations
@@ -50,12 +51,12 @@ if TYPE_CHECKING:
 
 _NEVER_LATE = Lit(EVENT_MIN - 1)
 _EARLIER_TIME = f"{HIDDEN}earlier time"
-JOINS_IN_ORDER = ("inner", "left", "semi", "anti")  # each of whose rows stems from one left row
-_LONGEST_MONTH = 32 * DAY  # with a change of the zone's offset
+JOINS_IN_ORDER = ("inner", "left", "semi", "anti")  # each output row of these joins comes from one left row
+_LONGEST_MONTH = 32 * DAY  # allows for a change of the time zone's UTC offset
 
 
 def leave_out_repeats(plan: Node) -> Node:
-    """Returns a plan in which events that come again are left out where no window follows, too."""
+    """Returns a plan that applies ``distinct(within=...)`` even where no window follows it."""
 
     def change(node: Node) -> Node:
         if not isinstance(node, EventTime) or not node.clock.ids:
@@ -66,17 +67,19 @@ def leave_out_repeats(plan: Node) -> Node:
 
 
 def without_times(timed: Node, original: Node) -> Node:
-    """Returns rows that have times with only the columns of the rows that they were made of."""
+    """Returns ``timed`` projected onto the visible columns of ``original``, which drops the event-time columns."""
     columns = columns_of(original)
     if columns is None:
         from mrcore.engine.functions.window_functions import visible
 
         return Apply(timed, "map", visible)
-    return Select(timed, tuple([(one.name, Col(one.name)) for one in columns if not one.name.startswith(HIDDEN)]))
+    return Select(
+        timed, tuple([(column.name, Col(column.name)) for column in columns if not column.name.startswith(HIDDEN)])
+    )
 
 
 def clocked(plan: Node, method: str = "window") -> Node:
-    """Returns the rows with their times. Errors are those of :func:`timed_branches`."""
+    """Returns the plan with the event-time columns added. Raises the same errors as :func:`timed_branches`."""
     branches = timed_branches(plan, method, with_order=False)
     if len(branches) == 1:
         return branches[0]
@@ -88,18 +91,18 @@ def clocked(plan: Node, method: str = "window") -> Node:
 
 
 def timed_branches(plan: Node, method: str, *, with_order: bool = True) -> list[Node]:
-    """Returns the rows with their times, as one plan for each branch of the unions among them.
+    """Adds the event-time columns to a plan and returns one plan per union branch.
 
     Args:
-        method: of the API, for messages.
-        with_order: rows that an operator has made also have the columns that order them if their times are equal.
+        method: the name of the calling API method, for error messages.
+        with_order: also give an operator's output the columns that break ties between equal times.
 
     Raises:
-        UsageError: they have no times, or do not come in the order of files.
+        UsageError: the rows have no event time, or are no longer in file order.
     """
     steps, base = steps_with_times(plan)
     if isinstance(base, Union):
-        bases = [one for branch in base.branches for one in timed_branches(branch, method, with_order=with_order)]
+        bases = [timed for branch in base.branches for timed in timed_branches(branch, method, with_order=with_order)]
     elif isinstance(base, EventTime):
         bases = _with_clocks(base, method, with_order=with_order)
     elif isinstance(base, Keyed):
@@ -115,7 +118,7 @@ def timed_branches(plan: Node, method: str, *, with_order: bool = True) -> list[
 
         call = show_node(base).partition("(")[0]
         raise UsageError(
-            f"{method}(): rows have no event time behind {call}(): move it before with_time(), or remove it"
+            f"{method}(): rows have no event time after {call}(): move it before with_time(), or remove it"
         )
     else:
         raise UsageError(f"{method}() needs an event time: call with_time('column') before it")
@@ -123,32 +126,36 @@ def timed_branches(plan: Node, method: str, *, with_order: bool = True) -> list[
 
 
 def has_event_time(plan: Node) -> bool:
-    """Whether ``with_time()`` was called on the way to some rows."""
+    """Whether the plan contains a ``with_time()`` call."""
     return any(isinstance(node, EventTime | Clocked) for node in walk(plan))
 
 
 def is_window(node: Node) -> bool:
-    """Whether a node has the groups of windows."""
+    """Whether a node is a windowed aggregation."""
     return isinstance(node, GroupBy) and isinstance(node.input, InWindows | InSessions)
 
 
 def timed_origins(plan: Node) -> list[Node]:
-    """Returns the nodes from which rows have their times, if they have any: clocks, windows and keyed operators."""
+    """Returns the nodes that assign the plan's event times, if any: clocks, windows and keyed operators."""
     base = steps_with_times(plan)[1]
     if isinstance(base, Union):
         return [origin for branch in base.branches for origin in timed_origins(branch)]
     is_retimed = isinstance(base, EventTime) or (isinstance(base, Clocked) and _is_retimed(base))
-    if is_retimed and any(map(is_operator, below := timed_origins(base.inputs[0]))):
-        return below
+    if is_retimed and any(map(is_operator, upstream_origins := timed_origins(base.inputs[0]))):
+        return upstream_origins
     return [base]
 
 
 def _is_retimed(clocked_rows: Clocked) -> bool:
+    """Whether the node replaces event times that an upstream operator had assigned."""
     return _EARLIER_TIME in (schema_of(clocked_rows) or ())
 
 
 def is_event_time(plan: Node, name: str) -> bool:
-    """Whether a column is the one of ``with_time()``, under any name. Functions are taken to leave it as it is."""
+    """Whether column ``name`` is the column passed to ``with_time()``, possibly renamed.
+
+    User functions are assumed to leave the column unchanged.
+    """
     steps, base = steps_with_times(plan)
     for step in steps:
         if isinstance(step, Select):
@@ -164,12 +171,12 @@ def is_event_time(plan: Node, name: str) -> bool:
 
 
 def is_operator(node: Node) -> bool:
-    """Whether a node is a window or a keyed operator, which gives its rows their times."""
+    """Whether a node is a window or a keyed operator, both of which assign event times to their output."""
     return isinstance(node, Keyed) or is_window(node)
 
 
 def steps_with_times(plan: Node) -> tuple[list[Node], Node]:
-    """Returns the steps that hand times on, the last one first, and the node below them."""
+    """Returns the plan's trailing steps that preserve event times, last step first, and the node below them."""
     steps: list[Node] = []
     while (
         isinstance(plan, Where | Select | Explode)
@@ -182,17 +189,19 @@ def steps_with_times(plan: Node) -> tuple[list[Node], Node]:
 
 
 def _carry_times(rows: Node, steps: Sequence[Node], *, with_order: bool) -> Node:
-    """Returns the steps on top of rows that have times, each changed so that it keeps these."""
+    """Returns ``steps`` (last step first) applied to ``rows``, each rewritten to keep the event-time columns."""
     from mrcore.engine.functions.timed_functions import WithTimes
 
-    known = schema_of(rows)
-    orders = [name for name in known or () if name.startswith(ORDER) and with_order]
-    carried = {name: "int" if known is None else known[name].type for name in (*TIMES, *orders)}
+    schema = schema_of(rows)
+    order_columns = [name for name in schema or () if name.startswith(ORDER) and with_order]
+    carried_types = {name: "int" if schema is None else schema[name].type for name in (*TIMES, *order_columns)}
     for step in reversed(steps):
         if isinstance(step, Select) and not step.keeps:
-            step = replace(step, columns=tuple((dict(step.columns) | {name: Col(name) for name in carried}).items()))
+            step = replace(
+                step, columns=tuple((dict(step.columns) | {name: Col(name) for name in carried_types}).items())
+            )
         elif isinstance(step, Apply):
-            step = replace(step, code=WithTimes(step.kind, step.code, carried))
+            step = replace(step, code=WithTimes(step.kind, step.code, carried_types))
         elif isinstance(step, Join):
             rows = known_only(rows)
             step = replace(step, right=known_only(step.right), maintain_order="left" if with_order else "")
@@ -201,7 +210,7 @@ def _carry_times(rows: Node, steps: Sequence[Node], *, with_order: bool) -> Node
 
 
 def known_only(rows: Node) -> Node:
-    """Returns rows of JSON without the keys that no column has, which a stream does not join either."""
+    """Returns a plan that drops the JSON keys missing from the schema, as a join in a stream does."""
     columns = columns_of(rows)
     if columns is None or has_all_columns(rows) or (schema_of(rows) or NO_COLUMNS).inner:
         return rows
@@ -209,21 +218,22 @@ def known_only(rows: Node) -> Node:
 
 
 def _with_window_time(groups: Node, *, with_order: bool) -> Node:
-    """The row of a window has the last microsecond of it as its time."""
+    """Adds event times to a windowed aggregation: each row gets the last microsecond of its window."""
     assert isinstance(groups, GroupBy)
     end = Call("dt.epoch", (Col(BOUNDS[1]), Lit("us")))
-    added: dict[str, Expression] = {TIMES[0]: Call("subtract", (end, Lit(1))), TIMES[1]: _NEVER_LATE}
-    known = schema_of(groups)
+    new_columns: dict[str, Expression] = {TIMES[0]: Call("subtract", (end, Lit(1))), TIMES[1]: _NEVER_LATE}
+    schema = schema_of(groups)
     for number, name in enumerate(groups.by if with_order else ()):
-        is_mixed = known is not None and known[name].type == "json"
-        added[f"{ORDER} {number:04}"] = Call("json_key", (Col(name),)) if is_mixed else Col(name)
-    return Select(groups, tuple(added.items()), keeps=True)
+        is_mixed = schema is not None and schema[name].type == "json"
+        new_columns[f"{ORDER} {number:04}"] = Call("json_key", (Col(name),)) if is_mixed else Col(name)
+    return Select(groups, tuple(new_columns.items()), keeps=True)
 
 
 # ---- with_time()
 
 
 def _with_clocks(timed: EventTime, method: str, *, with_order: bool) -> list[Node]:
+    """Expands a ``with_time()`` node into plans that add the event-time columns; see :func:`timed_branches`."""
     has_watermark = timed.clock.is_ordered or not timed.is_bounded
     if not has_watermark and not with_order:
         return [_with_clock(timed)]
@@ -233,8 +243,8 @@ def _with_clocks(timed: EventTime, method: str, *, with_order: bool) -> list[Nod
         return [rows for branch in branches for rows in timed_branches(branch, method, with_order=with_order)]
     if any(map(is_operator, timed_origins(timed.input))):
         return [_retimed(timed, rows) for rows in timed_branches(timed.input, method)]
-    if has_watermark and (moved := _below_joins(timed, steps)) is not None:
-        return timed_branches(moved, method, with_order=with_order)
+    if has_watermark and (reordered_plan := _below_joins(timed, steps)) is not None:
+        return timed_branches(reordered_plan, method, with_order=with_order)
     if has_watermark and not _is_in_order(timed.input):
         raise UsageError(
             f"{method}(): lateness is decided per file, so only where(), select(), map() and filter() may come "
@@ -244,59 +254,73 @@ def _with_clocks(timed: EventTime, method: str, *, with_order: bool) -> list[Nod
 
 
 def united_rows(plan: Node) -> list[Node]:
-    """Returns a plan for each branch of the union before some steps that hand times on; without one, the plan."""
+    """Splits a union followed by time-preserving steps into one plan per branch.
+
+    Returns ``[plan]`` if there is no such union.
+    """
     steps, base = steps_with_times(plan)
     return [_on_top_of(branch, steps) for branch in base.branches] if isinstance(base, Union) else [plan]
 
 
 def _on_top_of(rows: Node, steps: Sequence[Node]) -> Node:
-    """Like :func:`mrcore.plan.nodes.on_top_of`, for steps among which are joins."""
+    """Returns ``steps`` (last step first) applied to ``rows``.
+
+    Unlike :func:`mrcore.plan.nodes.on_top_of`, this accepts joins, which keep their right input.
+    """
     for step in reversed(steps):
         rows = step.reading((rows, *step.inputs[1:]))
     return rows
 
 
 def _below_joins(timed: EventTime, steps: list[Node]) -> Node | None:
-    """Returns the same rows with ``with_time()`` before the joins among its steps; None: there is none.
+    """Returns the plan with ``with_time()`` moved before the joins in ``steps``, or None if there are no joins.
 
     Raises:
-        UsageError: its columns come from a join, or from a step behind one.
+        UsageError: the time column or an id column is produced by a join or by a later step.
     """
-    joins = [at for at, step in enumerate(steps) if isinstance(step, Join)]
-    if not joins:
+    join_indexes = [index for index, step in enumerate(steps) if isinstance(step, Join)]
+    if not join_indexes:
         return None
-    passed = steps[: joins[-1] + 1]
-    below = passed[-1].inputs[0]
+    crossed_steps = steps[: join_indexes[-1] + 1]
+    join_input = crossed_steps[-1].inputs[0]
     for name in (timed.clock.time, *timed.clock.ids):
-        if name not in (schema_of(below) or ()) or not all(_keeps_column(step, name) for step in passed):
-            raise UsageError(f"with_time({name!r}) behind a join needs a column that was read: call it before join()")
-    return _on_top_of(timed.reading((below,)), passed)
+        if name not in (schema_of(join_input) or ()) or not all(_keeps_column(step, name) for step in crossed_steps):
+            raise UsageError(
+                f"with_time({name!r}) after a join needs a column that was read from the input: call it before join()"
+            )
+    return _on_top_of(timed.reading((join_input,)), crossed_steps)
 
 
 def _keeps_column(step: Node, name: str) -> bool:
+    """Whether a step is known to pass column ``name`` through unchanged."""
     if isinstance(step, Select):
         return dict(step.columns).get(name, Col(name) if step.keeps else None) == Col(name)
     return isinstance(step, Where | Join) or (isinstance(step, Apply) and step.kind == "filter")
 
 
 def _with_clock(timed: EventTime) -> Node:
+    """Returns the node that adds the event-time columns, parsing the time column first if it is text."""
     if not timed.is_text:
         return Clocked(timed.input, timed.clock)
-    name = f"{PARSED} {timed.clock.time}" if timed.is_bounded else PARSED  # which stored streams have
+    name = f"{PARSED} {timed.clock.time}" if timed.is_bounded else PARSED  # saved streams use the bare name
     parsed = Select(timed.input, ((name, _time_of(timed)),), keeps=True)
     return Clocked(parsed, replace(timed.clock, time=name))
 
 
 def _retimed(timed: EventTime, rows: Node) -> Node:
-    """Gives new times to the rows of an operator. One is late if it goes back further than the operator can explain."""
+    """Returns a plan that assigns new event times to an operator's output.
+
+    A row is late if its new time precedes its old time by more than the out-of-orderness bound plus the operator's own
+    lag (see :func:`_reach_of`).
+    """
     clock = timed.clock
     columns = columns_of(rows)
     if clock.ids:
         raise UsageError("distinct(within=...) must come before the first window, join or process(): move it there")
     if columns is None:
-        raise UsageError("with_time() behind process() needs known columns: pass schema= to it, or call named()")
-    kept = [(column.name, Col(column.name)) for column in columns if column.name not in TIMES]
-    untimed = InnerSelect(rows, (*kept, (_EARLIER_TIME, Col(TIMES[0]))))
+        raise UsageError("with_time() after process() needs known columns: pass schema= to it, or call named()")
+    data_columns = [(column.name, Col(column.name)) for column in columns if column.name not in TIMES]
+    untimed = InnerSelect(rows, (*data_columns, (_EARLIER_TIME, Col(TIMES[0]))))
     rows = _with_clock(replace(timed, input=untimed, clock=replace(clock, disorder=-1, future=-1, idle=-1)))
     if clock.disorder < 0:
         return Delayed(rows, ((TIMES[1], _NEVER_LATE),), keeps=True, delay=DURATION_MAX)
@@ -306,7 +330,10 @@ def _retimed(timed: EventTime, rows: Node) -> Node:
 
 
 def _reach_of(origin: Node) -> int:
-    """Returns by how much the columns of an operator's row can be earlier than the row: as ``window_start`` is."""
+    """Returns how many microseconds a time column in an operator's output can precede the row's event time.
+
+    For example, ``window_start`` precedes it by the size of the window.
+    """
     if isinstance(origin, Keyed):
         return origin.step.reach
     windows = origin.inputs[0] if is_window(origin) else None
@@ -318,16 +345,17 @@ def _reach_of(origin: Node) -> int:
 
 
 def _time_of(plan: EventTime) -> Call:
-    """Returns the timestamp or the number in the text of a column."""
+    """Returns the expression that parses a text time column into a timestamp or a number."""
     text = Col(plan.clock.time)
-    if plan.counts:  # a float does not have all digits of the finer units
+    if plan.counts:  # parse the finer units as int, because a float would lose digits
         return Call("to_float" if plan.clock.multiply > 1 else "to_int", (text,))
     return Call("parse_timestamp", (text, Lit(plan.format))) if plan.format else Call("to_timestamp", (text,))
 
 
 def _is_in_order(plan: Node) -> bool:
+    """Whether the plan's rows still arrive in the order of their input files."""
     while isinstance(plan, Where | Select | Explode | Apply | Sample | Tokens | EventTime):
         plan = plan.input
-    if isinstance(plan, Batches | RowBatches):  # behind other steps, they read what a stage has left
+    if isinstance(plan, Batches | RowBatches):  # only directly after a scan; elsewhere they read materialized rows
         plan = plan.input
     return isinstance(plan, Table | Scan)

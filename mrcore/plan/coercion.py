@@ -1,16 +1,16 @@
-"""Type coercion: fits expressions, join keys and the branches of unions to the schema of their rows.
+"""Type coercion: adapts expressions, join keys and union branches to the schema of their input.
 
-The API calls this when it builds a step. So the conversions are part of the plan, where ``explain()`` shows them, and
-notes appear beside the call that causes them. Each subject has a module of its own:
+The API calls this module when it builds a step, so conversions are part of the plan and appear in ``explain()``, and
+notes are printed at the call that causes them. Each kind of conversion has its own module:
 
 ===================================  ==========================================================
 :mod:`mrcore.plan.lists`             the types of elements, and the fields of exploded objects
 :mod:`mrcore.plan.durations`         operands with different units, and timedeltas
 :mod:`mrcore.plan.time_zones`        local times, and zones that an expression ignores
-:mod:`mrcore.plan.narrow_floats`     literals beside float32 and float16
+:mod:`mrcore.plan.narrow_floats`     literals compared with float32 and float16
 :mod:`mrcore.plan.truth_values`      text in which ``true`` has different spellings
-:mod:`mrcore.plan.text_times`        text that stands for times
-:mod:`mrcore.plan.text_numbers`      text that stands for numbers or truth values
+:mod:`mrcore.plan.text_times`        text that represents times
+:mod:`mrcore.plan.text_numbers`      text that represents numbers or booleans
 ===================================  ==========================================================
 """
 
@@ -38,20 +38,21 @@ _USE_ORDER = ("less", "math.least", "math.greatest", "math.clip", "list.min", "l
 
 
 def fit_expression(rows: Node, expression: Expression) -> Expression:
-    """Returns an expression of some rows with the conversions that their columns need.
+    """Returns the expression with the conversions that the column types of ``rows`` require.
 
     Raises:
-        UsageError: no conversion can make its operands fit. Other type errors are left to schema inference.
+        UsageError: no conversion makes the operands compatible. Schema inference reports other type errors.
     """
 
     def fit_call(operation: str, *arguments: Value) -> Value:
+        """Returns one call with its arguments coerced."""
         if operation == SAME_WIDTH and (arguments[1].type != "float" or arguments[1].logical.unit):
             return arguments[0]
         if (comparison := fit_comparison(operation, arguments)) is not None:
             return apply(operation, *arguments)._replace(expression=comparison)
         for argument in arguments if operation in _USE_ORDER else ():
             check_order(rows, argument)
-        fitted = None
+        coerced_call = None
         has_duration = any(argument.logical.unit for argument in arguments)
         if operation in ("equal", "less") and any(argument.logical.is_zone_ignored for argument in arguments):
             from mrcore.plan.time_zones import check_compared_days
@@ -60,33 +61,33 @@ def fit_expression(rows: Node, expression: Expression) -> Expression:
         elif operation in ("dt.in_zone", "dt.local_time") or (arguments[0].logical.zone and not has_duration):
             from mrcore.plan.time_zones import fit_zone
 
-            fitted = fit_zone(rows, operation, arguments)
+            coerced_call = fit_zone(rows, operation, arguments)
         elif has_duration:
             from mrcore.plan.durations import fit_durations
 
-            fitted = fit_durations(operation, arguments)
+            coerced_call = fit_durations(operation, arguments)
         elif operation in ("equal", "less", IS_IN) and arguments[0].type == "string":
             from mrcore.plan.truth_values import check_comparison
 
             check_comparison(rows, arguments)
-        return fitted or apply(operation, *arguments)
+        return coerced_call or apply(operation, *arguments)
 
     expression = fit_lists(rows, expression)
     schema = schema_of(rows) or NO_COLUMNS
     expression = compact(evaluate(schema, expression, fit_call).expression)
-    strings = {name for name in columns_in(expression) if name in schema and schema[name].type == "string"}
-    if strings and not isinstance(expression, Col):
+    text_columns = {name for name in columns_in(expression) if name in schema and schema[name].type == "string"}
+    if text_columns and not isinstance(expression, Col):
         from mrcore.plan.text_times import fit_times
 
-        expression = fit_times(rows, expression, strings)
+        expression = fit_times(rows, expression, text_columns)
     return fit_numbers(rows, expression)
 
 
 def fit_join_keys(sides: Sequence[Node], keys: Sequence[Sequence[str]]) -> list[Node]:
-    """Returns the left and the right rows of a join, whose keys have the same units and types where they can.
+    """Returns the left and right inputs of a join, with keys converted to common units and types where possible.
 
     Raises:
-        UsageError: a key of timedeltas meets one that has no durations.
+        UsageError: a timedelta key is joined with a key that is not a duration.
     """
     pairs = list(zip(*keys, strict=True))
     sides = _fit_meeting_columns(sides, pairs, is_join=True)
@@ -98,30 +99,40 @@ def fit_join_keys(sides: Sequence[Node], keys: Sequence[Sequence[str]]) -> list[
                 f"join keys differ in type: of {pair[0]!r} and {pair[1]!r}, only one is a duration: convert it to a "
                 "number first, as with dt.total_seconds()"
             )
-    fitted = []
-    for rows, names, partner, partners in zip(sides, keys, schemas[::-1], keys[::-1], strict=True):
+    coerced_sides = []
+    for rows, names, other_schema, other_keys in zip(sides, keys, schemas[::-1], keys[::-1], strict=True):
         tell_of_keys(rows, names, meets_others=True)
-        beside = {name: partner[other] for name, other in zip(names, partners, strict=True) if other in partner}
-        fitted.append(fit_columns(rows, beside))
-    return fitted
+        other_columns = {
+            name: other_schema[other] for name, other in zip(names, other_keys, strict=True) if other in other_schema
+        }
+        coerced_sides.append(fit_columns(rows, other_columns))
+    return coerced_sides
 
 
 def fit_units(branches: Sequence[Node]) -> list[Node]:
-    """Returns the branches of a union, whose durations have the same units."""
+    """Returns the branches of a union, with each duration column converted to a common unit."""
     columns = (schema_of(branches[0]) or NO_COLUMNS).columns
     return _fit_meeting_columns(branches, [[column.name] * len(branches) for column in columns], is_join=False)
 
 
-def _fit_meeting_columns(inputs: Sequence[Node], meetings: Sequence[Sequence[str]], *, is_join: bool) -> list[Node]:
-    """Returns the inputs of a join or a union. A meeting names a column of each input, whose values meet."""
+def _fit_meeting_columns(
+    inputs: Sequence[Node], column_groups: Sequence[Sequence[str]], *, is_join: bool
+) -> list[Node]:
+    """Returns the inputs of a join or union, with matching duration columns converted to a common unit.
+
+    Matching text columns are checked for booleans that are spelled differently.
+
+    Args:
+        column_groups: each group names one column per input; these columns are joined or concatenated.
+    """
     schemas = [schema_of(rows) or NO_COLUMNS for rows in inputs]
-    converted: list[dict[str, Expression]] = [{} for _ in inputs]
-    for names in meetings:
+    conversions: list[dict[str, Expression]] = [{} for _ in inputs]
+    for names in column_groups:
         values = [value_of(schema, Col(name)) for schema, name in zip(schemas, names, strict=True)]
         if any(value.logical.unit for value in values):
             from mrcore.plan.durations import in_common_unit
 
-            for columns, name, value in zip(converted, names, in_common_unit(values), strict=True):
+            for columns, name, value in zip(conversions, names, in_common_unit(values), strict=True):
                 if value.expression != Col(name):
                     columns[name] = value.expression
         elif sum(value.type == "string" for value in values) > 1:
@@ -130,5 +141,5 @@ def _fit_meeting_columns(inputs: Sequence[Node], meetings: Sequence[Sequence[str
             check_columns(inputs[0], values, all_files=is_join)
     return [
         Select(rows, tuple(columns.items()), keeps=True) if columns else rows
-        for rows, columns in zip(inputs, converted, strict=True)
+        for rows, columns in zip(inputs, conversions, strict=True)
     ]

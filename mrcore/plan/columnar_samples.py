@@ -1,4 +1,4 @@
-"""Reads the first texts of columns of Parquet or Arrow, like :mod:`mrcore.formats.schemas.column_sample` for CSV."""
+"""Samples text columns of Parquet and Arrow files, as :mod:`mrcore.formats.schemas.column_sample` does for CSV."""
 
 from __future__ import annotations
 
@@ -14,11 +14,15 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.row_form import Column, ColumnarForm
 
-_ROW_BYTES = 16  # that a row counts for in a sample; a row of CSV with a time in it is rarely shorter
+_ROW_BYTES = 16  # sample bytes charged per row; a CSV row that contains a time is rarely shorter
 
 
-def texts_of(source: Input, form: ColumnarForm, columns: Sequence[Column], most: int) -> Generator[list[list[str]]]:
-    """Yields the texts of each column in batches, for at least as many rows as ``most`` bytes of CSV would have.
+def texts_of(
+    source: Input, form: ColumnarForm, columns: Sequence[Column], max_bytes: int
+) -> Generator[list[list[str]]]:
+    """Yields the first non-null strings of a file in batches, each with one list per column.
+
+    Reads at least as many rows as ``max_bytes`` of CSV would hold.
 
     Raises:
         InputError: the file cannot be read.
@@ -28,7 +32,7 @@ def texts_of(source: Input, form: ColumnarForm, columns: Sequence[Column], most:
     from mrcore.engine.spec import RowSource
 
     reader = ParquetReader(RowSource((), form, tuple(columns)), MEMORY)
-    rows_left = max(1, most // _ROW_BYTES)
+    rows_left = max(1, max_bytes // _ROW_BYTES)
     with open_input(source.copy or source.path) as fd, reading(source.path):
         for segment in reader.segments(fd, source.path, 0):
             stop = min(segment.stop, segment.start + rows_left)
@@ -41,13 +45,16 @@ def texts_of(source: Input, form: ColumnarForm, columns: Sequence[Column], most:
 
 
 def extremes_of(source: Input, form: ColumnarForm, column: Column) -> list[str]:
-    """Returns the smallest and the largest text of the first row group, if the footer has them; no page is read."""
+    """Returns a text column's minimum and maximum in the first row group, or ``[]`` if the footer lacks them.
+
+    No data page is read.
+    """
     if not isinstance(form, Parquet):
         return []
     with open_input(source.copy or source.path) as fd, reading(source.path):
         footer = open_footer(fd, source.path, form)
     for group in footer.row_groups[:1]:
-        known = footer.ranges(group, [column]).get(column.name)
-        if known is not None and known.least is not None:
-            return [known.least.decode(errors="replace"), known.most.decode(errors="replace")]
+        value_range = footer.ranges(group, [column]).get(column.name)
+        if value_range is not None and value_range.least is not None:
+            return [value_range.least.decode(errors="replace"), value_range.most.decode(errors="replace")]
     return []

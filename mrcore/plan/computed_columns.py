@@ -1,4 +1,4 @@
-"""Plans ``select`` and ``with_columns`` where functions of the user's make some of the columns."""
+"""Plans ``select`` and ``with_columns`` calls in which user functions compute some of the columns."""
 
 from __future__ import annotations
 
@@ -17,25 +17,30 @@ if TYPE_CHECKING:
 
 
 def with_functions(rows: Node, computed: tuple[tuple[str, Function | Expression], ...], keeps: bool) -> Node:
-    """Returns the node that makes columns, some of them by functions."""
+    """Returns a projection whose columns are computed by user functions or expressions.
+
+    Args:
+        computed: the name of each output column, and its function or expression.
+        keeps: keep the input columns too, as ``with_columns`` does.
+    """
     schema = schema_of(rows)
     if schema is None:
         return Apply(rows, "map", FunctionColumns(computed, keeps, None))
     computed = tuple(
         [(name, value if isinstance(value, Function) else _typed(schema, value)) for name, value in computed]
     )
-    alike = [(name, Lit(None, value.type) if isinstance(value, Function) else value) for name, value in computed]
-    stated = Select(rows, tuple(alike), keeps)  # a step that makes columns of these types
-    columns = columns_of(stated) or ()
-    fields = fields_of(stated) or ()
+    placeholders = [(name, Lit(None, value.type) if isinstance(value, Function) else value) for name, value in computed]
+    projection = Select(rows, tuple(placeholders), keeps)  # never run; used only to derive the output schema
+    columns = columns_of(projection) or ()
+    fields = fields_of(projection) or ()
     return Apply(rows, "map", FunctionColumns(computed, keeps, columns, fields[len(columns) :]))
 
 
 def _typed(schema: Schema, expression: Expression) -> Expression:
-    """Returns a typed expression that states its logical type, which typing would lose."""
+    """Returns the typed expression, annotated with its logical type, which typing would otherwise lose."""
     if isinstance(expression, Col):
         return typed(expression, TypesOf(schema))
     result = typed(expression, TypesOf(schema))
-    if (written := as_written(expression)) != expression:  # by which a stream knows this step
-        result = Call(AT_WIDTH, (typed(written, TypesOf(schema)), result))
+    if (original := as_written(expression)) != expression:  # a stream identifies this step by the original expression
+        result = Call(AT_WIDTH, (typed(original, TypesOf(schema)), result))
     return compact(annotated(result, evaluate(schema, expression).logical))

@@ -1,8 +1,9 @@
-"""``top(n)`` of elements that it has to count first, and the note for those who expected it to rank them.
+"""Plans ``top(n)`` over elements that must be counted first, and warns users who expected a ranking by value.
 
-In Spark, ``top(n)`` returns the largest elements. Here it returns the most frequent ones, which for distinct numbers or
-pairs are simply the smallest, each with the count 1. The type of a column is known when the job is planned. What
-functions make is known only when it runs, so the result is inspected, which costs nothing for each element.
+In Spark, ``top(n)`` returns the largest elements. In mrcore it returns the most frequent elements. For distinct numbers
+or pairs these are simply the smallest, each with a count of 1. A column's type can be checked at planning time. The
+output type of a user function is known only at run time, so the result is inspected instead, which adds no per-element
+cost.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from mrcore.plan.text_rows import implied_columns
 
 
 def counted_top(elements: Node, limit: int) -> Node:
-    """Returns the most frequent elements with their counts."""
+    """Returns a plan for the ``limit`` most frequent elements and their counts."""
     counts = nodes.Group(elements, nodes.Counting(1))
     if element_type(elements) in ("bytes", "str"):
         return nodes.Sort(counts, limit)

@@ -1,4 +1,4 @@
-"""Digests of the parts of a plan: parts with the same digest are equal."""
+"""Computes the digests by which plan nodes and their fields are compared: equal digests mean equal values."""
 
 from __future__ import annotations
 
@@ -12,12 +12,13 @@ from mrcore.engine.operators.user_functions import UserObject
 from mrcore.formats.row_form import Column
 
 _PLAIN = frozenset([type(None), bool, int, float, str, bytes])
-_ENCODABLE = frozenset([Call, Col, Lit, Column])  # all their parts are plain, and there may be thousands
+# Encoded in one call: they hold only scalars, and a plan may have thousands.
+_ENCODABLE = frozenset([Call, Col, Lit, Column])
 _encode = msgspec.msgpack.encode
 
 
 class Digested(msgspec.Struct, frozen=True, eq=False, kw_only=True):
-    """An object that is known by the digest of its class and fields, which is computed when it is created."""
+    """An object that is compared and hashed by a digest of its class and fields, computed at construction."""
 
     digest: bytes = b""
 
@@ -36,7 +37,7 @@ class Digested(msgspec.Struct, frozen=True, eq=False, kw_only=True):
 
 
 class Identity:
-    """Wraps an object that :func:`digest_of` is to cover by identity, whatever its type."""
+    """Wraps an object so that :func:`digest_of` hashes its identity instead of its value."""
 
     __slots__ = ("of",)
 
@@ -45,8 +46,11 @@ class Identity:
 
 
 def digest_of(parts: list[Any] | tuple[Any, ...]) -> bytes:
-    """Returns 16 bytes that identify values: plain ones by type and value, structs by fields, others as objects."""
-    # A digest stands in a list, so that no plain value is encoded like it.
+    """Returns a 16-byte digest of a sequence of values.
+
+    Scalars are hashed by type and value, structs and tuples by their fields, and other objects by identity.
+    """
+    # Wrap each nested digest in a list, so that it cannot collide with a bytes value.
     plain = [part if type(part) in _PLAIN else [_part(part)] for part in parts]
     try:
         return xxh3_128_digest(_encode(plain))
@@ -55,7 +59,7 @@ def digest_of(parts: list[Any] | tuple[Any, ...]) -> bytes:
 
 
 def _part(value: Any) -> bytes:
-    """Returns 16 bytes that identify one field."""
+    """Returns the 16-byte digest of one field value."""
     if isinstance(value, Digested):
         return value.digest
     kind = type(value)
@@ -67,7 +71,8 @@ def _part(value: Any) -> bytes:
         except (UnicodeEncodeError, OverflowError):
             pass
     if isinstance(value, tuple):
-        partition_filter = getattr(value, "partition_filter", None)  # of paths, as the decoding is
+        # A tuple of paths may carry a filter, messages or a decoding.
+        partition_filter = getattr(value, "partition_filter", None)
         if (messages := getattr(value, "messages", None)) is not None:
             return digest_of([*value, messages])
         items = digest_of(value) if partition_filter is None else digest_of([*value, partition_filter])
@@ -75,7 +80,9 @@ def _part(value: Any) -> bytes:
     if kind is UserObject:
         return _part(value.value)
     if isinstance(value, msgspec.Struct):
-        return digest_of([kind.__name__, *(one for one in msgspec.structs.astuple(value) if one is not msgspec.UNSET)])
+        return digest_of(
+            [kind.__name__, *(field for field in msgspec.structs.astuple(value) if field is not msgspec.UNSET)]
+        )
     return xxh3_128_digest(b"object %d" % id(value.of if kind is Identity else value))
 
 

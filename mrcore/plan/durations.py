@@ -1,12 +1,12 @@
-"""Coerces the operations on durations; see :mod:`mrcore.plan.coercion`.
+"""Coerces operations on durations; see :mod:`mrcore.plan.coercion`.
 
-A duration has one of three units (:class:`mrcore.plan.schemas.LogicalType`). Operands with different units become
-seconds. Timedeltas are Python objects, on which no operation computes, so they become ints of microseconds, and the
-result a timedelta again.
+A duration has one of three units (:class:`mrcore.plan.schemas.LogicalType`). Operands with different units are
+converted to seconds. Timedeltas are Python objects, which no operation supports directly, so they are converted to
+integer microseconds and the result is converted back. This keeps their sums exact.
 
-Their sums are then exact. Differences of times stay numbers, because released programs get these. A factor of 24 for
-days, or a divisor of 60 for seconds, ends the conversion of units: a program that converts by arithmetic is right, and
-a second conversion would make it wrong.
+The difference of two times remains a number, because programs written for earlier releases expect one. Multiplying days
+by 24, or dividing seconds by 60, turns off automatic unit conversion: a program that converts units by arithmetic is
+already correct, and a second conversion would break it.
 """
 
 from __future__ import annotations
@@ -29,11 +29,11 @@ _ARITHMETIC = (*ALIKE_OPERATIONS, *SCALING_OPERATIONS, *_COMPARISONS, "absolute"
 
 
 def fit_durations(operation: str, arguments: Sequence[Value]) -> Value | None:
-    """Returns what replaces a call with a duration among its arguments; None if the call is right as it is."""
+    """Returns the replacement for a call that has a duration argument, or None if the call needs no change."""
     if operation == "dt.total":
         return _total(*arguments)
-    if operation in ("add", "subtract") and (moved := _moved_time(operation, *arguments)) is not None:
-        return moved
+    if operation in ("add", "subtract") and (shifted_time := _moved_time(operation, *arguments)) is not None:
+        return shifted_time
     if operation not in _ARITHMETIC:
         return None
     conditions = arguments[:1] if operation == "choose" else []
@@ -41,17 +41,18 @@ def fit_durations(operation: str, arguments: Sequence[Value]) -> Value | None:
     if operation != "multiply":
         operands = in_common_unit(operands)
     if operation not in SCALING_OPERATIONS and any(operand.logical.unit == TIMEDELTA for operand in operands):
-        operands = in_common_unit([_as_duration(operand) for operand in operands])  # no plain number goes with it
+        # A timedelta cannot be mixed with a plain number.
+        operands = in_common_unit([_as_duration(operand) for operand in operands])
     if any(operand.logical.unit == TIMEDELTA for operand in operands):
         return _of_timedeltas(operation, conditions, operands)
     return apply(operation, *conditions, *operands)
 
 
 def in_common_unit(values: Sequence[Value]) -> Sequence[Value]:
-    """Returns values whose durations have one unit: seconds, if they had several.
+    """Returns the values with all durations in one unit. Mixed units are converted to seconds.
 
     Raises:
-        UsageError: they are lists of durations with different units.
+        UsageError: the values are lists of durations with different units.
     """
     if any(value.logical.unit == DAYS for value in values):
         values = [_whole_days(value) or value for value in values]
@@ -63,27 +64,33 @@ def in_common_unit(values: Sequence[Value]) -> Sequence[Value]:
 
 
 def _as_multiple(value: Value, units: Sequence[str]) -> Value:
-    """Takes a factor for no conversion after all, if it does not reach the unit of an unscaled value that it meets.
+    """Returns a scaled duration, treating its factor as a plain multiplier unless it converts to the other unit.
 
     ``days * 86400 + seconds`` converts days to seconds. ``days * 24 + seconds`` can only mean 24 times as long.
+
+    Args:
+        units: the units of the unscaled operands that ``value`` is combined with.
     """
     logical = value.logical
-    meets_other_unit = any(unit != logical.unit for unit in units)
-    return _as_duration(value) if meets_other_unit and logical.scale % SECONDS_A_DAY else value
+    has_other_unit = any(unit != logical.unit for unit in units)
+    return _as_duration(value) if has_other_unit and logical.scale % SECONDS_A_DAY else value
 
 
 def _as_duration(value: Value) -> Value:
-    """Returns a scaled duration whose factors count as no conversion. A power stays a number."""
+    """Returns a scaled duration with its factors treated as multipliers instead of as a unit conversion.
+
+    A power of a duration, whose scale is 0, remains a plain number.
+    """
     return value._replace(logical=value.logical._replace(is_rescaled=False)) if value.logical.scale else value
 
 
 def _unit_of(value: Value) -> str:
-    """Returns the unit of a duration; empty for other values, and if the program has converted it itself."""
+    """Returns a duration's unit, or "" if the value is not a duration or the program has converted it itself."""
     return "" if value.logical.is_rescaled else value.logical.unit
 
 
 def _literal_microseconds(value: Value) -> int | None:
-    """Returns the length of a literal timedelta; None for other expressions."""
+    """Returns a literal timedelta in microseconds, or None for any other expression."""
     call = value.expression
     if not isinstance(call, Call) or call.operation != "dt.from_microseconds":
         return None
@@ -96,23 +103,31 @@ def _literal(count: float, unit: str) -> Value:
 
 
 def _whole_days(value: Value) -> Value | None:
-    """Returns a literal timedelta of whole days as their number, so that ``days + timedelta(7)`` stays days."""
+    """Returns a literal timedelta as a number of whole days, or None if the value is anything else.
+
+    This keeps ``days + timedelta(7)`` in days.
+    """
     microseconds = _literal_microseconds(value)
     return None if microseconds is None or microseconds % DAY else _literal(microseconds // DAY, DAYS)
 
 
 def _in_seconds(value: Value) -> Value:
-    if (microseconds := _literal_microseconds(value)) is not None:  # which keeps the expression native
+    """Returns a duration converted to seconds. Other values are returned unchanged."""
+    if (microseconds := _literal_microseconds(value)) is not None:  # folding the literal keeps the expression native
         return _literal(microseconds / 1e6, SECONDS)
     if _unit_of(value) == TIMEDELTA:
         return apply("dt.seconds", value)
     if _unit_of(value) == DAYS and value.type == "json":
-        raise mistyped(value.expression, "has lists of days, which meet seconds: explode() both first")
+        raise mistyped(value.expression, "cannot combine lists of days with seconds: explode() both first")
     return apply("dt.days_as_seconds", value) if _unit_of(value) == DAYS else value
 
 
 def _total(duration: Value, unit: Value | str, fractional: Value | bool) -> Value:
-    """Returns ``dt.total``, whose kernel takes an int as days and a float as seconds, whatever the unit is."""
+    """Returns the call that expresses a duration as a number of ``unit``.
+
+    The ``dt.total`` kernel treats every int as days and every float as seconds, so other combinations of type and unit
+    are converted to float seconds first.
+    """
     if duration.logical.unit == DAYS and duration.type != "int":  # such as a mean
         return apply("dt.total_of_seconds", apply("multiply", duration, float(SECONDS_A_DAY)), unit, fractional)
     if duration.logical.unit == SECONDS and duration.type != "float":
@@ -121,6 +136,7 @@ def _total(duration: Value, unit: Value | str, fractional: Value | bool) -> Valu
 
 
 def _microseconds(duration: Value) -> Value | int:
+    """Returns a duration in microseconds: an int for a literal, otherwise an expression."""
     if (microseconds := _literal_microseconds(duration)) is not None:
         return microseconds
     if duration.logical.unit == TIMEDELTA:
@@ -129,57 +145,60 @@ def _microseconds(duration: Value) -> Value | int:
 
 
 def _moved_time(operation: str, left: Value, right: Value) -> Value | None:
-    """Returns the sum or difference of a time and a duration; None if the operands are others."""
+    """Returns the expression for a time plus or minus a duration, or None if no such rewrite applies."""
     time, duration = (right, left) if operation == "add" and left.logical.unit else (left, right)
-    # Only a date and an int add up as plain numbers, as in day + (seconds / 86400).cast(int). Otherwise the program
-    # cannot have converted the unit.
+    # Only a date and an int can be added as plain numbers, as in day + (seconds / 86400).cast(int). In all other cases
+    # a factor cannot have been meant as a unit conversion.
     if time.type in TIMES and (time.type, duration.type) != ("date", "int"):
         duration = _as_duration(duration)
     if time.logical.unit or not _unit_of(duration):
         return None
     if duration.logical.is_mixed and duration.logical.scale != 1:
         note(
-            f"{show(duration.expression)} combines scaled days and seconds as plain numbers, and beside a time it "
-            f"counts {duration.logical.unit}: add each duration to the time on its own"
+            f"{show(duration.expression)} combines scaled days and seconds as plain numbers, and when added to a "
+            f"time it counts as {duration.logical.unit}: add each duration to the time on its own"
         )
-    # A duration is a fixed length, so the clocks of the zone do not matter.
+    # A duration has a fixed length, so clock changes in the time zone do not affect it.
     moment = apply("to_timestamp", time) if time.logical.zone and not time.logical.is_zone_ignored else time
     literal = _literal_microseconds(duration)
     if literal is not None:
         period = Period(0, literal if operation == "add" else -literal)
-        moved = apply("dt.offset_by", moment, show_period(period.with_whole_days()))
+        shifted_time = apply("dt.offset_by", moment, show_period(period.with_whole_days()))
     elif time.type == "date" and (duration.logical.unit, duration.type) == (DAYS, "int"):
         return None  # the engine adds ints to dates
     elif time.type in TIMES or (time.type == "string" and duration.logical.unit == TIMEDELTA):
         microseconds = apply(operation, apply("dt.epoch", moment, "us"), _microseconds(duration))
-        moved = apply("dt.from_epoch", microseconds, "us")
-        moved = apply("to_date", moved) if time.type == "date" else moved
+        shifted_time = apply("dt.from_epoch", microseconds, "us")
+        shifted_time = apply("to_date", shifted_time) if time.type == "date" else shifted_time
     else:
         return None
-    if moved.logical == time.logical:
-        return moved
-    return moved._replace(expression=annotated(moved.expression, time.logical), logical=time.logical)
+    if shifted_time.logical == time.logical:
+        return shifted_time
+    return shifted_time._replace(expression=annotated(shifted_time.expression, time.logical), logical=time.logical)
 
 
 def _of_timedeltas(operation: str, conditions: Sequence[Value], operands: Sequence[Value]) -> Value:
-    """Returns an operation of which an operand is a timedelta.
+    """Returns an operation on timedeltas, rewritten to compute on integer microseconds.
+
+    Args:
+        conditions: the condition of a ``choose``; empty for other operations.
 
     Raises:
-        UsageError: the others do not go with it.
+        UsageError: another operand cannot be combined with a timedelta.
     """
     are_timedeltas = [operand.logical.unit == TIMEDELTA for operand in operands]
     others = [operand for operand in operands if operand.logical.unit != TIMEDELTA]
     if operation in SCALING_OPERATIONS:
         is_valid = len(others) == 1 if operation == "multiply" else are_timedeltas[0]
         is_valid = is_valid and not any(other.logical.unit or other.type in (*TIMES, "json") for other in others)
-    else:  # Zero has any unit. The API fills nulls with it, or with the empty text that is its zero of type json.
+    else:  # Zero is valid in any unit. The API fills nulls with 0, or with "" in a column of type json.
         is_valid = all(isinstance(other.expression, Lit) and not literal_in(other) for other in others)
     if not is_valid:
         call = Call(operation, tuple([value.expression for value in (*conditions, *operands)]))
         raise mistyped(
             call,
-            "a timedelta goes with other durations and with times, or is scaled by a number: write a "
-            "datetime.timedelta for the other operand, or make a number of it with dt.total_seconds()",
+            "a timedelta can only be combined with a duration or a time, or scaled by a number: write a "
+            "datetime.timedelta for the other operand, or convert the timedelta to a number with dt.total_seconds()",
         )
     counts = [
         _microseconds(operand) if is_timedelta else 0 if literal_in(operand) == "" else operand

@@ -26,8 +26,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.operators.row_spec import Clock, RowAggregate
 
-SHOWN_MAX = 200  # characters of a chain in one line
-EXPRESSION_MAX = 2000  # characters of an expression
+SHOWN_MAX = 200  # a chain of calls is abbreviated beyond this many characters
+EXPRESSION_MAX = 2000  # an expression is abbreviated beyond this many characters
 PATHS_SHOWN = 2
 STEPS_SHOWN = 12
 DEPTH_MAX = 30  # nodes below this depth are not indented further
@@ -51,10 +51,10 @@ _NUMBERS = {(1_000_000, 1): "s", (1000, 1): "ms", (1, 1000): "ns"}
 
 
 def show_chain(plan: Node, *, is_whole: bool = False) -> str:
-    """Returns the calls that made a plan, in one line: ``read_text('corpus/').words(lower=True).count()``.
+    """Returns the calls that built a plan, in one line: ``read_text('corpus/').words(lower=True).count()``.
 
     Args:
-        is_whole: show the beginning of a long chain, too.
+        is_whole: do not abbreviate the start of a long chain.
     """
     calls: list[str] = []
     size = 0
@@ -70,7 +70,7 @@ def show_chain(plan: Node, *, is_whole: bool = False) -> str:
 
 
 def _with_other_inputs(node: Node, call: str, *, is_whole: bool) -> str:
-    """Returns a call of a stream with its further inputs as the first arguments, so that a change to them shows."""
+    """Returns ``call`` with the node's other inputs as its first arguments, so a stream detects changes to them."""
     others = [show_chain(_skip_hidden(rows), is_whole=is_whole) for rows in node.inputs[1:]]
     if isinstance(node, nodes.Union):
         return f"union({', '.join(others)})"
@@ -80,14 +80,14 @@ def _with_other_inputs(node: Node, call: str, *, is_whole: bool) -> str:
 
 
 def show_steps(plan: Node) -> str:
-    """Returns a job name of the plan's calls without its sink, such as ``read_text.words.count.filter``.
+    """Returns a job name built from the plan's calls without the sink, such as ``read_text.words.count.filter``.
 
     The name has no paths and no arguments, so that it is the same on every machine.
     """
     names: list[str] = []
     while plan.inputs and len(names) < STEPS_SHOWN:
         plan = _skip_hidden(plan.inputs[0])
-        if (name := show_node(plan).partition("(")[0]).isidentifier():  # else it is a step of the planner's
+        if (name := show_node(plan).partition("(")[0]).isidentifier():  # skip steps that the planner inserted
             names.append(name)
     return ("..." if plan.inputs else "") + ".".join(reversed(names))
 
@@ -95,27 +95,27 @@ def show_steps(plan: Node) -> str:
 def show_tree(plan: Node) -> str:
     """Returns one line per node, root first. A shared node is expanded only at its first occurrence."""
     lines: list[str] = []
-    left = [(plan, 0)]
+    stack = [(plan, 0)]
     seen = dict[bytes, None]()
-    while left:
-        node, depth = left.pop()
-        is_known = node.digest in seen and node.inputs
+    while stack:
+        node, depth = stack.pop()
+        is_repeat = node.digest in seen and node.inputs
         seen[node.digest] = None
-        start = "  " * max(0, min(depth, DEPTH_MAX) - 1) + ("└ " if depth else "")
-        lines.append(start + show_node(node) + (", as above" if is_known else ""))
-        left += [] if is_known else [(_skip_hidden(one), depth + 1) for one in reversed(node.inputs)]
+        indent = "  " * max(0, min(depth, DEPTH_MAX) - 1) + ("└ " if depth else "")
+        lines.append(indent + show_node(node) + (", as above" if is_repeat else ""))
+        stack += [] if is_repeat else [(_skip_hidden(source), depth + 1) for source in reversed(node.inputs)]
     return "\n".join(lines)
 
 
 def _show_io(verb: str, name: str, arguments: str) -> str:
-    """Returns the call that reads or writes a format: of its own function, if it has one."""
+    """Returns the call that reads or writes format ``name``, using the format's own method if it has one."""
     if method := FORMATS[name].method if name in FORMATS else name:
         return f"{verb}_{method}({arguments})"
     return f"{verb}_files({arguments}{', ' if arguments else ''}format={name!r})"
 
 
-def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
-    """Returns the call that built a node, with at most ``most`` characters of each expression."""
+def show_node(node: Node, max_chars: int = EXPRESSION_MAX) -> str:
+    """Returns the call that built a node, with each expression cut to ``max_chars`` characters."""
     if isinstance(node, nodes.Scan) and node.form is not None and node.column is not None:
         return f"{_show_io('read', file_format(node.form).name, show_paths(node.paths))}.field({node.column.name!r})"
     if isinstance(node, nodes.DelimitedScan):
@@ -126,15 +126,15 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
     if isinstance(node, nodes.Scan):
         return f"read_text({show_paths(node.paths)}{'' if node.encoding is None else f', encoding={node.encoding!r}'})"
     if isinstance(node, nodes.Table) and (messages := messages_of(node.paths)) is not None:
-        given = f", types={dict(node.given)}" if isinstance(node, nodes.FollowedTable) and node.given else ""
-        return f"{messages.source.reader_name}({show_paths(node.paths)}, format={messages.format.name!r}{given})"
+        options = f", types={dict(node.given)}" if isinstance(node, nodes.FollowedTable) and node.given else ""
+        return f"{messages.source.reader_name}({show_paths(node.paths)}, format={messages.format.name!r}{options})"
     if isinstance(node, nodes.Table) and (call := options_of(node.paths).origin or options_of(node.paths).reader_call):
         return call
     if isinstance(node, nodes.Table):
-        given = _show_read_options(node) if isinstance(node, nodes.FollowedTable) else ""
-        return _show_io("read", file_format(node.form).name, show_paths(node.paths) + given)
+        options = _show_read_options(node) if isinstance(node, nodes.FollowedTable) else ""
+        return _show_io("read", file_format(node.form).name, show_paths(node.paths) + options)
     if isinstance(node, nodes.Where):
-        return f"where({show(node.condition, most)})"
+        return f"where({show(node.condition, max_chars)})"
     if isinstance(node, nodes.Explode | nodes.Over | nodes.Curate | nodes.CorpusEnd):
         return str(node.step)
     if isinstance(node, nodes.Keyed):
@@ -153,7 +153,9 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
     if isinstance(node, _TimeNode):
         return _show_time(node)
     if isinstance(node, nodes.Select):
-        columns = ", ".join(f"{name}={show(one, most)}" for name, one in node.columns if not name.startswith(HIDDEN))
+        columns = ", ".join(
+            f"{name}={show(expression, max_chars)}" for name, expression in node.columns if not name.startswith(HIDDEN)
+        )
         return f"{'with_columns' if node.keeps else 'select'}({columns})"
     if isinstance(node, nodes.GroupBy) and not node.by:
         return f"agg({show_aggregates(node.aggregates)})"
@@ -204,12 +206,15 @@ def show_node(node: Node, most: int = EXPRESSION_MAX) -> str:
 
 
 def _show_function(node: nodes.Apply) -> str:
-    is_ours = str(getattr(node.code, "__module__", "")).startswith("mrcore.")  # other jobs need not load our functions
-    return (is_ours and _show_own_function(node)) or f"{node.kind.replace('map_record', 'map')}({show_code(node.code)})"
+    # Checked first, to avoid needless imports.
+    is_builtin = str(getattr(node.code, "__module__", "")).startswith("mrcore.")
+    return (
+        is_builtin and _show_own_function(node)
+    ) or f"{node.kind.replace('map_record', 'map')}({show_code(node.code)})"
 
 
 def _show_own_function(node: nodes.Apply) -> str:
-    """Returns the call of a method that has put a function of mrcore's into the plan; empty if it is not known."""
+    """Returns the API call that added a built-in function to the plan, or "" if the function is not recognized."""
     from mrcore.engine.functions.decoded import FileContent, Record
     from mrcore.engine.functions.pair_functions import MapValues, checked_key, checked_value
     from mrcore.engine.functions.row_functions import ColumnOf
@@ -217,7 +222,7 @@ def _show_own_function(node: nodes.Apply) -> str:
 
     if isinstance(node.code, ColumnOf):
         return f"field({node.code.name!r})"
-    is_command = getattr(node.code, "step", None) == "pipe_through"  # whose module loads subprocess
+    is_command = getattr(node.code, "step", None) == "pipe_through"  # not isinstance(), which would import subprocess
     if is_command or isinstance(node.code, RowMaker | MapValues | Record | FileContent):
         return repr(node.code)
     if node.code is checked_key or node.code is checked_value:
@@ -233,7 +238,7 @@ def _show_sort(node: nodes.SortBy) -> str:
 
 
 def _skip_hidden(node: Node) -> Node:
-    """Skips projections that only add hidden columns, and those that a method has made for itself."""
+    """Skips projections that only add hidden columns, and steps that the API inserted for its own use."""
     while isinstance(node, nodes.InnerSelect | nodes.EvenParts) or (
         isinstance(node, nodes.Select) and node.keeps and all(name.startswith(HIDDEN) for name, _ in node.columns)
     ):
@@ -268,13 +273,13 @@ def _show_slice(node: nodes.Slice) -> str:
 
 def _show_read_options(table: nodes.FollowedTable) -> str:
     """Returns the reader arguments of a stream that differ from their defaults."""
-    shown = f", types={dict(table.given)}" if table.given else ""
+    arguments = f", types={dict(table.given)}" if table.given else ""
     if isinstance(table.form, Csv):
-        usual = Csv()
+        defaults = Csv()
         for name in ("delimiter", "quote", "names", "nulls", "encoding", *_LATER_OPTIONS):
-            if (value := getattr(table.form, name)) != getattr(usual, name) and name not in table.form.detected:
-                shown += f", {'header' if name == 'names' else name}={value!r}"
-    return shown
+            if (value := getattr(table.form, name)) != getattr(defaults, name) and name not in table.form.detected:
+                arguments += f", {'header' if name == 'names' else name}={value!r}"
+    return arguments
 
 
 def _show_time(node: _TimeNode) -> str:
@@ -284,33 +289,32 @@ def _show_time(node: _TimeNode) -> str:
     if isinstance(node, nodes.EventTime | nodes.Clocked):
         clock = node.clock if isinstance(node, nodes.EventTime) else node.step
         name = clock.time
-        form: object = node.format if isinstance(node, nodes.EventTime) else ""
+        time_format: object = node.format if isinstance(node, nodes.EventTime) else ""
         if name.startswith(HIDDEN) and isinstance(node.input, nodes.Select):
-            parsed = dict(node.input.columns)[name]
-            (name,) = columns_in(parsed)
-            stated = parsed.arguments[-1] if isinstance(parsed, expressions.Call) else None
-            form = stated.value if isinstance(stated, Lit) else ""
-        return (
-            f"with_time({name!r}{f', format={form!r}' if form else ''}{_show_clock(clock)}){_show_deduplication(clock)}"
-        )
+            parse_call = dict(node.input.columns)[name]
+            (name,) = columns_in(parse_call)
+            last_argument = parse_call.arguments[-1] if isinstance(parse_call, expressions.Call) else None
+            time_format = last_argument.value if isinstance(last_argument, Lit) else ""
+        return f"with_time({name!r}{f', format={time_format!r}' if time_format else ''}{_show_clock(clock)}){_show_deduplication(clock)}"
     if isinstance(node, nodes.InWindows):
         return f"window({node.shown}{_show_lateness(node.step.grace, node.step.early)}{_show_name(node.name)})"
     if isinstance(node, nodes.LateForDays):
         return f"window({node.shown}{_show_lateness(node.step.windows.grace, 0)}).late()"
-    when = _show_lateness(node.grace, node.early if isinstance(node, nodes.InSessions) else 0)
-    when += _show_name(node.name) if isinstance(node, nodes.InSessions) else ""
+    options = _show_lateness(node.grace, node.early if isinstance(node, nodes.InSessions) else 0)
+    options += _show_name(node.name) if isinstance(node, nodes.InSessions) else ""
     late = f".group_by({', '.join(map(repr, node.by))}).late()" if isinstance(node, nodes.LateForSessions) else ""
-    return f"window(Sessions(gap={show_duration(node.gap)!r}){when}){late}"
+    return f"window(Sessions(gap={show_duration(node.gap)!r}){options}){late}"
 
 
 def _show_clock(clock: Clock) -> str:
+    """Returns the arguments of ``with_time()`` that differ from their defaults, each preceded by a comma."""
     unit = _NUMBERS.get((clock.multiply, clock.divide))
-    shown = f", unit={unit!r}" if unit else ""
+    arguments = f", unit={unit!r}" if unit else ""
     if clock.disorder != _DISORDER:
-        shown += f", disorder={None if clock.disorder < 0 else show_duration(clock.disorder)!r}"
+        arguments += f", disorder={None if clock.disorder < 0 else show_duration(clock.disorder)!r}"
     if clock.disorder >= 0 and clock.future != _FUTURE:
-        shown += f", future={None if clock.future < 0 else show_duration(clock.future)!r}"
-    return shown
+        arguments += f", future={None if clock.future < 0 else show_duration(clock.future)!r}"
+    return arguments
 
 
 def _show_name(name: str) -> str:
@@ -318,8 +322,8 @@ def _show_name(name: str) -> str:
 
 
 def _show_lateness(grace: int, early: int) -> str:
-    shown = f", grace={show_duration(grace)!r}" if grace else ""
-    return shown + (f", early={show_duration(early)!r}" if early else "")
+    arguments = f", grace={show_duration(grace)!r}" if grace else ""
+    return arguments + (f", early={show_duration(early)!r}" if early else "")
 
 
 def _show_deduplication(clock: Clock) -> str:
@@ -347,10 +351,10 @@ def _show_group(node: nodes.Group) -> str:
 
 def show_paths(paths: tuple[str | bytes, ...]) -> str:
     """Returns the first paths as the argument of a call."""
-    shown = [repr(os.fsdecode(path)) for path in paths[:PATHS_SHOWN]]
+    quoted_paths = [repr(os.fsdecode(path)) for path in paths[:PATHS_SHOWN]]
     if len(paths) > PATHS_SHOWN:
-        shown.append(f"... {len(paths):,} paths")
-    return shown[0] if len(paths) == 1 else f"[{', '.join(shown)}]"
+        quoted_paths.append(f"... {len(paths):,} paths")
+    return quoted_paths[0] if len(paths) == 1 else f"[{', '.join(quoted_paths)}]"
 
 
 def show_code(code: Any) -> str:
