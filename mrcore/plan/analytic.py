@@ -59,11 +59,11 @@ def pruned_step(step: AnalyticStep, names: Collection[str]) -> AnalyticStep:
         cheapest = WindowFunction(step.functions[0].name, "len")  # a step needs a function
         return replace(step, kept=kept_names, functions=tuple(functions) or (cheapest,))
     right_columns = tuple([(new, old) for new, old in step.taken if new in names])
-    return (
-        replace(step, kept=kept_names, taken=right_columns if right_columns or kept_names else step.taken[:1])
-        if kept_names or step.taken
-        else step
-    )
+    if not kept_names and not step.taken:
+        return step
+    if not kept_names and not right_columns:  # keep at least one output column
+        right_columns = step.taken[:1]
+    return replace(step, kept=kept_names, taken=right_columns)
 
 
 def columns_required(step: AnalyticStep) -> list[set[str]]:

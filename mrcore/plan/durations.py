@@ -200,10 +200,12 @@ def _of_timedeltas(operation: str, conditions: Sequence[Value], operands: Sequen
             "a timedelta can only be combined with a duration or a time, or scaled by a number: write a "
             "datetime.timedelta for the other operand, or convert the timedelta to a number with dt.total_seconds()",
         )
-    counts = [
-        _microseconds(operand) if is_timedelta else 0 if literal_in(operand) == "" else operand
-        for operand, is_timedelta in zip(operands, are_timedeltas, strict=True)
-    ]
+    counts: list[Value | int] = []
+    for operand, is_timedelta in zip(operands, are_timedeltas, strict=True):
+        if is_timedelta:
+            counts.append(_microseconds(operand))
+        else:
+            counts.append(0 if literal_in(operand) == "" else operand)
     result = apply(operation, *conditions, *counts)
     is_number = operation in _COMPARISONS or (operation in SCALING_OPERATIONS and not others)
     return result if is_number else apply("dt.from_microseconds", result)

@@ -295,7 +295,8 @@ def _show_time(node: _TimeNode) -> str:
             (name,) = columns_in(parse_call)
             last_argument = parse_call.arguments[-1] if isinstance(parse_call, expressions.Call) else None
             time_format = last_argument.value if isinstance(last_argument, Lit) else ""
-        return f"with_time({name!r}{f', format={time_format!r}' if time_format else ''}{_show_clock(clock)}){_show_deduplication(clock)}"
+        format_argument = f", format={time_format!r}" if time_format else ""
+        return f"with_time({name!r}{format_argument}{_show_clock(clock)}){_show_deduplication(clock)}"
     if isinstance(node, nodes.InWindows):
         return f"window({node.shown}{_show_lateness(node.step.grace, node.step.early)}{_show_name(node.name)})"
     if isinstance(node, nodes.LateForDays):
