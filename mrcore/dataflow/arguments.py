@@ -1,4 +1,4 @@
-"""Checks paths and numbers that users give to the functions of the library."""
+"""Validates arguments of the public API, and provides decorators that turn invalid calls into helpful errors."""
 
 from __future__ import annotations
 
@@ -24,14 +24,17 @@ Path = str | bytes | os.PathLike[str]
 
 
 class Recorded:
-    """An expression, or a part of one, that knows the call which made it, so that a type error can show that call."""
+    """Base class of expression objects that store the call that created them, so that a type error can quote it."""
 
     __slots__ = ("_written",)
     _written: tuple[Any, tuple[Any, ...], dict[str, Any]]  # the function, its arguments and its keywords
 
 
 def records_calls(function: FunctionT) -> FunctionT:
-    """Decorates a function, so that a :class:`Recorded` result knows the call. An outer call replaces inner ones."""
+    """Decorates a function so that each call is stored in its result, if the result is a :class:`Recorded`.
+
+    If decorated calls are nested, the outermost call is the one that remains stored.
+    """
 
     @functools.wraps(function)
     def recording(*arguments: Any, **keywords: Any) -> Any:
@@ -41,23 +44,25 @@ def records_calls(function: FunctionT) -> FunctionT:
 
 
 def _recorded(result: Any, function: Any, arguments: tuple[Any, ...], keywords: dict[str, Any]) -> Any:
+    """Stores the call in ``result`` if it is a :class:`Recorded` that the call created. Returns ``result``."""
     if isinstance(result, Recorded):
-        first: Any = arguments or tuple(keywords.values())
-        while type(first) in (list, tuple) and first:
-            first = first[0]
-        if result is not first and not hasattr(type(first), "plan"):  # coalesce(x) is x, and pipe() returns anything
+        first_argument: Any = arguments or tuple(keywords.values())
+        while type(first_argument) in (list, tuple) and first_argument:
+            first_argument = first_argument[0]
+        # coalesce(x) returns x itself, and a dataset's pipe() may return any existing object.
+        if result is not first_argument and not hasattr(type(first_argument), "plan"):
             result._written = function, arguments, keywords
     return result
 
 
 def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:
-    """Returns a decorator. With it, arguments that do not fit a function are a ``UsageError`` that says what does.
+    """Returns a decorator that turns a call that does not match the signature into a ``UsageError`` with a remedy.
 
-    It also does what :func:`mrcore.errors.short_tracebacks` does, and records the call for
+    The decorator also shortens tracebacks, as :func:`mrcore.errors.short_tracebacks` does, and records the call for
     :mod:`mrcore.dataflow.lineage` and :mod:`mrcore.dataflow.expr.type_errors`.
 
     Args:
-        remedies: what to write instead of keywords that the function lacks.
+        remedies: maps each unsupported keyword to advice on what to write instead.
     """
 
     def decorate(function: Any) -> Any:
@@ -66,7 +71,8 @@ def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:
             try:
                 return function(*arguments, **keywords)
             except TypeError as error:
-                if error.__traceback__ is None or error.__traceback__.tb_next is not None:  # it had begun
+                # The error comes from the function's body, not from binding its arguments.
+                if error.__traceback__ is None or error.__traceback__.tb_next is not None:
                     raise
                 from mrcore.dataflow.diagnostics.guesses import wrong_call
 
@@ -88,7 +94,10 @@ def explains_calls(**remedies: str) -> Callable[[FunctionT], FunctionT]:
 
 
 def explains_methods(cls: ClassT) -> ClassT:
-    """Applies :func:`explains_calls` to the public methods of a class, and records the operators of expressions."""
+    """Applies :func:`explains_calls` to a class's public methods, and :func:`records_calls` to its operators.
+
+    Only operators that are annotated to return ``Expr`` are decorated.
+    """
     for name, method in list(vars(cls).items()):
         if not name.startswith("_") and callable(method):
             setattr(cls, name, explains_calls()(method))
@@ -98,29 +107,30 @@ def explains_methods(cls: ClassT) -> ClassT:
 
 
 def explains_fields(cls: ClassT) -> ClassT:
-    """Decorates an executor's named tuple, so that an unknown keyword is a ``UsageError`` that says what to write."""
-    kind: Any = cls
-    construct = kind.__new__
+    """Decorates an executor's named tuple class so that an unknown keyword raises a ``UsageError`` with a remedy."""
+    tuple_class: Any = cls
+    construct = tuple_class.__new__
 
     @functools.wraps(construct)
     def checked(*arguments: Any, **keywords: Any) -> Any:
         for name in keywords:
-            if name not in kind._fields:
+            if name not in tuple_class._fields:
                 from mrcore.dataflow.diagnostics.guesses import unknown_field
 
-                raise unknown_field(kind.__name__, name, kind._fields)
+                raise unknown_field(tuple_class.__name__, name, tuple_class._fields)
         return construct(*arguments, **keywords)
 
-    kind.__new__ = staticmethod(checked)
+    tuple_class.__new__ = staticmethod(checked)
     return cls
 
 
 def waits_for_others(method: FunctionT) -> FunctionT:
-    """Decorates a method of datasets that takes other datasets. If one of these is deferred, so is its result.
+    """Decorates a dataset method so that the call is deferred if one of the datasets passed to it is deferred.
 
     See :class:`mrcore.dataflow.unbounded.deferred.Deferred`.
     """
-    checked = explains_calls()(method)  # which tells a wrong call only of the function that it wraps itself
+    # Applied here because it detects invalid calls only of the function it wraps directly.
+    checked = explains_calls()(method)
 
     @functools.wraps(method)
     def call(dataset: Any, /, *arguments: Any, **keywords: Any) -> Any:
@@ -133,10 +143,11 @@ def waits_for_others(method: FunctionT) -> FunctionT:
 
 
 def missing_name(owner: Any, kind: str, name: str, elements: str | None = None) -> AttributeError:
-    """Returns the error for an attribute that an object lacks; see
-    :func:`mrcore.dataflow.diagnostics.guesses.unknown_name`.
+    """Returns the ``AttributeError`` for a missing attribute of ``owner``, with a remedy if the name is public.
+
+    For ``kind`` and ``elements``, see :func:`mrcore.dataflow.diagnostics.guesses.unknown_name`.
     """
-    if name.startswith("_"):  # libraries ask for these
+    if name.startswith("_"):  # libraries probe for such names
         return AttributeError(f"{type(owner).__name__!r} object has no attribute {name!r}")
     from mrcore.dataflow.diagnostics.guesses import unknown_name
 
@@ -144,7 +155,7 @@ def missing_name(owner: Any, kind: str, name: str, elements: str | None = None) 
 
 
 def operator_name(name: object) -> str:
-    """Returns the ``name=`` of a stateful operator; empty if it has none."""
+    """Validates and returns the ``name=`` argument of a stateful operator. None becomes the empty string."""
     if name is None:
         return ""
     if not isinstance(name, str) or not 0 < len(name) <= 100 or not name.isprintable() or "," in name:
@@ -153,7 +164,7 @@ def operator_name(name: object) -> str:
 
 
 def warn(text: str) -> None:
-    """Issues a ``UserWarning`` for the line of the user's program that called mrcore."""
+    """Issues a ``UserWarning`` that is attributed to the line of the user's program that called mrcore."""
     import warnings
 
     level = 2
@@ -164,79 +175,79 @@ def warn(text: str) -> None:
     warnings.warn(text, stacklevel=level)
 
 
-def whole_number(value: object, least: int, what: str) -> int:
-    """Returns the value if it is a whole number of ``least`` or more. Beyond int64, it counts as the largest int64.
+def whole_number(value: object, minimum: int, description: str) -> int:
+    """Checks that ``value`` is an integer of at least ``minimum``, and returns it, capped at the largest int64.
 
     Args:
-        what: the subject of the error message, such as ``the count of top()``.
+        description: the subject of the error message, such as ``the count of top()``.
 
     Raises:
-        UsageError: it is no such number.
+        UsageError: the value is not an integer, or is too small.
     """
-    if isinstance(value, bool) or not isinstance(value, int) or value < least:
-        raise UsageError(f"{what} must be an integer of at least {least}, got {value!r}")
+    if isinstance(value, bool) or not isinstance(value, int) or value < minimum:
+        raise UsageError(f"{description} must be an integer of at least {minimum}, got {value!r}")
     return min(value, sys.maxsize)
 
 
 def is_misread_flag(flag: object) -> bool:
-    """Whether a flag is a text such as ``"asc"``, which is true although it does not say so."""
+    """Whether a sort flag is a string such as ``"asc"``, which is truthy although it does not mean true."""
     return isinstance(flag, str) and flag.lower() not in ("", "desc", "descending", "true")
 
 
 def flag_for_each(flags: Any, count: int, name: str) -> list[bool]:
-    """Returns a flag for each key of a sort, given one for all or a list."""
-    each = [flags] * count if isinstance(flags, bool) else flags
-    if not isinstance(each, list | tuple) or len(each) != count or any(map(is_misread_flag, each)):
+    """Returns one flag for each of ``count`` sort keys, given a single bool for all keys or a list of flags."""
+    per_key = [flags] * count if isinstance(flags, bool) else flags
+    if not isinstance(per_key, list | tuple) or len(per_key) != count or any(map(is_misread_flag, per_key)):
         raise UsageError(f"{name}={flags!r}: write True or False, or a list with one of them for each of {count} keys")
-    return [bool(flag) for flag in each]
+    return [bool(flag) for flag in per_key]
 
 
 def path_of(path: Path, *, may_be_url: bool = False) -> str | bytes:
     """Returns a path as str or bytes.
 
     Raises:
-        UsageError: it is no path, or a URL where none may be.
+        UsageError: the value is not a path, or it is a URL and ``may_be_url`` is false.
     """
     try:
-        found = unfolded(path)
+        plain_path = unfolded(path)
     except TypeError:
         raise UsageError(f"not a path: {path!r}: write str, bytes or an os.PathLike") from None
     if not may_be_url:
-        refuse_url(found, "this path")
-    return found
+        refuse_url(plain_path, "this path")
+    return plain_path
 
 
 def paths_of(paths: Path | Iterable[Path]) -> tuple[str | bytes, ...]:
-    """Returns one or several paths as a tuple.
+    """Returns one path or an iterable of paths as a tuple of str or bytes.
 
     Raises:
-        UsageError: one of them is no path.
+        UsageError: one of the values is not a path.
     """
     if isinstance(paths, str | bytes | os.PathLike):
         paths = (paths,)
     try:
-        several = list(paths)
+        path_list = list(paths)
     except TypeError:
         raise UsageError(f"not a path: {paths!r}: write str, bytes, an os.PathLike, or a list of them") from None
-    found = tuple(path_of(path, may_be_url=True) for path in several)
-    if any(host_and_place(os.fsencode(path)) for path in found):
+    plain_paths = tuple(path_of(path, may_be_url=True) for path in path_list)
+    if any(host_and_place(os.fsencode(path)) for path in plain_paths):
         from mrcore.distributed.driver.input_finder import look_where_told
 
         look_where_told()
-    return found
+    return plain_paths
 
 
 def types_of(types: Mapping[str, str | type] | None) -> dict[str, str]:
-    """Returns the types of columns as they are called here: ``int`` and ``"int"`` are the same, and so on."""
+    """Returns mrcore's type name for each column in a ``types=`` argument. For example, ``int`` becomes ``"int"``."""
     if types is not None and not hasattr(types, "items"):
         raise UsageError(f"types must be a dict by column, such as {{'size': int}}, got {types!r}")
     return {name: _type_name(kind) for name, kind in (types or {}).items()}
 
 
 def _type_name(kind: Any) -> Any:
-    """Returns the name of a type. What is no type is left for the caller to refuse."""
+    """Returns mrcore's name for a type. Other values are returned unchanged, for the caller to reject."""
     if isinstance(kind, str):
-        kind = str(kind)  # plans are encoded by msgspec, which takes no subclass such as DataType
+        kind = str(kind)  # plans are encoded by msgspec, which rejects subclasses of str such as DataType
     return _TYPES.get(kind, kind) if isinstance(kind, str | type) else kind
 
 
@@ -253,10 +264,10 @@ _TYPES: dict[Any, Any] = {
 
 
 def function_of(name: str, function: Any) -> Any:
-    """Returns the function that a step was given.
+    """Checks that the argument passed to the method ``name`` is a function, and returns it.
 
     Raises:
-        UsageError: it is none.
+        UsageError: the argument is not callable, or is an expression method without its parentheses.
     """
     if not callable(function):
         raise UsageError(f"{name}() needs a function, got {function!r}")
@@ -265,7 +276,7 @@ def function_of(name: str, function: Any) -> Any:
 
 
 def refuse_uncalled(value: Any) -> None:
-    """Refuses a method of an expression that lacks its parentheses, as in ``filter(mr.col("v").is_null)``."""
+    """Raises if ``value`` is an expression method that was not called, as in ``filter(mr.col("v").is_null)``."""
     if callable(value) and hasattr(type(getattr(value, "__self__", None)), "_makes_expressions"):
         from mrcore.dataflow.diagnostics.guesses import CallError
 

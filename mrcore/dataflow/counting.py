@@ -15,11 +15,11 @@ _CAPTURING = ContextVar[tuple[Counter[str], ...]]("capturing", default=())
 
 @contextlib.contextmanager
 def capture_counters() -> Iterator[Counter[str]]:
-    """Returns a context manager whose value gets the counters of the jobs that this thread starts in its body.
+    """Returns a context manager that collects the counters of the jobs that this thread starts inside it.
 
-    The value is a ``collections.Counter``, so a name that no function has counted is 0. It has the counters of
-    :func:`mrcore.context` and mrcore's own, added up over all batch jobs that have succeeded so far. The result of a
-    write, or of :meth:`mrcore.Dataset.run`, has those of its job as ``counters``.
+    Its value is a ``collections.Counter``, so a counter that was never incremented is 0. It holds your counters (see
+    :func:`mrcore.context`) and the built-in ones, summed over all batch jobs that have succeeded so far. For a single
+    job, you can also read ``counters`` on the result of a write or of :meth:`mrcore.Dataset.run`.
 
     Example:
         >>> def count_long(line):
@@ -41,5 +41,5 @@ def capture_counters() -> Iterator[Counter[str]]:
 
 
 def capturing() -> tuple[Counter[str], ...]:
-    """Returns the totals to which a job adds its counters if it starts now."""
+    """Returns the totals of the active :func:`capture_counters` blocks. A job that starts now adds to each of them."""
     return _CAPTURING.get()
