@@ -28,7 +28,7 @@ def side_that_keeps_order(maintain_order: object, how: str) -> str:
     """Returns ``maintain_order`` of a :class:`~mrcore.plan.nodes.Join`, given the argument of ``join()``.
 
     Raises:
-        UsageError: the argument has none of its values.
+        UsageError: the argument is not one of the accepted values.
     """
     if maintain_order is None or maintain_order is False or maintain_order == "none":
         return ""
@@ -41,62 +41,70 @@ def side_that_keeps_order(maintain_order: object, how: str) -> str:
 
 
 def joined_columns(node: Join, left: Sequence[Column], right: Sequence[Column]) -> tuple[Column, ...]:
-    """Returns the columns of a join: those of the left rows, then those of the right ones without the key.
+    """Returns the output columns of a join: the left columns, then the right columns without the keys.
 
     Raises:
-        UsageError: two columns have one name, also with the suffix; or keys of right rows have no column to stand in.
+        UsageError: two columns have the same name even after adding the suffix, or a right or outer join has a key
+            inside an object, which leaves no column for the keys of unmatched right rows.
     """
-    made = {column.name: column for column in left}
+    output = {column.name: column for column in left}
     if node.how in ("semi", "anti"):
-        return tuple(made.values())
-    types = {column.name: column for column in right}
-    if node.how in ("right", "outer"):  # keys of right rows stand in the left columns: ints beside floats are floats
-        for a, b in zip(node.left_on, node.right_on, strict=True):
-            if a not in made or b not in types:
-                inner = a if a not in made else b
-                remedy = "make a column of it with select()"
-                raise UsageError(f"how={node.how!r} for a join on {inner!r}, which is inside an object: {remedy}")
-            if {made[a].type, types[b].type} == {"int", "float"}:
-                made[a] = msgspec.structs.replace(made[a], type="float")
-            elif types[b].type == "json":
-                made[a] = msgspec.structs.replace(made[a], type="json")
-    for name, old in renamed(node, [column.name for column in left], [column.name for column in right]):
-        if name in made:
+        return tuple(output.values())
+    right_columns = {column.name: column for column in right}
+    if node.how in ("right", "outer"):  # the left key columns also receive right keys, so widen their types
+        for left_key, right_key in zip(node.left_on, node.right_on, strict=True):
+            if left_key not in output or right_key not in right_columns:
+                nested_key = left_key if left_key not in output else right_key
+                remedy = "extract it into a column with select()"
+                raise UsageError(
+                    f"cannot use how={node.how!r} for a join on {nested_key!r}, which is inside an object: {remedy}"
+                )
+            if {output[left_key].type, right_columns[right_key].type} == {"int", "float"}:
+                output[left_key] = msgspec.structs.replace(output[left_key], type="float")
+            elif right_columns[right_key].type == "json":
+                output[left_key] = msgspec.structs.replace(output[left_key], type="json")
+    for name, old_name in renamed(node, [column.name for column in left], [column.name for column in right]):
+        if name in output:
             raise UsageError(f"duplicate column name in a join: {name!r}: rename one with select(), or write suffix=")
-        made[name] = msgspec.structs.replace(types[old], name=name, path=())
-    return tuple(made.values())
+        output[name] = msgspec.structs.replace(right_columns[old_name], name=name, path=())
+    return tuple(output.values())
 
 
 def renamed(node: Join, left: Iterable[str], right: Iterable[str]) -> tuple[tuple[str, str], ...]:
-    """Returns the new and the old name of each column that comes from the right rows."""
-    known = dict.fromkeys(left)
-    return tuple([(name + node.suffix if name in known else name, name) for name in right if name not in node.right_on])
+    """Returns ``(output name, input name)`` for each non-key column of a join's right input."""
+    left_names = dict.fromkeys(left)
+    return tuple(
+        [(name + node.suffix if name in left_names else name, name) for name in right if name not in node.right_on]
+    )
 
 
 def check_keys(left: dict[str, str], right: dict[str, str], node: Join) -> tuple[bool, ...]:
-    """Returns for each column of the key whether it pairs ints with floats, which are then compared as floats.
+    """Validates the key types of a join, and returns for each key whether it pairs ints with floats.
+
+    Such keys are compared as floats. ``left`` and ``right`` map column names to types.
 
     Raises:
         UsageError: values of two columns can never be equal, because their types differ.
     """
-    found = []
-    for a, b in zip(node.left_on, node.right_on, strict=True):
-        kinds = left.get(a), right.get(b)
-        if node.how not in ("right", "outer") or kinds[0] in WIDE_TYPES:  # keys of wide values are those of narrow ones
-            kinds = narrow_type(left.get(a, "")), narrow_type(right.get(b, ""))
+    compares_as_float = []
+    for left_key, right_key in zip(node.left_on, node.right_on, strict=True):
+        kinds = left.get(left_key), right.get(right_key)
+        if node.how not in ("right", "outer") or kinds[0] in WIDE_TYPES:  # wide and narrow values produce the same keys
+            kinds = narrow_type(left.get(left_key, "")), narrow_type(right.get(right_key, ""))
         if kinds[0] != kinds[1] and not all(kind in (JOINED_TYPES if "json" in kinds else NUMBERS) for kind in kinds):
-            other = b if kinds[0] == "string" else a
+            column_to_retype = right_key if kinds[0] == "string" else left_key
             kind = "string"
-            if "bool" in kinds and "string" in kinds:  # true and false of CSV
-                other = a if kinds[0] == "string" else b
+            if "bool" in kinds and "string" in kinds:  # CSV reads true and false as text
+                column_to_retype = left_key if kinds[0] == "string" else right_key
                 kind = "bool"
-            are_numbers = all(str(own).startswith((*NUMBERS, "bool", "decimal")) for own in kinds)
-            common = "float" if are_numbers else "str"  # as texts, 1 and 1.00 would differ
+            are_numbers = all(str(key_type).startswith((*NUMBERS, "bool", "decimal")) for key_type in kinds)
+            cast_type = "float" if are_numbers else "str"  # as text, 1 and 1.00 would differ
             raise UsageError(
-                f"join keys differ in type: {a!r} is {kinds[0]}, and {b!r} is {kinds[1]}: declare one type for both "
-                f"where the files are read, as in --type {other}={kind} or types={{{other!r}: {kind!r}}}; for Parquet "
-                f"and Arrow, in the schema= of each; or apply cast({{{a!r}: {common}}}) to the left rows, and "
-                f"cast({{{b!r}: {common}}}) to the right ones"
+                f"join keys differ in type: {left_key!r} is {kinds[0]}, and {right_key!r} is {kinds[1]}: declare one "
+                f"type for both where the files are read, as in --type {column_to_retype}={kind} or "
+                f"types={{{column_to_retype!r}: {kind!r}}}; for Parquet and Arrow, in the schema= of each; or apply "
+                f"cast({{{left_key!r}: {cast_type}}}) to the left rows, and cast({{{right_key!r}: {cast_type}}}) to "
+                "the right ones"
             )
-        found.append(kinds[0] != kinds[1])
-    return tuple(found)
+        compares_as_float.append(kinds[0] != kinds[1])
+    return tuple(compares_as_float)

@@ -1,4 +1,4 @@
-"""Makes the keys of text from a user's arguments, and refuses those that do not exist before anything is read."""
+"""Builds and validates the settings that extract keys (words, n-grams) from text, before any input is read."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-TOKENIZERS = ("whitespace", "ascii", "unicode")  # that a user may name, besides regex:PATTERN
+TOKENIZERS = ("whitespace", "ascii", "unicode")  # the names that a user may pass, in addition to regex:PATTERN
 KEEP_DOTTED_I = "keep-dotted-i"  # a value of `lower` that folds as mrcore 0.11.0 did
 
 
 def word_keys(
     tokenizer: str, lower: object, stop_words: Iterable[str | bytes] | str | None = None, *, is_bytes: bool
 ) -> KeyExtraction:
-    """Returns the keys of ``words()``.
+    """Returns the key extraction settings for the arguments of ``words()``.
 
     Args:
         is_bytes: the text is known to have no encoding.
@@ -44,7 +44,7 @@ def word_keys(
 
 
 def check_across_lines(keys: KeyExtraction, encoding: str | None) -> None:
-    """Refuses n-grams across lines of files that are decoded line by line."""
+    """Raises UsageError if n-grams span lines but the files must be decoded line by line."""
     if keys.cross_lines and needs_recoding(keys, encoding):
         raise UsageError(
             f"cross_lines=True needs UTF-8 for stop words and Unicode tokenizers, got {encoding}: convert the files"
@@ -52,7 +52,7 @@ def check_across_lines(keys: KeyExtraction, encoding: str | None) -> None:
 
 
 def needs_recoding(keys: KeyExtraction, encoding: str | None) -> bool:
-    """Whether files must be decoded line by line before their keys are found, because these presume UTF-8."""
+    """Whether files must be decoded line by line first, because these key settings assume UTF-8."""
     name = "utf-8" if encoding is None else codecs.lookup(encoding).name
     if name == "utf-8-sig":  # its byte order mark would hide a stop word
         return bool(keys.stop_words or keys.matches_str) and not keys.cross_lines
@@ -60,7 +60,7 @@ def needs_recoding(keys: KeyExtraction, encoding: str | None) -> bool:
 
 
 def check_keys(keys: KeyExtraction) -> None:
-    """Refuses tokenizers and n-grams that do not exist.
+    """Validates the tokenizer and the n-gram range.
 
     Raises:
         UsageError: the message names the value and what to write instead.
@@ -68,7 +68,9 @@ def check_keys(keys: KeyExtraction) -> None:
     try:
         keys.tokenizer.encode()
     except UnicodeEncodeError:
-        raise UsageError(f"not UTF-8: {keys.tokenizer!r}: write other bytes of a pattern as \\xff") from None
+        raise UsageError(
+            f"the tokenizer is not UTF-8: {keys.tokenizer!r}: write other bytes of a pattern as \\xff"
+        ) from None
     if keys.tokenizer.startswith(REGEX):
         from mrcore.engine.text.regex import compile_tokens
 
@@ -86,10 +88,12 @@ def check_keys(keys: KeyExtraction) -> None:
 
 
 def check_words(tokenizer: str) -> None:
-    """Refuses a value that names no tokenizer of words."""
+    """Raises UsageError unless ``tokenizer`` names a word tokenizer."""
     if not isinstance(tokenizer, str):
         raise UsageError(f"a tokenizer name must be a str, got {type(tokenizer).__name__}: use one such as 'ascii'")
     if tokenizer not in TOKENIZERS and not tokenizer.startswith(REGEX):
-        known = ", ".join(TOKENIZERS)
-        nearest = did_you_mean(tokenizer, TOKENIZERS)
-        raise UsageError(f"unknown tokenizer: {tokenizer}{nearest or f': choose one of {known}, or regex:PATTERN'}")
+        choices = ", ".join(TOKENIZERS)
+        suggestion = did_you_mean(tokenizer, TOKENIZERS)
+        raise UsageError(
+            f"unknown tokenizer: {tokenizer}{suggestion or f': choose one of {choices}, or regex:PATTERN'}"
+        )

@@ -1,4 +1,4 @@
-"""Makes the :class:`~mrcore.plan.nodes.Keyed` nodes of a plan."""
+"""Builds the :class:`~mrcore.plan.nodes.Keyed` nodes of a plan: ``process()`` and joins by time."""
 
 from __future__ import annotations
 
@@ -31,47 +31,47 @@ if TYPE_CHECKING:
 def keyed_node(
     method: str,
     sides: Sequence[tuple[Node, Sequence[str]]],
-    make: Callable[..., AnyKeyedStep],
+    create_step: Callable[..., AnyKeyedStep],
     *,
     name: str = "",
     code: Any = None,
     right_first: bool = False,
 ) -> Keyed:
-    """Returns a keyed operator.
+    """Returns the plan node of a keyed operator.
 
     Args:
-        method: of the API, for messages.
-        sides: the rows of each, and the columns of their key.
-        make: returns the step, given ``sides`` and ``input_sides``.
-        right_first: right rows are taken before left rows of the same time.
+        method: the name of the calling API method, for error messages.
+        sides: the input plan and the key columns of each side.
+        create_step: builds the step from the keyword arguments ``sides`` and ``input_sides``.
+        right_first: process right rows before left rows with the same event time.
 
     Raises:
-        UsageError: the columns of the rows are not known, or these have no times.
+        UsageError: an input has unknown columns or no event time.
     """
-    described = []
+    side_specs = []
     inputs = []
     for number, (rows, key) in enumerate(sides):
-        known = schema_of(rows)
-        if known is None:
+        schema = schema_of(rows)
+        if schema is None:
             raise UsageError(
-                f"{method}() needs rows whose columns are known: declare them behind your function, as in "
+                f"{method}() needs rows whose columns are known: declare them after your function, as in "
                 "named(user=str, ts='timestamp'), or pass schema= to process(); and give all datasets of a union the "
                 "same columns"
             )
-        names = dict.fromkeys([*[column.name for column in known.columns if not _is_of_time(column.name)], *key])
+        names = dict.fromkeys([*[column.name for column in schema.columns if not _is_of_time(column.name)], *key])
         flags = [DELETED] if DELETED in names else []
         names.pop(DELETED, None)
-        described.append(Side(tuple([Column(name, known[name].type) for name in names]), tuple(key)))
+        side_specs.append(Side(tuple([Column(name, schema[name].type) for name in names]), tuple(key)))
         if len(sides) > 1 and not has_event_time(rows):
             side = ("left", "right")[number]
             raise UsageError(
                 f"{method}() by time needs an event time on its {side} side: call with_time('column') on it"
             )
         for branch in timed_branches(rows, method):
-            orders = [column.name for column in columns_of(branch) or () if column.name.startswith(ORDER)]
-            inputs.append((number, _selected(branch, [*names, *flags, *TIMES, *orders])))
+            order_columns = [column.name for column in columns_of(branch) or () if column.name.startswith(ORDER)]
+            inputs.append((number, _selected(branch, [*names, *flags, *TIMES, *order_columns])))
     inputs.sort(key=lambda pair: -pair[0] if right_first else pair[0])
-    step = make(sides=tuple(described), input_sides=tuple([number for number, _ in inputs]))
+    step = create_step(sides=tuple(side_specs), input_sides=tuple([number for number, _ in inputs]))
     return Keyed(tuple([branch for _, branch in inputs]), step, code, name)
 
 
@@ -84,7 +84,7 @@ def _selected(rows: Node, names: Sequence[str]) -> Node:
 
 
 def results_of(process: Keyed) -> Node:
-    """Returns what the function of a ``process()`` has yielded."""
+    """Returns a plan for the values that the user function of a ``process()`` yields."""
     assert isinstance(process.step, Process)
     if process.step.schema:
         return _selected(process, [column.name for column in process.step.schema])
@@ -94,25 +94,27 @@ def results_of(process: Keyed) -> Node:
 
 
 def in_time_order(rows: Node, key: Sequence[str], *, has_windows: bool) -> Node:
-    """Returns rows for aggregates that depend on their order, such as ``last``.
+    """Returns the rows in a deterministic order, for order-sensitive aggregates such as ``last``.
 
-    Rows that are read have the order of their files. Those of an operator, and those that windows get of a union, have
-    none that would be the same for any number of workers, so they are put in the order of their times.
+    Rows read from files keep their file order. The order of an operator's output, or of a union that feeds windows,
+    would depend on the number of workers, so these rows are sorted by event time.
     """
     origins = timed_origins(rows)
     has_operator = any(
-        isinstance(one, Keyed) or (is_window(one) and (has_windows or not one.is_bounded)) for one in origins
+        isinstance(origin, Keyed) or (is_window(origin) and (has_windows or not origin.is_bounded))
+        for origin in origins
     )
     if not has_operator and not (has_windows and len(origins) > 1):
         has_join = any(isinstance(step, Join) for step in steps_with_times(rows)[0])
-        return timed_branches(rows, "agg")[0] if has_windows and has_join else rows  # whose joins keep the order
+        # timed_branches() makes the joins preserve order.
+        return timed_branches(rows, "agg")[0] if has_windows and has_join else rows
     ordered = keyed_node("agg", [(rows, key)], TimeOrder)
     ordered_rows = _selected(ordered, [column.name for column in ordered.step.sides[LEFT].columns])
     return clocked(ordered_rows) if has_windows else ordered_rows
 
 
 def late_for(timed: Node, original: Node) -> Node:
-    """Returns the rows that a keyed operator leaves out because they are late, with the columns of ``original``."""
+    """Returns a plan for the late rows that a keyed operator drops, with the columns of ``original``."""
     time, watermark = map(Col, TIMES)
     return without_times(Where(timed, Call("not", (Call("less", (watermark, time)),))), original)
 
@@ -128,5 +130,5 @@ def late_sides(keyed: Keyed) -> list[Node]:
 
 
 def key_name(number: int) -> str:
-    """Returns the name of a column that has a part of a join's key in the type that both sides share."""
+    """Returns the name of the hidden column that holds join key ``number``, cast to the common type of both sides."""
     return f"{HIDDEN}key {number}"

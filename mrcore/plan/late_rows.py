@@ -1,4 +1,4 @@
-"""Finds the rows that come too late for all of their windows, as :func:`mrcore.windowing.panes.place_of` says."""
+"""Selects the rows that are too late for all their windows, as defined by :func:`mrcore.windowing.panes.place_of`."""
 
 from __future__ import annotations
 
@@ -9,21 +9,24 @@ from mrcore.plan.clocks import without_times
 from mrcore.plan.nodes import LateForDays, Node, Where
 
 
-def late_rows(rows: Node, step: Windows, shown: str) -> Node:
-    """Returns the rows that no window takes, as they were before.
+def late_rows(rows: Node, step: Windows, window_text: str) -> Node:
+    """Returns a plan for the rows that no window accepts, with their original columns.
 
     Args:
-        rows: with times, of which :class:`mrcore.plan.nodes.InWindows` would make windows.
-        shown: the windows as the user wrote them.
+        rows: the rows with event-time columns, as :class:`mrcore.plan.nodes.InWindows` would receive them.
+        window_text: the windows as the user wrote them.
     """
-    late = LateForDays(rows, TooLate(step), shown) if step.zone else Where(rows, _is_late(step))
+    late = LateForDays(rows, TooLate(step), window_text) if step.zone else Where(rows, _is_late(step))
     return without_times(late, rows)
 
 
 def _is_late(step: Windows) -> Call:
-    """Returns the condition: the watermark before the row has passed the end of its last window, and the grace."""
+    """Returns the predicate for late rows.
+
+    A row is late if the watermark before it has passed the end of its last window plus the allowed lateness.
+    """
     time, watermark = map(Col, TIMES)
     since_start = Call("remainder", (Call("subtract", (time, Lit(step.offset % step.every))), Lit(step.every)))
     last_start = Call("subtract", (time, since_start))
-    last_time = Call("add", (last_start, Lit(step.size - 1)))  # that the last window has
+    last_time = Call("add", (last_start, Lit(step.size - 1)))  # the last microsecond of the last window
     return Call("less", (Call("add", (last_time, Lit(step.grace - 1))), watermark))

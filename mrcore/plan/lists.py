@@ -1,4 +1,4 @@
-"""Plans the steps that take lists apart: it gives their elements a type, and the objects among them fields."""
+"""Plans ``explode()`` and operations on nested values: infers element types and resolves the fields of objects."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_nulls: bool = True) -> Node:
-    """Returns a row for each element of the lists in some columns; see :meth:`mrcore.Dataset.explode`.
+    """Returns a plan with one row per list element of the named columns; see :meth:`mrcore.Dataset.explode`.
 
     Raises:
         UsageError: a column does not exist, is named twice, or has no lists.
@@ -36,14 +36,14 @@ def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_
         raise UsageError("explode() needs the names of one or more different columns, as in explode('tags')")
     rows = with_field_columns(rows, names)
     if (schema := schema_of(rows)) is None:
-        unknown = tuple([Column(name, "json") for name in names])
-        return Explode(rows, row_spec.Explode(unknown, empty_as_null, keep_nulls))
-    made = list[Column]()
+        untyped_columns = tuple([Column(name, "json") for name in names])
+        return Explode(rows, row_spec.Explode(untyped_columns, empty_as_null, keep_nulls))
+    element_columns = list[Column]()
     inner = list[Column]()
     for name in names:
         if name not in schema:
-            known = ", ".join(schema)
-            raise UsageError(f"no column {name!r}{did_you_mean(name, TypesOf(schema))}: the columns are {known}")
+            available = ", ".join(schema)
+            raise UsageError(f"no column {name!r}{did_you_mean(name, TypesOf(schema))}: the columns are {available}")
         if (kind := schema[name].type) != "json":
             remedy = f": split it first: with_columns(mr.col({name!r}).str.split(' '))" if kind == "string" else ""
             raise UsageError(f"explode() needs lists, but column {name!r} is {kind}{remedy}")
@@ -51,17 +51,18 @@ def explode(rows: Node, names: Sequence[str], empty_as_null: bool = False, keep_
         if isinstance(shape, dict):
             field = f"{name}.{next(iter(shape), 'key')}"
             raise UsageError(f"explode() needs lists, but column {name!r} has objects: name a field, as in {field!r}")
-        made.append(Column(name, type_of_shape(shape_of_elements(shape))))
-        found = list(_fields(shape_of_elements(shape), (name,)))[:FIELDS_MAX]
-        inner += {one.name: one for one in (*found, *_stated_fields(name, schema.inner))}.values()
-    is_inner = {column.name for column in schema.inner}
-    if copied := [name for name in names if name in is_inner or _has_nulls_inside(rows)]:
-        rows = Select(rows, tuple([(name, _lists_in(rows, name)) for name in copied]), keeps=True)
-    fields = tuple([one for one in inner if one.name not in schema or one.name in is_inner])
-    return Explode(rows, row_spec.Explode(tuple(made), empty_as_null, keep_nulls), fields)
+        element_columns.append(Column(name, type_of_shape(shape_of_elements(shape))))
+        inferred_fields = list(_fields(shape_of_elements(shape), (name,)))[:FIELDS_MAX]
+        inner += {column.name: column for column in (*inferred_fields, *_stated_fields(name, schema.inner))}.values()
+    inner_names = {column.name for column in schema.inner}
+    if names_to_copy := [name for name in names if name in inner_names or _has_nulls_inside(rows)]:
+        rows = Select(rows, tuple([(name, _lists_in(rows, name)) for name in names_to_copy]), keeps=True)
+    fields = tuple([column for column in inner if column.name not in schema or column.name in inner_names])
+    return Explode(rows, row_spec.Explode(tuple(element_columns), empty_as_null, keep_nulls), fields)
 
 
 def _fields(shape: Shape, path: tuple[str, ...]) -> Iterator[Column]:
+    """Yields a column with a dotted name for each field of an object shape at ``path``, recursively."""
     for key, inner in shape.items() if isinstance(shape, dict) else ():
         kind = inner if isinstance(inner, str) else "json"
         yield Column(".".join((*path, key)), kind, guessed=True, path=(*path, key))
@@ -69,12 +70,14 @@ def _fields(shape: Shape, path: tuple[str, ...]) -> Iterator[Column]:
 
 
 def _stated_fields(name: str, inner: Iterable[Column]) -> Iterator[Column]:
-    """Yields the fields of a column's elements whose types the user has told the reader."""
-    for one in inner:
-        if not one.guessed and one.name.startswith(f"{name}."):
-            if one.type not in ("string", "int", "float", "bool", "json"):
-                raise UsageError(f"type {one.type} of {one.name!r} in a list: read it as str, and cast() it")
-            yield Column(one.name, one.type, path=(name, *one.name[len(name) + 1 :].split(".")))
+    """Yields the fields inside the elements of column ``name`` whose types the user declared to the reader."""
+    for field in inner:
+        if not field.guessed and field.name.startswith(f"{name}."):
+            if field.type not in ("string", "int", "float", "bool", "json"):
+                raise UsageError(
+                    f"type {field.type} of {field.name!r} is not supported in a list: read it as str, and cast() it"
+                )
+            yield Column(field.name, field.type, path=(name, *field.name[len(name) + 1 :].split(".")))
 
 
 def has_lists(expression: Expression) -> bool:
@@ -83,10 +86,10 @@ def has_lists(expression: Expression) -> bool:
 
 
 def fit_lists(rows: Node, expression: Expression) -> Expression:
-    """Returns an expression whose operations on lists know the types of the elements, and which finds their fields."""
+    """Returns the expression with element types added to its list operations, and nested fields resolved."""
     schema = schema_of(rows)
-    used = [name for name in columns_in(expression) if schema and name in schema]
-    fields = _read_fields(rows, used)
+    used_names = [name for name in columns_in(expression) if schema and name in schema]
+    fields = _read_fields(rows, used_names)
     paths = field_paths(rows, columns_in(expression))
     if schema is None or not (fields or paths or has_lists(expression)):
         return expression
@@ -94,12 +97,14 @@ def fit_lists(rows: Node, expression: Expression) -> Expression:
     from mrcore.plan.nested_types import shape_of, shape_of_elements, type_of_shape
 
     def of_leaf(leaf: Col | Lit) -> Value:
+        """Resolves a column or literal, replacing a nested field with the expression that extracts it."""
         if isinstance(leaf, Col) and leaf.name in paths:
             return fold(paths[leaf.name], of_leaf, of_call)
         value = value_of(schema, leaf)
         return value._replace(expression=fields.get(leaf.name, leaf)) if isinstance(leaf, Col) else value
 
     def of_call(call: Call, arguments: list[Value]) -> Value:
+        """Resolves a call. An empty last argument of a list operation is replaced with the inferred type."""
         lists, *options = arguments
         if not call.operation.startswith("list.") or call.operation in ("list.decoded", "list.if_present"):
             return apply(call.operation, *arguments)
@@ -120,7 +125,10 @@ def fit_lists(rows: Node, expression: Expression) -> Expression:
 
 
 def _dotted_name(rows: Node, objects: Expression, key: str) -> str:
-    """Returns the name by which a field of a column is read from the input; empty if it is taken out of the values."""
+    """Returns the dotted name under which field ``key`` of ``objects`` can be read from the input.
+
+    Returns "" if the field must be extracted from the objects instead.
+    """
     schema = schema_of(rows)
     if schema is None or not isinstance(objects, Col) or objects.name not in schema:
         return ""
@@ -129,7 +137,8 @@ def _dotted_name(rows: Node, objects: Expression, key: str) -> str:
     field = next((column for column in schema.inner if column.path == path), None)
     if field is None or path[0] in _exploded(rows) or is_ambiguous(rows, field):
         return ""
-    # Behind other steps, only Python finds a field of JSON by its name. It alone converts one of a stated type, though.
+    # After other steps, looking up a JSON field by name needs Python, so avoid it. The exception is a field with a
+    # declared type, which only that lookup converts.
     return field.name if not field.guessed or _is_scan(rows) else ""
 
 
@@ -139,9 +148,9 @@ def is_ambiguous(rows: Node, field: Column) -> bool:
 
 
 def field_paths(rows: Node, names: Iterable[object]) -> dict[str, Expression]:
-    """Returns calls of ``struct.field()`` for those dotted names whose fields cannot be read by name.
+    """Returns ``struct.field()`` calls for the dotted names whose fields cannot be read by name.
 
-    A projection such as ``drop()`` keeps objects, but the schema behind it does not list their fields.
+    For example, a projection such as ``drop()`` keeps objects, but its output schema does not list their fields.
     """
     schema = schema_of(rows) or NO_COLUMNS
     calls: dict[str, Expression] = {}
@@ -149,7 +158,7 @@ def field_paths(rows: Node, names: Iterable[object]) -> dict[str, Expression]:
         path = tuple(name.split("."))
         if name not in schema:
             is_needed = path[0] in schema and _has_field(schema.field(path[0]).lineage, path[1:])
-        else:  # Behind the scan, Python finds a field of JSON by splitting its name, which fails if a key has a dot.
+        else:  # After the scan, Python finds a field of JSON by splitting its name, which fails if a key has a dot.
             field = schema[name]
             is_needed = field.path != path and field in schema.inner and field.guessed
             is_needed = is_needed and rows.is_bounded and not _is_scan(rows)
@@ -162,13 +171,16 @@ def field_paths(rows: Node, names: Iterable[object]) -> dict[str, Expression]:
 
 
 def with_field_columns(rows: Node, names: Iterable[object]) -> Node:
-    """Returns rows with a column for each of the :func:`field_paths`, for a step that takes names only."""
+    """Returns a plan that adds a column for each of the :func:`field_paths`, for steps that accept only names."""
     columns = tuple([(name, fit_lists(rows, call)) for name, call in field_paths(rows, names).items()])
     return Select(rows, columns, keeps=True) if columns else rows
 
 
 def _has_field(objects: Lineage, keys: tuple[str, ...]) -> bool:
-    """Whether objects have a field, and in the type that was stated for it: only the reader converts it."""
+    """Whether the objects have a field at ``keys`` that already is of its declared type, if one was declared.
+
+    Only the reader converts a field to a declared type.
+    """
     from mrcore.plan.nested_types import is_json_value, shape_of, type_of_shape
 
     shape = shape_of(objects)
@@ -178,23 +190,26 @@ def _has_field(objects: Lineage, keys: tuple[str, ...]) -> bool:
         shape = shape[key]
     for origin in filter(is_json_value, objects.origins):
         path = (*origin.column.path, *filter(None, origin.path), *keys)
-        stated = [field for field in getattr(origin.source, "inner", ()) if field.path == path and not field.guessed]
-        if stated and stated[0].type != type_of_shape(shape):
+        declared_fields = [
+            field for field in getattr(origin.source, "inner", ()) if field.path == path and not field.guessed
+        ]
+        if declared_fields and declared_fields[0].type != type_of_shape(shape):
             return False
     return True
 
 
 def _is_scan(rows: Node) -> bool:
+    """Whether the plan is a table scan followed only by filters and projections."""
     while isinstance(rows, Where | Select):
         rows = rows.input
     return isinstance(rows, Table)
 
 
 def _type_of_field(objects: Value, key: str) -> str:
-    """Returns the type of a field of some values.
+    """Returns the type of field ``key`` of the objects, or ``json`` if it is unknown.
 
     Raises:
-        UsageError: they are known to lack it.
+        UsageError: the values are lists, or are known to lack the field.
     """
     from mrcore.plan.nested_types import FIELDS_MAX, shape_of, type_of_shape
 
@@ -205,13 +220,13 @@ def _type_of_field(objects: Value, key: str) -> str:
     if not isinstance(shape, dict) or (key not in shape and len(shape) >= FIELDS_MAX):
         return "json"
     if key not in shape:
-        known = f"the fields are {', '.join(shape)}; declare one that the first rows of JSON lack with types="
-        raise type_error(call, f"no such field{did_you_mean(key, shape, known)}")
+        hint = f"the fields are {', '.join(shape)}; if the first JSON rows lack the field, declare it with types="
+        raise type_error(call, f"no such field{did_you_mean(key, shape, hint)}")
     return type_of_shape(shape[key])
 
 
 def field_names(rows: Node, name: str) -> list[str]:
-    """Returns the keys of the objects in a column, as far as the input shows them."""
+    """Returns the keys of the objects in a column, as far as they can be inferred from the input."""
     from mrcore.plan.nested_types import shape_of
 
     schema = schema_of(rows)
@@ -220,14 +235,14 @@ def field_names(rows: Node, name: str) -> list[str]:
 
 
 def _lists_in(rows: Node, name: str) -> Expression:
-    """Returns the expression by which a step gets the lists of a column."""
+    """Returns the expression that reads the lists in column ``name``."""
     lists = _read_fields(rows, (name,)).get(name, Col(name))
     return Call("list.decoded", (lists, Lit("json"))) if _has_nulls_inside(rows) else lists
 
 
 @cached_in_nodes()
 def _has_nulls_inside(rows: Node) -> bool:
-    """Whether a reader of JSON is to make some texts null, which it does at any depth."""
+    """Whether the plan has a JSON reader with ``nulls=``, which turns matching strings into null at any depth."""
     if isinstance(rows, Table):
         return isinstance(rows.form, JsonLines) and bool(rows.form.nulls)
     return any(map(_has_nulls_inside, rows.inputs))
@@ -235,21 +250,28 @@ def _has_nulls_inside(rows: Node) -> bool:
 
 @cached_in_nodes()
 def _exploded(rows: Node) -> frozenset[str]:
-    """Returns the names of the columns that have become objects with fields."""
-    own = [column.path[0] for column in rows.inner] if isinstance(rows, Explode) else []
-    return frozenset(own).union(*map(_exploded, rows.inputs))
+    """Returns the names of the columns that ``explode()`` has turned into objects with known fields."""
+    names = [column.path[0] for column in rows.inner] if isinstance(rows, Explode) else []
+    return frozenset(names).union(*map(_exploded, rows.inputs))
 
 
 def _read_fields(rows: Node, names: Iterable[str]) -> dict[str, Expression]:
-    """Returns expressions for those names that are fields of exploded objects. No reader has them as columns."""
+    """Returns an extracting expression for each name that is a field of exploded objects.
+
+    No reader provides these fields as columns.
+    """
     schema = schema_of(rows)
     if schema is None or not schema.inner or not (exploded := _exploded(rows)):
         return {}
-    wanted = set(names)
-    return {one.name: _field(one) for one in schema.inner if one.name in wanted and one.path[0] in exploded}
+    wanted_names = set(names)
+    return {
+        field.name: _field(field) for field in schema.inner if field.name in wanted_names and field.path[0] in exploded
+    }
 
 
 def _field(column: Column) -> Expression:
+    """Returns the expression that extracts a nested field by following the column's path."""
+
     def inside(value: Expression, key: str, kind: str = "json") -> Expression:
         return Call("list.field", (value, Lit(key), Lit(not column.guessed), Lit(kind)))
 
@@ -258,17 +280,21 @@ def _field(column: Column) -> Expression:
 
 
 def read_fields(plan: Node) -> Node:
-    """Returns the plan with a column for each field of exploded objects that groups, or steps of other rules, read."""
+    """Returns a plan that explicitly extracts the fields of exploded objects wherever they are used.
+
+    This covers aggregations, and the filters and projections that other rules have inserted.
+    """
 
     def change(node: Node) -> Node:
         if isinstance(node, Where):
             return Where(node.input, fit_lists(node.input, node.condition))
         if isinstance(node, Select):
-            made = tuple([(name, fit_lists(node.input, one)) for name, one in node.columns])
-            return Select(node.input, made, node.keeps)
+            columns = tuple([(name, fit_lists(node.input, expression)) for name, expression in node.columns])
+            return Select(node.input, columns, node.keeps)
         if not isinstance(node, GroupBy):
             return node
-        windows = node.input if isinstance(node.input, InWindows | InSessions) else None  # they stay the last step
+        # Must stay directly below the aggregation.
+        windows = node.input if isinstance(node.input, InWindows | InSessions) else None
         rows = (windows or node).input
         if not (fields := _read_fields(rows, columns_used(node.by, node.aggregates))):
             return node

@@ -1,7 +1,7 @@
-"""The logical type and the lineage of what an expression computes; see :mod:`mrcore.plan.schemas`.
+"""Derives the logical type and lineage of an expression's result; see :mod:`mrcore.plan.schemas`.
 
-:func:`apply` has the rules, for one operation at a time. Schema inference folds it over an expression, and the
-coercions of :mod:`mrcore.plan.coercion` build their replacements with it, so both always agree.
+:func:`apply` holds the rules for a single operation. Schema inference folds it over an expression, and
+:mod:`mrcore.plan.coercion` builds its replacements with it, so the two always agree.
 """
 
 from __future__ import annotations
@@ -37,27 +37,27 @@ if TYPE_CHECKING:
     from mrcore.plan.schemas import Schema
 
 ALIKE_OPERATIONS = ("add", "subtract", "remainder", "choose", "math.least", "math.greatest", "math.clip")
-"""Their operands and their result are quantities of one kind, such as durations."""
+"""Operations whose operands and result are the same kind of quantity, such as durations."""
 SCALING_OPERATIONS = ("multiply", "divide", "floor")
 _KEEPING_OPERATIONS = (
     "absolute", "round", "to_int", "to_float", "math.floor", "math.ceil", "math.required", "math.addend",
     "math.float32", "math.check_range", "math.narrow", "math.in_range", "list.sum", "list.mean", "list.cast",
     "dt.truncate", "dt.round", "dt.offset_by", "dt.month_start", "dt.month_end", "dt.to_datetime",
 )  # fmt: skip
-"""Their result has the logical type of their first argument."""
+"""Operations whose result has the logical type of their first argument."""
 _UNITS = {"dt.seconds": SECONDS, "dt.days_as_seconds": SECONDS, "dt.from_microseconds": TIMEDELTA}
 _UTC_NAMES = ("utc", "etc/utc", "gmt", "etc/gmt", "z", "+00:00", "-00:00")
 
 TIMEDELTA_LINEAGE = Lineage(Origin(Column("", "json", arrow="duration[us]")))
-"""That of computed timedeltas, which are durations in Parquet and Arrow output."""
+"""The lineage of computed timedeltas, which are written to Parquet and Arrow as durations."""
 
 
 class Value(NamedTuple):
-    """An expression, and what is known of its values.
+    """An expression with its physical type, logical type and lineage.
 
     Attributes:
-        type: as of :func:`mrcore.engine.expr.expression_types.type_of`. It is empty if the columns of the rows are not
-            known, or if the types do not fit the operation: a later coercion may parse a text, or report the error.
+        type: as returned by :func:`mrcore.engine.expr.expression_types.type_of`. Empty if the input columns are unknown
+            or the operand types are invalid; a later coercion may then parse a text operand or report the error.
     """
 
     expression: Expression
@@ -67,10 +67,10 @@ class Value(NamedTuple):
 
 
 def evaluate(schema: Schema, expression: Expression, rule: Callable[..., Value] | None = None) -> Value:
-    """Returns what is known of an expression of rows.
+    """Returns an expression with its types and lineage, derived from the input schema.
 
     Args:
-        rule: takes the place of :func:`apply`, to replace some calls.
+        rule: called instead of :func:`apply` for each call, which it may rewrite.
     """
 
     def of_call(call: Call, arguments: list[Value]) -> Value:
@@ -80,7 +80,7 @@ def evaluate(schema: Schema, expression: Expression, rule: Callable[..., Value] 
 
 
 def value_of(schema: Schema, leaf: Col | Lit) -> Value:
-    """Returns what is known of a column or a literal."""
+    """Returns a column reference or literal with its types and lineage."""
     if isinstance(leaf, Lit):
         return _of_literal(leaf)
     if leaf.name not in schema:
@@ -89,14 +89,14 @@ def value_of(schema: Schema, leaf: Col | Lit) -> Value:
     return Value(leaf, field.column.type, field.logical, field.lineage)
 
 
-def apply(operation: str, *given: Value | bool | float | str) -> Value:
-    """Returns a call of an operation. Arguments that are no :class:`Value` are literals."""
-    arguments = [argument if isinstance(argument, Value) else _of_literal(Lit(argument)) for argument in given]
+def apply(operation: str, *operands: Value | bool | float | str) -> Value:
+    """Builds a call and derives its types and lineage. An operand that is not a :class:`Value` becomes a literal."""
+    arguments = [argument if isinstance(argument, Value) else _of_literal(Lit(argument)) for argument in operands]
     call = Call(operation, tuple([argument.expression for argument in arguments]))
     kind = _type_of(call, arguments)
     if operation.startswith("list.") and (value := _of_lists(call, kind, arguments)) is not None:
         return value
-    # A date plus some days is no duration, for example, and a text has no zone.
+    # These types have no unit or zone: for example, a date plus some days is not a duration.
     logical = PLAIN if kind in ("date", "bool", "string") else _logical_type_of(operation, arguments)
     return Value(call, kind, logical, _lineage_of(operation, kind, logical, arguments))
 
@@ -104,11 +104,15 @@ def apply(operation: str, *given: Value | bool | float | str) -> Value:
 def part_of(
     logical: LogicalType, lineage: Lineage, kind: str, path: Sequence[str | None]
 ) -> tuple[LogicalType, Lineage]:
-    """Returns the logical type and the lineage of the values of a type that a path leads to inside of others."""
+    """Returns the logical type and lineage of the nested values at ``path``, whose physical type is ``kind``.
+
+    ``logical`` and ``lineage`` describe the enclosing values.
+    """
     for key in path:
         lineage = lineage.part(key)
-    is_of_arrow = lineage.first.column.arrow.startswith(("ipc:", "duration"))  # only such origins can have one inside
-    if logical == PLAIN and kind in ("json", "timestamp") and is_of_arrow:
+    # Only these can contain a duration or a time zone.
+    has_arrow_type = lineage.first.column.arrow.startswith(("ipc:", "duration"))
+    if logical == PLAIN and kind in ("json", "timestamp") and has_arrow_type:
         from mrcore.formats.arrow.arrow_types import name_of
         from mrcore.plan.nested_types import arrow_type_of
 
@@ -119,12 +123,12 @@ def part_of(
 
 
 def _keeps_arrow_type(kind: str, logical: LogicalType, lineage: Lineage) -> bool:
-    """Whether a part of stored values needs its own type in output. Others get a plain one, as computed values do."""
+    """Whether a nested value must keep its stored Arrow type in output, instead of getting a plain type."""
     return (kind not in PLAIN_TYPES or logical.is_zone_ignored) and lineage.first.column.arrow.startswith("ipc:")
 
 
 def annotated(expression: Expression, logical: LogicalType) -> Expression:
-    """Returns an expression that states the logical type of values which the rules here cannot follow."""
+    """Returns the expression annotated with a logical type that :func:`apply` could not derive on its own."""
     attributes: Iterable[Any] = logical[:-1]  # without is_mixed, which the stored steps of streams lack
     return expression if logical == PLAIN else Call(ANNOTATE, (expression, *map(Lit, attributes)))
 
@@ -135,7 +139,7 @@ def literal_in(value: Value) -> bool | int | float | str | None:
 
 
 def logical_type_of_column(column: Column) -> LogicalType:
-    """Returns the logical type of a column that has the type of Arrow in which a file or a function gives it."""
+    """Returns the logical type implied by the Arrow type that a file or user function gave the column."""
     if column.arrow.startswith("duration"):
         return LogicalType(unit=TIMEDELTA)
     if column.type != "timestamp" or not column.arrow:
@@ -147,16 +151,17 @@ def logical_type_of_column(column: Column) -> LogicalType:
 
 
 def common_logical_type(logical_types: Iterable[LogicalType]) -> LogicalType:
-    """Returns the logical type of values that come together, after coercion has given them one unit.
+    """Returns the logical type that results from combining values, after coercion to a common unit.
 
-    Plain values fit any other, as in ``days.fill_null(0)``. So do rescaled ones: ``days * 86400 + seconds`` is seconds.
+    Plain values adopt the other type, as in ``days.fill_null(0)``. So do rescaled values: ``days * 86400 + seconds`` is
+    in seconds.
     """
-    known = [logical for logical in logical_types if logical != PLAIN]
-    if len({logical.zone for logical in known} - {""}) > 1:  # none is right for all values: use UTC, with a note
-        return next(logical for logical in known if logical.zone)._replace(is_zone_ignored=True)
-    common = min(known, key=lambda logical: logical.is_rescaled, default=PLAIN)
-    has_third_unit = any(logical.is_rescaled and logical.scale % 86_400 for logical in known)
-    is_mixed = has_third_unit and {DAYS, SECONDS} <= {logical.unit for logical in known}
+    non_plain = [logical for logical in logical_types if logical != PLAIN]
+    if len({logical.zone for logical in non_plain} - {""}) > 1:  # the zones differ: use UTC, with a note
+        return next(logical for logical in non_plain if logical.zone)._replace(is_zone_ignored=True)
+    common = min(non_plain, key=lambda logical: logical.is_rescaled, default=PLAIN)
+    has_third_unit = any(logical.is_rescaled and logical.scale % 86_400 for logical in non_plain)
+    is_mixed = has_third_unit and {DAYS, SECONDS} <= {logical.unit for logical in non_plain}
     return common._replace(is_mixed=True) if is_mixed else common
 
 
@@ -167,13 +172,13 @@ def power_of(duration: LogicalType) -> LogicalType:
 
 def _of_literal(literal: Lit) -> Value:
     kind = type_of_leaf(literal, {})
-    if kind == "float" and literal.value is None:  # as of a diagonal concat; it fits floats of any width
+    if kind == "float" and literal.value is None:  # as in a diagonal concat; compatible with floats of any width
         return Value(literal, kind, PLAIN, Lineage(Origin(Column("", kind, is_empty=True)), is_computed=True))
     return Value(literal, kind, PLAIN, computed_lineage(kind))
 
 
 def _of_lists(call: Call, kind: str, arguments: Sequence[Value]) -> Value | None:
-    """Returns a call that makes lists or takes values out of them; None for other operations on lists."""
+    """Returns the :class:`Value` of a call that builds lists or extracts from them, or None for other list calls."""
     from mrcore.engine.expr.list_operations import GIVE_ELEMENT, GIVE_FIELD, KEEP_ELEMENTS, type_of_elements
 
     lists = arguments[0]
@@ -194,11 +199,12 @@ def _of_lists(call: Call, kind: str, arguments: Sequence[Value]) -> Value | None
 
 
 def _type_of(call: Call, arguments: Sequence[Value]) -> str:
+    """Returns the physical type of a call, or "" if its argument types are unknown or invalid."""
     kinds = [argument.type for argument in arguments]
     if all(kinds):
         with contextlib.suppress(UsageError):
             return typed_call(call, [(argument.expression, argument.type) for argument in arguments])[1]
-    # A time stays one if text must be parsed first, as a condition or as a number of days.
+    # The result is still a time if a text operand (a condition or a number of days) has yet to be parsed.
     return next((kind for kind in kinds if kind in TIMES), "") if call.operation in ("choose", "add") else ""
 
 
@@ -225,7 +231,8 @@ def _scaled(operation: str, left: Value, right: Value) -> LogicalType:
     """Returns the logical type of a product or a quotient.
 
     Durations are numbers, so programs convert them by arithmetic, and ``days * 24 + seconds / 3600`` must stay a number
-    of hours. To reach a common unit, days take a factor that is a multiple of 24, or seconds such a divisor of 60.
+    of hours. Multiplying days by a multiple of 24, or dividing seconds by a multiple of 60, therefore counts as a unit
+    conversion.
     """
     duration, number = (right, left) if operation == "multiply" and right.logical.unit else (left, right)
     if not duration.logical.unit or number.logical.unit:
@@ -241,10 +248,11 @@ def _scaled(operation: str, left: Value, right: Value) -> LogicalType:
 
 
 def _lineage_of(operation: str, kind: str, logical: LogicalType, arguments: Sequence[Value]) -> Lineage:
+    """Returns the lineage of a call whose result has the physical type ``kind`` and the given logical type."""
     if logical.unit == TIMEDELTA:
         return TIMEDELTA_LINEAGE
     is_original_text = operation == "split_part" and literal_in(arguments[1]) == SORT_KEY_END
-    if operation == "strip" or is_original_text:  # the texts keep their format
+    if operation == "strip" or is_original_text:  # the strings keep their format
         return arguments[0].lineage.as_computed()
     if operation == CONCAT and _is_sort_key(arguments[0].expression):
         return arguments[1].lineage.as_computed()
@@ -259,9 +267,9 @@ def _lineage_of(operation: str, kind: str, logical: LogicalType, arguments: Sequ
     if operation == "math.float32":
         return Lineage(Origin(Column("", "float", arrow="float")))
     if operation == "math.narrow":
-        least, most = [int(literal_in(bound) or 0) for bound in arguments[1:]]
-        bits = 1 << ((most - least).bit_length() - 1).bit_length()  # rounds the 63 bits of uint64 up
-        return Lineage(Origin(Column("", "int", arrow=f"int{bits}" if least else f"uint{bits}")))
+        minimum, maximum = [int(literal_in(bound) or 0) for bound in arguments[1:]]
+        bits = 1 << ((maximum - minimum).bit_length() - 1).bit_length()  # rounds the 63 bits of uint64 up
+        return Lineage(Origin(Column("", "int", arrow=f"int{bits}" if minimum else f"uint{bits}")))
     return computed_lineage(kind or "json")
 
 
@@ -271,7 +279,11 @@ def _is_sort_key(value: Expression) -> bool:
 
 
 def _lineage_of_choice(branches: Sequence[Value]) -> Lineage:
-    """Texts of files keep their format if the other branches are only nulls and times, as in ``fill_null``."""
+    """Returns the lineage of a string that is chosen from several branches.
+
+    Strings read from files keep their lineage, and hence their format, if the other branches are only null or time
+    literals, as in ``fill_null``.
+    """
     lineages = [branch.lineage for branch in branches if not _fits_among_times(branch.expression)]
     if not lineages or any(lineage.first.source is None for lineage in lineages):
         return computed_lineage("string")
@@ -279,6 +291,7 @@ def _lineage_of_choice(branches: Sequence[Value]) -> Lineage:
 
 
 def _fits_among_times(value: Expression) -> bool:
+    """Whether an expression, ignoring a sort key prefix, is a literal that is null or parses as a time."""
     if isinstance(value, Call) and value.operation == CONCAT and _is_sort_key(value.arguments[0]):
         value = value.arguments[1]
     if not isinstance(value, Lit):

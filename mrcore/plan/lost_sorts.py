@@ -1,14 +1,14 @@
-"""Finds the sorts of a program that a later step discards before another one depends on their order.
+"""Warns when a step discards the order of a sort on which a later step depends.
 
-Joins, ``unique()`` and ``group_by()`` sort their rows by key. In pandas most of them keep the order of their input, so
-a program that sorts first, and then takes ``first()`` or ``head()``, silently gets other rows than its author meant.
+Joins, ``unique()`` and ``group_by()`` sort their rows by key. In pandas most of them keep the input order, so a program
+that sorts first and later calls ``first()`` or ``head()`` silently gets different rows than its author intended.
 
-The plan is walked from its scans to its end, as the program wrote it. A node that this module does not know ends the
-search, because a false note would teach users to ignore the true ones.
+The plan is traversed as the program wrote it, from the scans to the sink. Tracking stops at any node that this module
+does not recognize, because false warnings would teach users to ignore real ones.
 
-There is no note where the result is right all the same, or where the sort had another use. An error would stop the
-programs that mean the order of the key. Keeping the left order in every join is no remedy either: joins are documented
-as sorted by key, and part files would change.
+No note is printed if the result is correct anyway, or if the sort served another purpose. Raising an error would break
+programs that do want key order. Keeping the left order in every join is not an option either: joins are documented as
+sorted by key, and part files would change.
 """
 
 from __future__ import annotations
@@ -32,16 +32,18 @@ if TYPE_CHECKING:
 _DISCARDS = "sorts its rows by key, and so discards the order of an earlier sort"
 _MAINTAIN = "pass maintain_order={} to it, or sort after it"
 _KEEP_ORDER = (nodes.Where, nodes.Explode, nodes.Sample, nodes.Checkpoint, nodes.Cache, nodes.Verify)
-_CHANGE_COLUMNS = (nodes.Apply, nodes.RowBatches, nodes.Batches)  # in unknown ways, but keep the order
+# These change columns in unknown ways, but keep the order.
+_CHANGE_COLUMNS = (nodes.Apply, nodes.RowBatches, nodes.Batches)
 
 
 class _Loss(NamedTuple):
-    """A step that has discarded a sort.
+    """A step that has discarded the order of a sort.
 
     Attributes:
-        step, remedy: as the note has them.
-        intact_within: rows with equal values in these columns are still in the sort's order; None: no such columns.
-        behind: a later sort has these keys, so the lost order only decides among its ties.
+        step, remedy: the name of the step and the suggested fix, as printed in the note.
+        intact_within: rows with equal values in these columns are still in sort order; None if there are no such
+            columns.
+        behind: the keys of a later sort. The lost order only affects rows that tie on them.
     """
 
     step: str
@@ -51,14 +53,15 @@ class _Loss(NamedTuple):
 
 
 class _State(NamedTuple):
-    """What has become of the last sort below a node.
+    """The state of the most recent sort, as seen in the output of a node.
 
     Attributes:
-        is_sorted: the rows are in its order.
-        by: its leading keys, as far as they are still columns.
-        derived: the columns that are computed from its first key, and so may ascend with it.
-        is_used: a step has depended on it, which may be all that it was for.
-        positions: for each temporary column of row numbers, the state that a sort by it restores.
+        is_sorted: the rows are still in sort order.
+        by: the leading sort keys that still exist as columns.
+        derived: the columns that are computed from the first sort key, and so may be sorted too.
+        is_used: a step has already depended on the order, which may have been the sort's only purpose.
+        loss: the step that discarded the order, if any.
+        positions: for each temporary row number column, the state that sorting by it restores.
     """
 
     is_sorted: bool = False
@@ -75,7 +78,7 @@ _UNSORTED = _State()
 def note_lost_sorts(plan: Node) -> None:
     """Prints a note for each step that discards a sort on which a later step depends."""
     states: dict[bytes, _State] = {}
-    before_markers: dict[bytes, _State] = {}  # by their label
+    before_markers: dict[bytes, _State] = {}  # the state at each PartitionsBegin, by label
     notes: dict[tuple[str, str], str] = {}
     for node in nodes.walk(plan):
         inputs = [states[source.digest] for source in node.inputs]
@@ -88,7 +91,7 @@ def note_lost_sorts(plan: Node) -> None:
         if isinstance(node, PartitionsBegin):
             before_markers[node.label] = state
         elif isinstance(node, PartitionsEnd) and state.loss and not before_markers[node.label].loss:
-            # Only this method expands to steps between markers.
+            # Only unique() expands to steps between markers.
             state = state._replace(loss=state.loss._replace(step="unique()", remedy=_MAINTAIN.format(True)))
         states[node.digest] = state
     for text in notes.values():
@@ -96,7 +99,7 @@ def note_lost_sorts(plan: Node) -> None:
 
 
 def ignoring_lost_sorts() -> AbstractContextManager[None]:
-    """Returns a context for jobs that take some first rows, but do not care which."""
+    """Returns a context manager that suppresses these notes, for jobs that need any few rows in any order."""
     return rewritten_notes(lambda text: "" if _DISCARDS in text else text)
 
 
@@ -104,7 +107,7 @@ def ignoring_lost_sorts() -> AbstractContextManager[None]:
 
 
 def _dependent_steps(node: Node, inputs: list[_State]) -> Iterator[tuple[str, _State, Iterable[str]]]:
-    """Yields the name of a step that shows the order of an input, that input's state, and the keys of its groups."""
+    """Yields ``(step name, input state, group keys)`` if the node's result depends on the order of an input."""
     match node:
         case nodes.Limit():
             yield "head() or limit()", inputs[0], ()
@@ -127,7 +130,8 @@ def _dependent_steps(node: Node, inputs: list[_State]) -> Iterator[tuple[str, _S
 
 
 def _has_window_in_input_order(over: nodes.Over) -> bool:
-    functions = getattr(over.step, "functions", ())  # a join has none, and its groups are a node of their own
+    """Whether the node has a window function that depends on the input order, having no order of its own."""
+    functions = getattr(over.step, "functions", ())  # a join has no functions; its aggregation is a separate node
     orders = [function.order for function in functions if function.function != "len"]
     return any(all(key.column in over.step.partition_by for key in order) for order in orders)
 
@@ -138,14 +142,14 @@ def _order_sensitive_function(groups: nodes.GroupBy) -> str | None:
 
 
 def _takes_rows_by_position(best: nodes.Best, state: _State) -> bool:
-    """Whether a top-N is that of ``unique()`` or ``head()``, which has no order of its own, among rows that differ."""
+    """Whether a per-group top-N picks among differing rows by input order, as ``unique()`` and ``head()`` do."""
     ranked_by_input = {*best.by, *dict(state.positions)}
     has_other_columns = any(column.name not in ranked_by_input for column in columns_of(best) or ())
     return has_other_columns and all(name in ranked_by_input for name, _ in best.order)
 
 
 def _is_lost_within(loss: _Loss, keys: Iterable[str]) -> bool:
-    """Whether rows with equal values of some keys are out of the sort's order."""
+    """Whether the sort order has been lost among rows that have equal values of ``keys``."""
     within = frozenset(keys)
     return loss.behind <= within and not (loss.intact_within is not None and loss.intact_within <= within)
 
@@ -154,12 +158,14 @@ def _is_lost_within(loss: _Loss, keys: Iterable[str]) -> bool:
 
 
 def _state_after(node: Node, inputs: list[_State]) -> _State:
+    """Returns the sort state of a node's output, given the states of its inputs."""
     state = inputs[0]
     match node:
         case nodes.Order():
             return _after_sort(node, state)
         case nodes.SortLines():
-            return _State(is_sorted=bool(node.order.keys) or node.order.reverse)  # else distinct() has the same order
+            # A plain ascending sort is not tracked, because distinct() gives the same order.
+            return _State(is_sorted=bool(node.order.keys) or node.order.reverse)
         case nodes.SortBy():
             return _State(is_sorted=node.key is not None or node.descending)
         case nodes.Select():
@@ -181,13 +187,16 @@ def _state_after(node: Node, inputs: list[_State]) -> _State:
         case nodes.Distinct() if state.is_sorted and not state.is_used:
             return _State(loss=_Loss("distinct()", "sort after it", None))
         case nodes.Union():
-            return next((branch for branch in inputs if branch.loss), _State(all(one.is_sorted for one in inputs)))
+            return next(
+                (branch for branch in inputs if branch.loss), _State(all(branch.is_sorted for branch in inputs))
+            )
         case _ if isinstance(node, (*_KEEP_ORDER, *_CHANGE_COLUMNS)):
             return state
     return _UNSORTED
 
 
 def _after_sort(sort: nodes.Order, state: _State) -> _State:
+    """Returns the state after a sort. Sorting by a row number column restores the state saved with that column."""
     positions = dict(state.positions)
     if sort.by[0][0] in positions:
         return positions[sort.by[0][0]]
@@ -196,16 +205,18 @@ def _after_sort(sort: nodes.Order, state: _State) -> _State:
 
 
 def _after_projection(select: nodes.Select, state: _State) -> _State:
+    """Returns the sort state after a projection, with the tracked columns under their new names."""
     if state == _UNSORTED:
         return state
-    computed = dict(select.columns)
+    expressions = dict(select.columns)
     copies = {value.name: name for name, value in reversed(select.columns) if type(value) is Col}
 
     def new_name(name: str) -> str | None:
-        return name if computed.get(name, Col(name) if select.keeps else None) == Col(name) else copies.get(name)
+        return name if expressions.get(name, Col(name) if select.keeps else None) == Col(name) else copies.get(name)
 
     def renamed(names: frozenset[str]) -> frozenset[str]:
-        return frozenset([new_name(name) or "" for name in sorted(names)])  # no key has an empty name
+        # A dropped column becomes "", which matches no key.
+        return frozenset([new_name(name) or "" for name in sorted(names)])
 
     sources = {*state.derived, *dict(state.by[:1])}
     derived = [name for name, value in select.columns if not sources.isdisjoint(columns_in(value))]
@@ -213,17 +224,18 @@ def _after_projection(select: nodes.Select, state: _State) -> _State:
     if loss is not None:
         intact_within = None if loss.intact_within is None else renamed(loss.intact_within)
         loss = loss._replace(intact_within=intact_within, behind=renamed(loss.behind))
-    # sample() replaces the positions by their hashes, and a sort by these is none that the program asks for.
+    # sample() replaces the row numbers with their hashes; sorting by those restores no order that the user asked for.
     positions = [(name, before if new_name(name) == name else _UNSORTED) for name, before in state.positions]
     return state._replace(
         by=renamed_key(state.by, select),
         derived=renamed(state.derived).union(derived),
         loss=loss,
-        positions=tuple([position for position in positions if select.keeps or position[0] in computed]),
+        positions=tuple([position for position in positions if select.keeps or position[0] in expressions]),
     )
 
 
 def _after_join(join: nodes.Join, left: _State, right: _State) -> _State:
+    """Returns the sort state of a join's output, given the states of its two inputs."""
     if join.maintain_order == "right":
         return _renamed_to_left(join, right)._replace(positions=left.positions)
     if join.keeps_an_order:
@@ -235,14 +247,15 @@ def _after_join(join: nodes.Join, left: _State, right: _State) -> _State:
         side = "right"
         # A lookup table is often sorted only to pick its rows, or to compute a column.
         state = _UNSORTED if right.is_used or right.loss else _renamed_to_left(join, right)
-    keys = [name for name in join.left_on if not name.startswith("join key ")]  # those of how="full" are copies
+    # Omit the key copies that how="full" adds.
+    keys = [name for name in join.left_on if not name.startswith("join key ")]
     step = f"join(on={', '.join(keys)})" if keys else "join()"
     state = _sorted_by_key(state, join.left_on, step, _MAINTAIN.format(repr(side)))
     return state._replace(positions=left.positions)
 
 
 def _renamed_to_left(join: nodes.Join, right: _State) -> _State:
-    """Returns the state of the right input for the output of a join, in which only its keys are followed."""
+    """Returns the right input's sort state in terms of the join's output. Only the join keys are tracked."""
     names: Mapping[str, str] = dict(zip(join.right_on, join.left_on, strict=True))
     by = []
     for name, descends in right.by:
@@ -254,7 +267,11 @@ def _renamed_to_left(join: nodes.Join, right: _State) -> _State:
 
 
 def _after_groups(groups: nodes.GroupBy, state: _State) -> _State:
-    """A sort that decides the values of groups is not meant for their order, unless it begins with a key of theirs."""
+    """Returns the sort state after an aggregation.
+
+    A sort that determines aggregate values, as for ``first()``, is assumed not to be meant to order the groups, unless
+    its first key is a grouping key.
+    """
     begins_with_key = bool(state.by) and state.by[0][0] in groups.by
     is_for_values = state.is_used or _order_sensitive_function(groups) is not None
     may_ascend = not begins_with_key and bool(groups.by) and groups.by[0] in state.derived
@@ -267,14 +284,14 @@ def _after_groups(groups: nodes.GroupBy, state: _State) -> _State:
 
 
 def _sorted_by_key(state: _State, keys: tuple[str, ...], step: str, remedy: str) -> _State:
-    """Returns the state after a step that sorts by ascending keys, and keeps the order of the rows of each."""
+    """Returns the sort state after a step that does a stable ascending sort by ``keys``."""
     if not state.is_sorted:
         if state.loss is None or state.loss.intact_within is None:
             return state
         return state._replace(loss=state.loss._replace(intact_within=state.loss.intact_within.union(keys)))
-    common = 0
-    while common < len(keys) and state.by[common : common + 1] == ((keys[common], False),):
-        common += 1
-    if common == len(keys) or 0 < common == len(state.by):  # the rows are in the sort's order anyway
+    prefix_length = 0
+    while prefix_length < len(keys) and state.by[prefix_length : prefix_length + 1] == ((keys[prefix_length], False),):
+        prefix_length += 1
+    if prefix_length == len(keys) or 0 < prefix_length == len(state.by):  # the rows are in the sort's order anyway
         return state
-    return _State(loss=_Loss(step, remedy, frozenset(keys[common:])), positions=state.positions)
+    return _State(loss=_Loss(step, remedy, frozenset(keys[prefix_length:])), positions=state.positions)
