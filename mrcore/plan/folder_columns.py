@@ -145,9 +145,8 @@ def _columns_below(files: Iterable[bytes], roots: Sequence[bytes]) -> dict[bytes
     for file in files:
         names = file.split(b"/")[:-1]
         prefixes = itertools.accumulate(names, lambda path, name: path + name + b"/", initial=b"")
-        values_by_file[file] = columns_in(
-            names[next((at for at, path in enumerate(prefixes) if path in root_set), len(names)) :]
-        )
+        root_depth = next((depth for depth, path in enumerate(prefixes) if path in root_set), len(names))
+        values_by_file[file] = columns_in(names[root_depth:])
     return values_by_file
 
 
