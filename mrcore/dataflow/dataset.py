@@ -4,7 +4,7 @@ A dataset holds one node of :mod:`mrcore.plan.nodes`, and each transformation re
 runs as native code if all of it is supported, and in Python otherwise; the elements and their order are the same.
 ``explain`` shows which tier is used, and why.
 
-Every program imports this module, so whatever only some methods need is imported in those methods.
+Every program imports this module, so modules that only some methods need are imported inside those methods.
 """
 
 from __future__ import annotations
@@ -198,7 +198,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 if name in (schema_of(self._plan) or ()):
                     from mrcore.dataflow.diagnostics.guesses import UnknownNameError
 
-                    raise UnknownNameError(f"a column is no attribute of a dataset: write mr.col({name!r})")
+                    raise UnknownNameError(f"columns are not attributes of a dataset: write mr.col({name!r})")
                 if name in ("schema", "columns", "dtypes", "width", "shape") and schema_of(self._plan) is None:
                     from mrcore.dataflow.diagnostics.guesses import UnknownNameError
                     from mrcore.plan.unions import difference
@@ -215,6 +215,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             return True
 
         def _as_number(self, other):
+            """Implements arithmetic and ordering operators, only to raise a helpful error after ``count()``."""
             from mrcore.dataflow.diagnostics.counts_as_numbers import COUNTS_ARE_NO_TOTAL, is_counts
 
             if is_counts(self._plan):
@@ -240,7 +241,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
             if is_counts(self._plan):
                 raise UsageError(COUNTS_ARE_NO_TOTAL)  # "%d" would replace the message of a TypeError
-            _refuse("a dataset is no number: size() counts its elements, and collect() returns them")
+            _refuse("a dataset is not a number: size() counts its elements, and collect() returns them")
 
         __float__ = __int__
 
@@ -260,7 +261,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 _refuse(
                     "a dataset is lazy, so it is not iterable: collect() returns a list, and to_pandas() a data frame"
                 )
-            # dict() iterates over keys(), and replaces the message of an error that comes before the first next().
+            # dict() iterates over keys(), and replaces the message of an error that is raised before the first next().
+            # So raise the error lazily.
             return map(_refuse, ["a dataset is lazy: collect() returns a list, as in dict(dataset.collect())"])
 
         def __contains__(self, element):
@@ -340,7 +342,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
     @property
     def shape(self) -> tuple[int, int]:
-        """The height and the width. Editors ask each variable for it, so only a dataset with a small job has one.
+        """The tuple ``(height, width)``. It is available only if counting the rows takes a small job.
+
+        The reason is that editors read this attribute of every variable.
 
         Example:
             >>> mr.read_csv("sales.csv").shape
@@ -349,14 +353,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.dataflow.display.small_jobs import take_if_cheap
         from mrcore.dataflow.expr.expressions import row_count
 
-        has_rows = self.width and self._plan.is_bounded
-        counted = take_if_cheap(self.select(row_count()).plan, 1) if has_rows else None
-        if not counted:
+        is_countable = self.width and self._plan.is_bounded
+        count_rows = take_if_cheap(self.select(row_count()).plan, 1) if is_countable else None
+        if not count_rows:
             raise AttributeError  # __getattr__ explains it
-        return counted[0]["len"], self.width
+        return count_rows[0]["len"], self.width
 
     def collect_schema(self) -> dict[str, str]:
-        """Returns :attr:`schema`, under its name in Polars.
+        """Returns :attr:`schema`. It exists for compatibility with Polars.
 
         Example:
             >>> mr.read_csv("sales.csv").collect_schema()["year"]
@@ -372,7 +376,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             [2025, 2025, 2026, 2026]
         """
         if not isinstance(name, str):
-            raise UsageError(f"get_column() needs the name of one column, got {name!r}: for others, write select()")
+            raise UsageError(
+                f"get_column() needs the name of one column, got {name!r}: for several columns or an expression, "
+                "write select()"
+            )
         return cast("Series", self[name])
 
     def to_series(self, index: int = 0) -> Series:
@@ -385,7 +392,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self.get_column(self.columns[index])
 
     def __dir__(self) -> list[str]:
-        # Debuggers read each attribute that is listed, and these two would start jobs.
+        # Debuggers read every listed attribute, and reading these two would start jobs.
         return [name for name in super().__dir__() if name not in ("height", "shape")]
 
     def __repr__(self) -> str:
@@ -399,7 +406,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return show_printed(self._plan)
 
     def _repr_html_(self) -> str:
-        """Shows the columns and first rows in a notebook. It runs a job only if that is cheap."""
+        """Returns the columns and first rows as HTML for notebooks. It runs a job only if the job is cheap."""
         from mrcore.dataflow.display.preview import show_html
 
         return show_html(self._plan)
@@ -421,11 +428,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     @overload
     def filter(self, *conditions: Expr | Sequence[Expr], **constraints: Any) -> Dataset[dict[str, Any]]: ...
     def filter(self, function: Any = True, *conditions: Any, **constraints: Any) -> Dataset[Any]:
-        """Keeps the rows for which all conditions are true, or the elements for which ``function(element)`` is.
+        """Keeps the rows for which all conditions are true, or the elements for which ``function(element)`` is true.
 
         In a stream, a function whose code assigns to items (``row["a"] = ...``) is treated as a :meth:`map`. It is an
-        error for it to change a value's type in any other way, or to change a value's type at all before Parquet or
-        Arrow output.
+        error for the function to change a value's type by any other means. Before Parquet or Arrow output, it must not
+        change a value's type at all.
 
         Args:
             function: a UDF, or the first condition.
@@ -457,7 +464,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def flat_map(self, function: Callable[[T_co], Iterable[V]]) -> Dataset[V]:
         """Replaces each element with the items that ``function(element)`` yields or returns. Generators are fastest.
 
-        A returned list is always several elements. So is a tuple, with a note if it looks like a pair.
+        A returned list or tuple is always flattened. If the tuple looks like a key-value pair, a note is printed.
 
         Example:
             >>> mr.from_items(["a,b", "c"]).flat_map(lambda text: text.split(",")).collect()
@@ -475,9 +482,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._apply("key_by", function)
 
     def with_index(self) -> Dataset[tuple[int, T_co]]:
-        """Replaces each element with ``(index, element)``, as ``enumerate`` numbers those of :meth:`collect`.
+        """Replaces each element with ``(index, element)``, counting from 0 in the order of :meth:`collect`.
 
-        The elements pass through an intermediate file. For a column of rows, use :meth:`with_row_index`.
+        The elements pass through an intermediate file. To add an index column to rows, use :meth:`with_row_index`.
 
         Raises:
             UsageError: the dataset is a stream.
@@ -505,9 +512,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         arbitrary: the result for a row must not depend on other rows.
 
         Nested values arrive as JSON text, except directly after :func:`mrcore.read_parquet` or :func:`mrcore.read_ipc`
-        without Hive partitions or ``follow``. A nested column that the function returns as it got it, also filtered or
-        renamed, keeps its type; in a data frame, that is each text column with the name of a nested one. In ``schema``,
-        ``"json"`` keeps the type, and ``str`` the text.
+        without Hive partitions or ``follow``. A nested column keeps its type if the function passes it through, even
+        filtered or renamed. In a returned data frame, every text column with the name of a nested column counts as
+        passed through. In ``schema``, ``"json"`` keeps the nested type, and ``str`` keeps the text.
 
         **Text**: the call must directly follow :func:`mrcore.read_text`, or its ``words()`` or ``lines()``; ``words()``
         must have the ``whitespace`` or ``ascii`` tokenizer, and no ``lower``. The new elements are what
@@ -532,29 +539,31 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> sales.map_batches(add_tax).take(2)
             [{'country': 'DE', 'gross': 50.0}, {'country': 'FR', 'gross': 9.0625}]
         """
-        checked = function_of("map_batches", function)
-        given = schema_of(self._plan)
-        if given is None:
+        udf = function_of("map_batches", function)
+        input_schema = schema_of(self._plan)
+        if input_schema is None:
             if schema is not None or batch_rows != 65536:
                 raise UsageError("map_batches() takes batch_rows and schema only for rows whose columns are known")
-            return self._transform(_map_text_batches, checked)
+            return self._transform(_map_text_batches, udf)
         from mrcore.plan.row_batches import map_row_batches
 
-        stated = types_of(schema) if isinstance(schema, dict) else schema
-        return self._transform(map_row_batches, checked, given, whole_number(batch_rows, 1, "batch_rows"), stated)
+        output_schema = types_of(schema) if isinstance(schema, dict) else schema
+        return self._transform(
+            map_row_batches, udf, input_schema, whole_number(batch_rows, 1, "batch_rows"), output_schema
+        )
 
     def map_partitions(self, function: Callable[[Iterator[T_co]], Iterable[V]]) -> Dataset[V]:
         r"""Calls ``function(elements)`` once for each partition, and keeps what it yields or returns.
 
-        ``elements`` is an iterator that reads on demand, so a partition may exceed memory, and may be empty. The
-        function may stop early, or yield after the last element. Its ``finally`` and ``with`` blocks also end if the
-        task fails or a limit is reached. It runs again if its task is retried, and ``skip_bad`` does not cover its
-        errors or those of later functions, because no single record is to blame.
+        ``elements`` is an iterator that reads on demand, so a partition may be larger than memory. It may also be
+        empty. The function may stop early, or yield after the last element. Its ``finally`` and ``with`` blocks clean
+        up even if the task fails or a limit is reached. It runs again if its task is retried. ``skip_bad`` does not
+        cover errors in this function or in later ones, because they cannot be attributed to a single record.
 
         Partitions depend on the input and the plan, never on the workers. They are the splits of the input, which
-        ``split=`` sets, or the partitions of the last shuffle, which :meth:`partition_by` sets. For a result in order,
-        such as that of :meth:`collect`, the elements of any other shuffle are merged by key first, and cut into
-        partitions of about 32 MiB. The results of the partitions follow each other. An empty input has none.
+        ``split=`` sets, or the partitions of the last shuffle, which :meth:`partition_by` sets. If the result is
+        ordered, as with :meth:`collect`, the output of any other shuffle is first merged by key and then cut into
+        partitions of about 32 MiB. The results of the partitions are concatenated. An empty input has no partitions.
 
         Raises:
             UsageError: the dataset is a stream.
@@ -581,24 +590,25 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         timeout: float | None = 600,
         check: bool = True,
     ) -> Dataset[Any]:
-        """Runs a program on each partition: it reads the elements as lines, and the lines that it writes are kept.
+        """Pipes each partition through a program, one element per line. Its output lines become the new elements.
 
         Elements are bytes, str, numbers, or tuples of these, whose fields are joined by TAB. The result is bytes if the
-        first element, or its first field, is bytes, and otherwise str. Partitions are those of :meth:`map_partitions`;
-        an empty one starts no program. Standard error goes to the log of the task, and its lines
-        ``reporter:counter:GROUP,NAME,AMOUNT`` add to the counter ``GROUP,NAME``.
+        first element, or its first field, is bytes, and otherwise str. Partitions are defined as for
+        :meth:`map_partitions`, and the program is not started for an empty partition. Standard error goes to the task's
+        log, and lines of the form ``reporter:counter:GROUP,NAME,AMOUNT`` in it add to the counter ``GROUP,NAME``.
 
         An attempt fails if the program is missing, is killed, floods standard error or leaves processes behind.
 
         Args:
-            command: a list of words, or a str that is split as a shell would. No shell runs it. A word that is the name
-                of a file in ``files=`` of the executor is replaced by the path of its copy.
-            env: further variables. They are stored with the job's code, so pass secrets by ``env=`` of the executor.
-            timeout: for how many seconds the program may neither read nor write; None: for ever.
-            check: an exit status other than 0 fails the attempt.
+            command: a list of arguments, or a str that is split as a shell would split it. It is not run by a shell. An
+                argument that names a file in the executor's ``files=`` is replaced by the path of that file's copy.
+            env: additional environment variables. They are stored with the job's code, so pass secrets through the
+                executor's ``env=`` instead.
+            timeout: how many seconds the program may go without reading or writing; None for no limit.
+            check: whether a nonzero exit status fails the attempt.
 
         Raises:
-            UsageError: the command has an operator of the shell, such as ``|``, or the dataset is a stream.
+            UsageError: the command contains a shell operator, such as ``|``, or the dataset is a stream.
 
         Example:
             >>> mr.read_text("visits.txt", encoding="utf-8").pipe_through("cut -d ' ' -f 2").count().collect()
@@ -611,17 +621,17 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def map_reduce(self, job: MapReduce | type[MapReduce], *, reducers: int | None = None) -> Dataset[Any]:
         """Runs a :class:`mrcore.MapReduce` class as a step: its ``map`` gets each element as the record.
 
-        In a chain of such steps, each class gets the ``(key, value)`` pairs of the one before, with their types. The
-        ``encoding`` of a class applies to lines and words that are bytes. Its ``resources`` do not apply: pass them to
-        the executor.
+        In a chain of such steps, each class receives the ``(key, value)`` pairs of the previous class, with their types
+        preserved. The ``encoding`` of a class applies to lines and words that are bytes. Its ``resources`` do not
+        apply: pass them to the executor.
 
         Args:
             job: a class derived from :class:`mrcore.MapReduce`, or an instance.
-            reducers: the number of partitions of its shuffle; by default it follows from the input. 0: run only
-                ``map``, and keep the order of the elements.
+            reducers: the number of shuffle partitions; by default it is derived from the input. With 0, only ``map``
+                runs, and the elements keep their order.
 
         Raises:
-            UsageError: the class has another base or lacks ``map``, or the dataset is a stream.
+            UsageError: the class is not derived from ``MapReduce`` or lacks ``map``, or the dataset is a stream.
 
         Example:
             >>> class ByLength(mr.MapReduce):
@@ -704,9 +714,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         or all dropped.
 
         Args:
-            fraction: from 0 to 1. A larger int is ``n``.
+            fraction: the probability, from 0 to 1. An int greater than 1 is interpreted as ``n``.
             seed: a different seed gives a different sample.
-            n: instead, keep this many rows, in random order. They pass through an intermediate file.
+            n: keep this many rows, in random order, instead of a fraction. The rows pass through an intermediate file.
 
         Raises:
             UsageError: ``fraction`` is out of range, or ``seed`` is not an integer.
@@ -718,21 +728,23 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> sales.sample(n=2).size()
             2
         """
-        given: Any = fraction
-        if type(given) is bool and type(seed) is not int:  # the arguments of an RDD
-            raise UsageError(f"sample() takes the fraction first, and never an element twice: write sample({seed})")
+        first_argument: Any = fraction
+        if type(first_argument) is bool and type(seed) is not int:  # Spark's RDD.sample(withReplacement, fraction)
+            raise UsageError(
+                f"sample() takes the fraction first, and samples without replacement: write sample({seed})"
+            )
         if type(seed) is not int:
             raise UsageError(f"the seed of sample() must be an integer, got {seed!r}")
-        if n is None and type(given) is int and given > 1:
+        if n is None and type(first_argument) is int and first_argument > 1:
             fraction = None
-            n = given
+            n = first_argument
         if fraction is None and n is not None:
             from mrcore.dataflow.methods.row_methods import sampled
 
             return sampled(self._rows(), whole_number(n, 0, "n of sample()"), seed % (1 << 63))
         if fraction is None or n is not None or type(fraction) not in (int, float) or not 0 <= fraction <= 1:
             raise UsageError(f"sample() needs a fraction from 0 to 1, such as 0.01, or else n, got {fraction!r}")
-        if type(given) is int and given == 1:
+        if type(first_argument) is int and first_argument == 1:
             warn("sample(1) keeps all elements: write sample(n=1) for one row, or sample(1.0) for all")
         return self._transform(nodes.Sample, float(fraction), seed)
 
@@ -749,7 +761,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         from mrcore.plan.unions import union_of
 
-        return Dataset(union_of([_dataset_of("union", each).plan for each in (self, *others)]))
+        return Dataset(union_of([_dataset_of("union", dataset).plan for dataset in (self, *others)]))
 
     # ---- transformations: text -------------------------------------------------------------------
 
@@ -768,12 +780,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[Any]:
         r"""Tokenizes each element, which must be text. The words of a str are str, and those of bytes are bytes.
 
-        Of rows, it tokenizes one column, and returns a row for each word. :meth:`count`, :meth:`top`, :meth:`index` and
+        For rows, it tokenizes one column and returns a row for each word. :meth:`count`, :meth:`top`, :meth:`index` and
         :meth:`ngrams` accept such rows, and return rows.
 
         Args:
-            column: of rows, the one with the text; optional if it is the only one.
-            by: of rows, the columns that identify a document. The result has these, and ``word``.
+            column: for rows, the column that holds the text; optional if it is the only one.
+            by: for rows, the columns that identify a document. The result has these columns and ``word``.
             tokenizer: defines a word:
 
                 - ``whitespace``: a maximal run of bytes outside 0x09-0x0D and 0x20.
@@ -781,7 +793,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 - ``unicode``: a maximal run of letters, marks and numbers of Unicode 16.0; bytes that are not UTF-8
                   separate words.
                 - ``regex:PATTERN``: what ``re.findall`` finds in a line: the match, or the pattern's only group. Empty
-                  matches are dropped. In a str, ``\w``, ``\d``, ``\s`` and ``\b`` know Unicode. A pattern that
+                  matches are dropped. In a str, ``\w``, ``\d``, ``\s`` and ``\b`` are Unicode-aware. A pattern that
                   begins with ``(?a)``, or has an escape such as ``\xc3``, matches the bytes instead.
             lower: fold ``A-Z`` to ``a-z``; with ``unicode``, and with a pattern that matches str, fold all letters.
                 ``İ`` becomes ``i``, except with ``"keep-dotted-i"``, which folds as mrcore 0.11.0 did.
@@ -789,8 +801,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 ``lower`` they are folded like the text; without it, case matters.
 
         Raises:
-            UsageError: the tokenizer is unknown, its pattern is invalid or has several groups, the stop words are no
-                list of text, or the elements are pairs.
+            UsageError: the tokenizer is unknown, its pattern is invalid or has several groups, the stop words are not a
+                list of strings, or the elements are pairs.
 
         Example:
             >>> book = mr.read_text("book.txt", encoding="utf-8")
@@ -913,10 +925,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[Any]:
         """Sorts any elements by a function, rows by columns or expressions, or text as ``mrcore sort`` sorts lines.
 
-        **With** ``key``, **and elements other than rows and text**: the result is that of Python's ``sorted()``. The
-        sort is stable, also in reverse, may be larger than memory, and is total across part files. Keys are numbers,
-        str, bytes, dates and times, and tuples or lists of these. None comes last in both directions, and types that
-        Python cannot compare come one after the other. There is one part file, unless ``reducers`` asks for more.
+        **With** ``key``, **and for elements other than rows and text**: the result is the same as with Python's
+        ``sorted()``. The sort is stable, even in reverse. The data may be larger than memory, and the order is total
+        across part files. Keys are numbers, str, bytes, dates and times, and tuples or lists of these. None comes last
+        in both directions, and keys that Python cannot compare are grouped by type. There is one part file, unless
+        ``reducers`` asks for more.
 
         **Rows**: the sort is stable, nulls come first, and NaN is the largest number. With several part files, each
         file is sorted on its own.
@@ -926,13 +939,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         ``separator`` on, except ``reverse``, are for text.
 
         Args:
-            keys: most significant first. For rows, columns or expressions. For text, the arguments of ``-k``, and by
-                default the whole line; a key with letters of its own, such as ``"2,2n"``, ignores ``reverse`` and the
-                arguments from ``numeric`` on.
-            key: ``key(element)`` returns what an element is compared by. A function as the only one of ``keys`` is
-                the same.
-            by: the same as ``keys``.
-            descending, nulls_last: one value for all keys, or one for each.
+            keys: the sort keys, most significant first. For rows, they are columns or expressions. For text, they are
+                arguments of ``-k``, and the default is the whole line. A key with its own option letters, such as
+                ``"2,2n"``, ignores ``reverse`` and the arguments from ``numeric`` on.
+            key: a function that returns the sort key of an element. It can also be the only positional argument.
+            by: an alias of ``keys``.
+            descending, nulls_last: one value for all keys, or one value per key.
             maintain_order: has no effect, because rows with equal keys always keep their order.
             separator: the byte between fields (``-t``); by default a field is blanks and the non-blanks after them.
             reverse: descending order (``-r``).
@@ -986,31 +998,38 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if key is None and len(keys) == 1 and callable(keys[0]):
             key = keys[0]
             keys = ()
-        is_for_text = unique or separator is not None or any(flags[letter] for letter in flags if letter != "r")
+        has_text_options = unique or separator is not None or any(flags[letter] for letter in flags if letter != "r")
         is_lines = element_type(self._plan) in ("bytes", "str") and not isinstance(maker_of(self._plan), nodes.Apply)
-        has_own_order = columns_of(self._plan) is None and not is_lines
-        if key is not None or (has_own_order and not keys and not is_for_text):
+        uses_python_order = columns_of(self._plan) is None and not is_lines
+        # Case 1: arbitrary elements, compared as sorted() compares them.
+        if key is not None or (uses_python_order and not keys and not has_text_options):
             from mrcore.dataflow.methods.element_methods import sorted_elements
 
-            if keys or is_for_text:
-                raise UsageError("sort(key=f) takes only reverse=: let f return a tuple of all that is compared")
+            if keys or has_text_options:
+                raise UsageError("sort(key=f) takes only reverse=: to sort by several keys, make f return a tuple")
             return self._transform(sorted_elements, "sort", key, reverse or (descending == [True] or descending))
         if any(map(callable, keys)):
             raise UsageError("sort() takes one function: let it return a tuple, or pass reverse=True by name")
+        # Case 2: rows, by columns or expressions.
         names = getattr(self, "columns", ()) or scored_columns(self._plan) or ()
-        has_columns = any(one in names if isinstance(one, str) else not isinstance(one, int) for one in keys)
+        has_columns = any(
+            sort_key in names if isinstance(sort_key, str) else not isinstance(sort_key, int) for sort_key in keys
+        )
         if has_columns or columns_of(self._plan) is not None or element_type(self._plan) == "pairs":
             from mrcore.dataflow.methods.row_methods import sorted_rows
 
             if any(flags.values()) or unique or separator is not None:
-                raise UsageError("sort() of rows takes only descending= and nulls_last=: the others are for text")
+                raise UsageError(
+                    "sort() of rows takes only descending= and nulls_last=: the other options are for text"
+                )
             return sorted_rows(self._rows(), keys, descending, nulls_last)
+        # Case 3: lines of text, with the options of the sort command.
         if isinstance(maker_of(self._plan), nodes.Union):
             from mrcore.plan.unions import check_one_schema
 
             check_one_schema("sort", self._plan)
-        if wrong := [one for one in keys if not isinstance(one, str)]:
-            raise UsageError(f"a key of sort() must be a str such as '2,2n', got {wrong[0]!r}")
+        if invalid_keys := [sort_key for sort_key in keys if not isinstance(sort_key, str)]:
+            raise UsageError(f"a key of sort() must be a str such as '2,2n', got {invalid_keys[0]!r}")
         if not isinstance(separator, str | bytes | None):
             raise UsageError(f"the separator of sort() must be one character, got {separator!r}")
         flags["r"] = reverse or descending in (True, [True])
@@ -1025,9 +1044,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def index(self, *, counts: bool = False) -> Dataset[Any]:
         """Builds an inverted index: a ``(token, files)`` pair for each distinct word, n-gram or line, sorted by token.
 
-        ``files`` is a list of file names as bytes, in path order. As rows, the index has one for each word and file:
-        ``word``, ``file`` and perhaps ``count``. After ``words(column, by=...)`` it is such rows, with the columns
-        ``by`` for ``file``.
+        ``files`` is a list of file names as bytes, in path order. Used as rows, the index has one row for each word and
+        file, with the columns ``word``, ``file`` and optionally ``count``. After ``words(column, by=...)`` the result
+        always consists of such rows, with the ``by`` columns in place of ``file``.
 
         Args:
             counts: make ``files`` a list of ``(file, count)`` pairs, with the token's frequency in each file.
@@ -1046,8 +1065,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             return Dataset(indexed(self._plan, names, counts=bool(counts)))
         if not self._is_text():
             raise UsageError(
-                "index() must directly follow read_text(), or its words(), ngrams() or lines(); of rows, it follows "
-                "words('text', by='id')"
+                "index() must directly follow read_text(), or its words(), ngrams() or lines(); for rows, it must "
+                "follow words('text', by='id')"
             )
         plan = self.plan
         keys = nodes.LINES
@@ -1072,7 +1091,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         ``distinct().count(executor)`` also return that number, for compatibility with mrcore 0.1.0.
 
         Args:
-            executor: only after :meth:`distinct`.
+            executor: allowed only after :meth:`distinct`.
             min_count: drop elements that occur fewer times.
 
         Example:
@@ -1083,14 +1102,17 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if isinstance(self._plan, nodes.Distinct) and (self._plan.approx or executor is not None) and min_count == 1:
             return self.size(executor)
         if not isinstance(cast("object", executor), Executor | None):
-            _refuse(f"count() counts each distinct element: for one, write filter(lambda x: x == {executor!r}).size()")
+            _refuse(
+                "count() counts each distinct element: to count one value, write filter(lambda x: x == "
+                f"{executor!r}).size()"
+            )
         if executor is not None:
             _refuse("count() is a transformation and takes no executor: pass it to collect() or size()")
         if names := self._word_columns():
             from mrcore.plan.word_rows import counted
 
             return Dataset(counted(self._plan, names, whole_number(min_count, 1, "min_count")))
-        self._refuse_rows("count", "size() is their number, and group_by('column').len() counts by value")
+        self._refuse_rows("count", "size() returns the number of rows, and group_by('column').len() counts by value")
         if has_groups(self._plan):
             remedy = "for the size of each, write map_values(len); for their number, write size()"
             raise UsageError(f"count() does not apply to the groups of group_by_key(): {remedy}")
@@ -1108,10 +1130,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         With ``key`` it is ``sort(key=key, reverse=True).limit(count)``: ties keep their order, and only elements that
         may be among the first are shuffled.
 
-        Without it, the pairs of :meth:`count` and :meth:`reduce_by_key` are ranked by their values, also after
+        Without ``key``, the pairs of :meth:`count` and :meth:`reduce_by_key` are ranked by their values, even after
         :meth:`filter`, and ties are sorted by key. Any other elements are counted first: ``words().top(3)`` is
-        ``words().count().top(3)``. A note says so if they are numbers or pairs with a number, as after a :meth:`map` of
-        counts, which you may have meant to rank.
+        ``words().count().top(3)``. If those elements are numbers or pairs with a number, as after a :meth:`map` over
+        counts, a note is printed, because you may have meant to rank them instead.
 
         Example:
             >>> book = mr.read_text("book.txt", encoding="utf-8")
@@ -1173,12 +1195,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             raise UsageError(f"distinct() takes neither a key function nor a number of partitions: write {call}")
         if columns or within is not None:
             return self._deduplicate(columns, within)
-        if not approx and (known := columns_of(self._plan)) is not None:
+        if not approx and (all_columns := columns_of(self._plan)) is not None:
             from mrcore.plan.json_keys import distinct_rows, may_have_more
 
-            groups: Dataset[Any] = self.group_by(*[column.name for column in known]).agg()  # which checks the columns
-            is_open = self._plan.is_bounded and may_have_more(self._plan)  # changes() must follow groups directly
-            return self._transform(distinct_rows, known) if is_open else groups
+            # This call also validates the columns.
+            groups: Dataset[Any] = self.group_by(*[column.name for column in all_columns]).agg()
+            # changes() must follow groups directly.
+            may_have_unknown_keys = self._plan.is_bounded and may_have_more(self._plan)
+            return self._transform(distinct_rows, all_columns) if may_have_unknown_keys else groups
         return self._transform(nodes.Distinct, bool(approx))
 
     @overload
@@ -1211,10 +1235,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.engine.aggregates import check_aggregate
         from mrcore.engine.aggregates.function_aggregates import Reduce
 
-        made = Reduce(aggregate) if callable(aggregate) and not hasattr(aggregate, "fold") else aggregate
-        check_aggregate(made)
+        reducer = Reduce(aggregate) if callable(aggregate) and not hasattr(aggregate, "fold") else aggregate
+        check_aggregate(reducer)
         self._require_pairs("reduce_by_key")
-        return self._transform(nodes.Group, made)
+        return self._transform(nodes.Group, reducer)
 
     def group_by_key(self: Dataset[tuple[K, V]]) -> Dataset[tuple[K, Iterable[V]]]:
         """Groups the values of each key: ``(key, values)`` pairs, sorted by key.
@@ -1294,8 +1318,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[tuple[K, tuple[list[Any], ...]]]:
         """Groups the pairs of several datasets by key: ``(key, (values, other values, ...))``, sorted by key.
 
-        Each dataset gives a list in input order, so the values of one key must fit in memory. Those of :meth:`join`
-        need not.
+        Each dataset contributes a list of values in input order, so the values of one key must fit in memory.
+        :meth:`join` has no such limit.
 
         Raises:
             UsageError: a dataset has rows or text, or is a stream.
@@ -1306,7 +1330,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         from mrcore.dataflow.methods.element_methods import cogrouped
 
-        return Dataset(cogrouped([_dataset_of("cogroup", each).plan for each in (self, other, *others)]))
+        return Dataset(cogrouped([_dataset_of("cogroup", dataset).plan for dataset in (self, other, *others)]))
 
     def partition_by(
         self: Dataset[tuple[K, V]], partitions: int, function: Callable[[K, int], int] | None = None
@@ -1314,7 +1338,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Repartitions the pairs. Each partition is sorted by key, and the values of a key stay in input order.
 
         Args:
-            partitions: their number, 1 to 4096.
+            partitions: the number of partitions, 1 to 4096.
             function: the partitioner. ``function(key, partitions)`` returns the partition of a key, which is taken
                 modulo ``partitions``. By default keys are hashed.
 
@@ -1326,9 +1350,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         if type(partitions) is not int or not 1 <= partitions <= 4096:
             raise UsageError(f"partitions must be an integer from 1 to 4096, got {partitions!r}")
-        by = None if function is None else function_of("partition_by", function)
+        partitioner = None if function is None else function_of("partition_by", function)
         self._require_pairs("partition_by")
-        return self._transform(nodes.Repartition, partitions, by)
+        return self._transform(nodes.Repartition, partitions, partitioner)
 
     # ---- transformations: rows -------------------------------------------------------------------
 
@@ -1343,9 +1367,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         follows it. A stream that ran it in Python when it began keeps doing so.
 
         Args:
-            pattern: in the syntax of Python's ``re``, with groups such as ``(?P<size>\d+)``.
-            types: by column, as for :func:`mrcore.read_csv`; other columns are text. A value that does not parse, such
-                as ``-`` for a number, becomes null.
+            pattern: a regular expression in the syntax of Python's ``re``, with groups such as ``(?P<size>\d+)``.
+            types: the types by column, as for :func:`mrcore.read_csv`; other columns are text. A value that does not
+                parse, such as ``-`` for a number, becomes null.
 
         Raises:
             UsageError: the elements are not text, the pattern is invalid or has no named group, or a type is unknown.
@@ -1363,14 +1387,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         if columns_of(self._plan) is not None or element_type(self._plan) == "pairs":
             raise UsageError("extract() needs text, not rows or pairs: use mr.col('column').extract(pattern)")
-        made = Extracted(pattern, types_of(types))
-        return self._transform(_extract_rows, made)
+        extractor = Extracted(pattern, types_of(types))
+        return self._transform(_extract_rows, extractor)
 
     def named(self, /, *names: str, **types: str | type) -> Dataset[dict[str, Any]]:
         """Converts elements to rows. Each part of a pair or tuple becomes a column; other elements become one column.
 
-        The types of text, of :meth:`field` and of counts are known; declare those that your UDFs return. For dicts, the
-        names select the keys; as many other names as there are columns rename these in order.
+        The types of text, of :meth:`field` and of counts are known; declare the types that your UDFs return. For dicts,
+        the names select keys. Alternatively, pass one new name per column to rename the columns in order.
 
         Args:
             names: the leading columns, whose types are known.
@@ -1396,19 +1420,21 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         columns = [column.name for column in columns_of(self._plan) or ()]
         if columns and names and not types:  # rows, such as the counts of words("text"), whose types are all known
             return self._named_rows(columns, names)
-        many = len(names) + len(types)
-        known = known_part_types(self._plan)
-        if known is not None and many != len(known):
-            raise UsageError(f"named() got {many} names for elements with {len(known)} parts: name each part once")
-        given = dict(zip(names, known or [None] * many, strict=False)) | types_of(types)
-        if not given or len(given) < many:
+        name_count = len(names) + len(types)
+        part_types = known_part_types(self._plan)
+        if part_types is not None and name_count != len(part_types):
+            raise UsageError(
+                f"named() got {name_count} names for elements with {len(part_types)} parts: name each part once"
+            )
+        column_types = dict(zip(names, part_types or [None] * name_count, strict=False)) | types_of(types)
+        if not column_types or len(column_types) < name_count:
             raise UsageError("named() needs a distinct str for each column, as in named('word', 'n')")
-        for name, kind in given.items():
+        for name, kind in column_types.items():
             if kind is None:
                 raise UsageError(f"named(): the type of {name!r} is unknown: declare it, as in named({name}=int)")
             check_type(kind, is_json=True)
-        made = Named(tuple([Column(name, str(kind)) for name, kind in given.items()]))
-        return self._transform(nodes.Apply, "map", made)
+        row_maker = Named(tuple([Column(name, str(kind)) for name, kind in column_types.items()]))
+        return self._transform(nodes.Apply, "map", row_maker)
 
     def field(self, name: str) -> Dataset[Any]:
         """Returns a dataset of the values of one column, without nulls.
@@ -1424,12 +1450,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.engine.functions.row_functions import ColumnOf
 
         rows = self._rows()._with_fields([name])
-        known = fields_of(rows.plan)
-        column_checks.check_column(name, None if known is None else column_checks.types_of(known), is_key=True)
+        fields = fields_of(rows.plan)
+        column_checks.check_column(name, None if fields is None else column_checks.types_of(fields), is_key=True)
         return rows._transform(nodes.Apply, "flat_map", ColumnOf(name))
 
     def where(self, condition: Expr | Callable[[Any], object]) -> Dataset[T_co]:
-        """The same as :meth:`filter` with one condition or UDF.
+        """Keeps the elements that satisfy one condition or UDF, as :meth:`filter` does.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -1453,25 +1479,27 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             from mrcore.dataflow.methods.aggregation import where_aggregated
 
             return where_aggregated(rows, condition)
-        made = fit_expression(rows.plan, condition.made)
-        known = schema_of(rows.plan)
-        if known is not None:
-            if isinstance(made, Col) and made.name in known and known[made.name].type == "string":
+        predicate = fit_expression(rows.plan, condition.made)
+        schema = schema_of(rows.plan)
+        if schema is not None:
+            if isinstance(predicate, Col) and predicate.name in schema and schema[predicate.name].type == "string":
                 from mrcore.dataflow.expr.selection import is_bool
 
-                made = fit_expression(rows.plan, (condition & True).made) if is_bool(rows.plan, made) else made
-            check_condition(made, TypesOf(known))
+                predicate = (
+                    fit_expression(rows.plan, (condition & True).made) if is_bool(rows.plan, predicate) else predicate
+                )
+            check_condition(predicate, TypesOf(schema))
         else:
             from mrcore.dataflow.methods.column_checks import check_scored
 
-            check_scored(rows.plan, made)
-        return rows._transform(nodes.Where, made)
+            check_scored(rows.plan, predicate)
+        return rows._transform(nodes.Where, predicate)
 
     def select(self, /, *columns: Any, **computed: Any) -> Dataset[dict[str, Any]]:
         """Projects each row to the given columns and computed columns.
 
-        If all columns are aggregates, such as ``mr.col("amount").sum()``, the result is one row. Beside other columns,
-        an aggregate has the same value in each row.
+        If all columns are aggregates, such as ``mr.col("amount").sum()``, the result is one row. If an aggregate is
+        mixed with other columns, its value is repeated in each row.
 
         Args:
             columns: names, expressions, or lists of both.
@@ -1569,10 +1597,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         rows = self._rows()
         values = expressions_of("drop_nulls", rows.plan, [all_columns() if subset is None else subset])
-        return rows.filter([Expr(one).is_not_null() for one in values])
+        return rows.filter([Expr(value).is_not_null() for value in values])
 
     def fill_null(self, value: bool | float | str) -> Dataset[dict[str, Any]]:
-        """Replaces null with a value in the columns of its kind: numbers, strings or bools.
+        """Replaces nulls with ``value`` in all columns whose type matches it: numbers, strings or bools.
 
         Example:
             >>> rows = mr.from_dict({"name": ["ann", "bob", None], "age": [31, None, 45]})
@@ -1644,7 +1672,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return slice_of("tail", self._rows(), -whole_number(n, 0, "the count of tail()"), n)
 
     def reverse(self) -> Dataset[dict[str, Any]]:
-        """Returns the rows from the last to the first.
+        """Returns the rows in reverse order.
 
         Example:
             >>> mr.read_csv("sales.csv").reverse().take(1)
@@ -1668,7 +1696,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def top_k(self, k: int, *, by: Any, reverse: bool | Sequence[bool] = False) -> Dataset[dict[str, Any]]:
         """Keeps the ``k`` rows with the largest values of ``by``, largest first; with ``reverse``, the smallest.
 
-        If ``by`` is a function, it is :meth:`top` of any elements.
+        If ``by`` is a function, this is the same as :meth:`top` with a key, and works on any elements.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -1708,8 +1736,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         This call runs a job to find the values of ``on``.
 
         Args:
-            index, values: by default, the columns that are not named otherwise.
-            aggregate_function: such as ``sum``, ``mean``, ``first`` or ``len``, if a cell may have several values.
+            index, values: by default, the columns that no other argument names.
+            aggregate_function: how to combine several values for one cell of the result, such as ``sum``, ``mean``,
+                ``first`` or ``len``.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -1731,9 +1760,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         variable_name: str = "variable",
         value_name: str = "value",
     ) -> Dataset[dict[str, Any]]:
-        """Turns wide rows into long ones, with the columns ``index``, the name of a column of ``on``, and its value.
+        """Turns wide rows into long ones: one output row for each input row and each column in ``on``.
 
-        Numbers of several types become floats, and other values of several types strings.
+        An output row has the ``index`` columns, the name of the ``on`` column, and its value. Numbers of mixed types
+        become floats, and other values of mixed types become strings.
 
         Example:
             >>> rows = mr.from_dict({"country": ["DE", "FR"], "q1": [10, 20], "q2": [11, 21]})
@@ -1777,7 +1807,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def explode(
         self, columns: str | Sequence[str], *more_columns: str, empty_as_null: bool = False, keep_nulls: bool = True
     ) -> Dataset[dict[str, Any]]:
-        """Makes a row of each element of the lists in a column. The other columns are repeated.
+        """Produces one row for each element of the lists in a column. The other columns are repeated.
 
         The fields of elements that are objects have names such as ``items.price`` until a ``select`` or ``drop``; after
         that, use ``.struct.field()``. Several columns explode side by side, so their lists must have equal lengths in
@@ -1790,7 +1820,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             keep_nulls: a null gives a row with a null. Otherwise it gives no row.
 
         Raises:
-            UsageError: a column does not exist, or has no lists.
+            UsageError: a column does not exist, or does not hold lists.
 
         Example:
             >>> rows = mr.from_dict({"id": [1, 2, 3], "tags": [["red", "new"], [], ["blue"]]})
@@ -1895,29 +1925,29 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         **Pairs**, if no column is named: the result is ``(key, (value, other value))``, with None for a missing value,
         sorted by key and then in input order. ``semi`` and ``anti`` return pairs of this dataset. None is a key like
-        any other, and the values of a key may be larger than memory. Only ``how`` applies, and streams are refused.
-        ``cross`` of elements that have no columns returns ``(element, other element)``.
+        any other, and the values of a key may be larger than memory. Only ``how`` applies, and streams are not
+        supported. A ``cross`` join of elements without columns returns ``(element, other element)``.
 
         Args:
             other: the right side. It should be the one with fewer rows per key.
             on: the key columns, if both sides use the same names; otherwise pass ``left_on`` and ``right_on``.
             how: ``inner``; ``left``, ``right`` or ``outer``, which also keep unmatched rows, padded with nulls; or
                 ``semi`` or ``anti``, which return the rows of this dataset that have a match, or that have none.
-                ``full`` is ``outer`` with the key columns of both sides, and ``cross`` pairs each row with each.
+                ``full`` is ``outer`` with the key columns of both sides, and ``cross`` is the Cartesian product.
             suffix: appended to the columns of ``other`` whose names are taken.
             nulls_equal: a null in a key matches a null, as with ``IS NOT DISTINCT FROM``. Not for interval joins.
             coalesce: True makes ``full`` the same as ``outer``.
             maintain_order: by default, or with ``none``, the rows are sorted by key. ``left``, ``left_right`` or True
-                keep the order of this dataset, and for each of its rows that of ``other``; ``right`` or ``right_left``
-                the reverse. Rows that only the other side has come last. Part files, one after the other, are in that
-                order, too. This costs nothing where no result shows the order, and takes a sort only if the other side
-                does not fit in memory, or in a ``full`` join.
+                keep the order of this dataset, and the matches of each row keep the order of ``other``. ``right`` or
+                ``right_left`` swap the two roles. Unmatched rows of the other side come last. The order also holds
+                across part files. The option costs nothing if no result depends on the order. It needs a sort only if
+                the other side does not fit in memory, or in a ``full`` join.
             before, after: make it an interval join, which pairs a row with the rows of ``other`` whose event time is
-                from ``before`` earlier to ``after`` later, bounds included. One that is omitted is 0, and one may be
-                negative. Both sides need :meth:`with_time`, and their late rows go to :meth:`late`. A result has the
-                time of its left row, and the results have no order.
+                from ``before`` earlier to ``after`` later, bounds included. An omitted bound is 0, and one bound may be
+                negative. Both sides need :meth:`with_time`, and their late rows go to :meth:`late`. An output row has
+                the event time of its left row, and the output is unordered.
             refresh: how often a stream reads the table again, such as ``"10m"``. By default it keeps the first copy.
-            name: names an interval join in the stream's status. An upgrade finds the join's state by it.
+            name: the name of an interval join in the stream's status. An upgrade finds the join's state by this name.
 
         Raises:
             UsageError: a column does not exist, the key types differ, two output columns have the same name, or both
@@ -1958,13 +1988,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             raise UsageError("join() takes columns or pairs: for key functions, write key_by(f).join(other.key_by(g))")
         if not isinstance(on, str) and hasattr(type(on), "__index__"):
             raise UsageError(f"join() takes no number of partitions, got {on}: write join(other)")
-        if how not in (hows := (*joins.HOWS, "full", "cross")):
-            raise UsageError(f"unknown join type {how!r}: use one of {', '.join(hows)}")
-        keys = [plain_names("join", [own]) for own in (left_on, right_on)]
+        if how not in (join_types := (*joins.HOWS, "full", "cross")):
+            raise UsageError(f"unknown join type {how!r}: use one of {', '.join(join_types)}")
+        keys = [plain_names("join", [side_keys]) for side_keys in (left_on, right_on)]
+        # Without key columns, try to join the elements as pairs.
         if on is None and not any(keys):
             from mrcore.dataflow.methods.element_methods import joined_elements
 
-            for_rows = {
+            row_only_options = {
                 "suffix": suffix != "_right",
                 "coalesce": coalesce,
                 "maintain_order": maintain_order,
@@ -1973,51 +2004,55 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 "refresh": refresh,
                 "name": name,
             }
-            pairs = joined_elements(_dataset_of("join", self).plan, _dataset_of("join", other).plan, how, for_rows)
+            pairs = joined_elements(
+                _dataset_of("join", self).plan, _dataset_of("join", other).plan, how, row_only_options
+            )
             if pairs is not None:
                 return Dataset(pairs)
+        # Otherwise join rows. First validate the combination of arguments.
         if coalesce is False and how != "full":
             raise UsageError("join(coalesce=False) needs how='full': otherwise copy the key with with_columns() first")
-        kept_side = joins.side_that_keeps_order(maintain_order, how)
-        both = self._rows(needs_types=True), _dataset_of("join", other)._rows(needs_types=True)
-        if common := plain_names("join", [on]):
-            if any(own not in ((), common) for own in keys):
+        ordered_side = joins.side_that_keeps_order(maintain_order, how)
+        inputs = self._rows(needs_types=True), _dataset_of("join", other)._rows(needs_types=True)
+        if shared_keys := plain_names("join", [on]):
+            if any(side_keys not in ((), shared_keys) for side_keys in keys):
                 raise UsageError("join() got both on= and other keys: pass either on=, or left_on= and right_on=")
-            keys = [common, common]
+            keys = [shared_keys, shared_keys]
         if bool(keys[0]) == (how == "cross") or len(keys[0]) != len(keys[1]):
             raise UsageError(
                 "join() needs a key: pass on='column', or left_on and right_on of equal length; how='cross' takes none"
             )
         has_interval = before is not None or after is not None
-        if has_interval and (how == "cross" or kept_side or refresh is not None):
+        if has_interval and (how == "cross" or ordered_side or refresh is not None):
             raise UsageError("join() with before= or after= needs a key, and takes no maintain_order= or refresh=")
         if has_interval and nulls_equal:
             raise UsageError("join() with before= or after= takes no nulls_equal=: call fill_null() on the keys first")
-        if not has_interval and not all(rows.plan.is_bounded for rows in both):
+        if not has_interval and not all(rows.plan.is_bounded for rows in inputs):
             from mrcore.dataflow.methods.keyed_methods import check_stream_join
 
-            check_stream_join(both[0].plan, both[1].plan, how, is_refreshed=refresh is not None, name=name)
+            check_stream_join(inputs[0].plan, inputs[1].plan, how, is_refreshed=refresh is not None, name=name)
         if how == "cross":
             from mrcore.dataflow.methods.row_methods import cross_join
 
-            return cross_join(*both, suffix, kept_side)
+            return cross_join(*inputs, suffix, ordered_side)
         keeps_keys = how == "full" and not coalesce
         if keeps_keys and not has_interval and not nulls_equal:
             from mrcore.dataflow.methods.row_methods import join_apart
 
-            return join_apart(*both, keys, suffix, kept_side)
-        sides = fit_join_keys([rows._with_fields(names).plan for rows, names in zip(both, keys, strict=True)], keys)
+            return join_apart(*inputs, keys, suffix, ordered_side)
+        # Coerce the keys to matching types, build the plan node, and check its columns.
+        sides = fit_join_keys([rows._with_fields(names).plan for rows, names in zip(inputs, keys, strict=True)], keys)
         how = "outer" if how == "full" else how
-        joined = nodes.Join(sides[0], sides[1], keys[0], keys[1], how, suffix, maintain_order=kept_side)
+        joined = nodes.Join(sides[0], sides[1], keys[0], keys[1], how, suffix, maintain_order=ordered_side)
         if refresh is not None:
             from mrcore.windowing.times import parse_duration
 
             joined = msgspec.structs.replace(joined, refresh=parse_duration(refresh, "refresh", least=1))
-        known = [fields_of(side) for side in sides]
+        side_fields = [fields_of(side) for side in sides]
         for side, names in zip(sides, keys, strict=True):
             check_keys_of(side, names)
-        if known[0] is not None and known[1] is not None:
-            left, right = ({one.name: one.type for one in side} for side in (known[0], known[1]))
+        if side_fields[0] is not None and side_fields[1] is not None:
+            left, right = ({column.name: column.type for column in side} for side in (side_fields[0], side_fields[1]))
             joins.check_keys(left, right, joined)
             fields_of(joined)
         else:
@@ -2030,7 +2065,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             from mrcore.dataflow.methods.keyed_methods import interval_join
 
             plan = interval_join(joined, before, after, name, keeps_keys=keeps_keys)
-        return Dataset[Any](plan)._without_fields(both[0], () if how in ("right", "outer") else keys[0])
+        return Dataset[Any](plan)._without_fields(inputs[0], () if how in ("right", "outer") else keys[0])
 
     @waits_for_others
     def join_asof(
@@ -2053,34 +2088,35 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         grace: str | Timedelta | None = None,
         delete: str | Expr | None = None,
     ) -> Dataset[dict[str, Any]]:
-        """Gives each row the columns of the row of ``other`` that is closest in time, or nulls if there is none.
+        """Joins each row with the row of ``other`` that is closest in time, or with nulls if there is no such row.
 
-        Neither side has to be sorted, and the result has the order of this one. A null matches nothing. Columns of CSV
-        or JSON whose first value is a time are compared as timestamps.
+        Neither side has to be sorted, and the result has the order of this dataset. A null matches nothing. CSV or JSON
+        columns whose first value is a time are compared as timestamps.
 
-        Two streams are joined by event time, ``backward``, and keep one row of ``other`` for each key. So are bounded
-        datasets whose :meth:`with_time` names the column of ``on``. Then the results have no order, and late rows go
-        to :meth:`late`. A late row of ``other`` still counts for the rows after the watermark that made it late.
+        Two streams are joined by event time with the ``backward`` strategy, and the join keeps one row of ``other`` per
+        key. The same applies to bounded datasets whose :meth:`with_time` column is the ``on`` column. In both cases the
+        output is unordered, and late rows go to :meth:`late`. A late row of ``other`` can still match rows whose time
+        is after the watermark that made it late.
 
         Args:
-            on: the column to search by: times, numbers or text. With two names, pass ``left_on`` and ``right_on``.
-            by: columns that must be equal. With two sets of names, pass ``by_left`` and ``by_right``.
-            strategy: ``backward`` takes the last row that is not later, ``forward`` the first that is not earlier,
-                and ``nearest`` the last of those at the least distance.
+            on: the column to search by: times, numbers or text. If its names differ, pass ``left_on`` and ``right_on``.
+            by: columns that must be equal. If their names differ, pass ``by_left`` and ``by_right``.
+            strategy: ``backward`` takes the last row that is not later, ``forward`` the first row that is not earlier,
+                and ``nearest`` the closest row (the last one, in a tie).
             tolerance: the largest distance: a duration for times, else a number.
             allow_exact_matches: False rules out a row with the same time.
             suffix: appended to the columns of ``other`` whose names are taken.
-            coalesce: False keeps the right column of ``on``, even if both sides have the same name for it.
-            check_sortedness: has no effect; Polars has it.
-            name: names the join in a stream's status. An upgrade finds its state by it.
-            grace: by how much a row of ``other`` may be late and still count; by default, any time. ``"0s"`` drops
-                all late rows.
+            coalesce: False keeps the right side's ``on`` column, even if both sides have the same name for it.
+            check_sortedness: has no effect. It exists for compatibility with Polars.
+            name: the name of the join in a stream's status. An upgrade finds the join's state by this name.
+            grace: how late a row of ``other`` may be and still match; by default there is no limit. ``"0s"`` drops all
+                late rows.
             delete: marks the rows of ``other`` that delete their key, so that later rows get nulls: a condition, or the
                 name of a bool column, which is then not joined. Null is false. A stream frees the key's row, and keeps
                 the time of the deletion for ``grace``, so that no late older row brings the key back.
 
         Raises:
-            UsageError: a column does not exist, the types of a pair differ, or only one side is a stream.
+            UsageError: a column does not exist, corresponding columns differ in type, or only one side is a stream.
 
         Example:
             >>> trades = mr.from_dict({"time": [1, 5, 20], "shares": [100, 30, 70]})
@@ -2172,8 +2208,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.plan.text_numbers import with_original_texts
 
         def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
-            plan, checked = aggregates_of(rows.plan, objects)
-            return Dataset(with_original_texts(nodes.GroupBy(plan, (), checked)))
+            plan, validated_aggregates = aggregates_of(rows.plan, objects)
+            return Dataset(with_original_texts(nodes.GroupBy(plan, (), validated_aggregates)))
 
         rows = self._rows()
         if not aggregates and not results:
@@ -2207,14 +2243,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         the watermark of a file is its greatest event time so far minus the disorder. A row behind the watermark is
         late, and windows that have ended by then do not count it.
 
-        The rows of a window, a join by time or ``process()`` have event times already. On them, this chooses another
-        column. A row is then late if that is earlier by more than the window's size, or ``before=``, plus ``disorder``.
+        The output rows of a window, a join by time or ``process()`` already have event times. On such rows, this call
+        selects a different time column. A row is then late if the new time is earlier than the old one by more than the
+        window's size (or the join's ``before=``) plus ``disorder``.
 
         In a stream, put ``filter`` after this call, so that dropped rows advance the watermark too. With a filter
         before it, a log stops holding back windows that end before its dropped rows, and results equal a batch job's
         only if the whole log is in order within ``disorder``. Rows that ``extract`` or ``map`` drop before the time is
-        computed have no time. A log that yields only such rows, or only future-dated or untimed ones, for a second
-        counts as idle; its next rows are late if other logs have moved more than ``disorder`` ahead.
+        computed have no time. A log counts as idle if, for one second, it yields only such rows, or only rows with a
+        future or missing time. Its next rows are late if other logs have moved more than ``disorder`` ahead.
 
         Args:
             column: a timestamp, a date, text such as ``2026-01-31T12:30:00Z``, or a number with a ``unit``.
@@ -2255,9 +2292,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.plan.text_times import detected_format
         from mrcore.windowing.times import parse_duration
 
-        types = None if (known := fields_of(self._plan)) is None else {one.name: one.type for one in known}
+        types = None if (fields := fields_of(self._plan)) is None else {field.name: field.type for field in fields}
         if types is None and not self._plan.is_bounded and len(branches := united_rows(self._plan)) > 1:
-            timed = [
+            timed_branches = [
                 Dataset[T_co](rows).with_time(
                     column,
                     unit=unit,
@@ -2270,34 +2307,38 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 )
                 for rows in branches
             ]
-            return timed[0].union(*timed[1:])  # the branches differ, so each has the column in a type of its own
+            return timed_branches[0].union(*timed_branches[1:])  # the column's type may differ between the branches
         check_column(column, types)
         kind = None if types is None else types[column]
-        counts = kind == "string" and unit in UNITS
-        form = ""
+        is_numeric_text = kind == "string" and unit in UNITS
+        time_format = ""
         if format is not None:
-            form = checked_format(format)
+            time_format = checked_format(format)
             if unit is not None or kind not in ("string", "int", None):
                 conflict = f"unit={unit!r}: remove one" if unit else f"the {kind} column {column!r}: remove the format"
                 raise UsageError(f"format={format!r} cannot be combined with {conflict}")
             kind = "string"
-        elif kind == "string" and not counts:
-            form = detected_format(self._plan, column)
-        multiply, divide = _time_unit(column, unit, "int" if counts else kind)
+        elif kind == "string" and not is_numeric_text:
+            time_format = detected_format(self._plan, column)
+        multiply, divide = _time_unit(column, unit, "int" if is_numeric_text else kind)
         if disorder == "auto":
             disorder = "5s" if _reads_stream(self._plan) else None
-        most = -1 if disorder is None else parse_duration(disorder, "disorder")
-        ahead = -1 if disorder is None or future is None else parse_duration(future, "future")
-        rest = -1 if idle is None else parse_duration(idle, "idle", least=1)
-        skew = -1 if max_ahead is None else parse_duration(max_ahead, "max_ahead")
+        disorder_us = -1 if disorder is None else parse_duration(disorder, "disorder")
+        future_us = -1 if disorder is None or future is None else parse_duration(future, "future")
+        idle_us = -1 if idle is None else parse_duration(idle, "idle", least=1)
+        max_ahead_us = -1 if max_ahead is None else parse_duration(max_ahead, "max_ahead")
         clock_type = Clock
         if exclude_idle is not None:
             if idle is not None:
-                raise UsageError("with_time() has both idle= and exclude_idle=: remove one; idle= includes the other")
-            rest = parse_duration(exclude_idle, "exclude_idle", least=1)
+                raise UsageError(
+                    "with_time() has both idle= and exclude_idle=: remove one; idle= implies exclude_idle="
+                )
+            idle_us = parse_duration(exclude_idle, "exclude_idle", least=1)
             clock_type = ExcludingClock
-        clock = _clock_at_cut(clock_type(column, multiply, divide, most, ahead, rest, max_ahead=skew), self._plan)
-        return self._transform(nodes.EventTime, clock, unit == "iso" or kind == "string", form, counts)
+        clock = _clock_at_cut(
+            clock_type(column, multiply, divide, disorder_us, future_us, idle_us, max_ahead=max_ahead_us), self._plan
+        )
+        return self._transform(nodes.EventTime, clock, unit == "iso" or kind == "string", time_format, is_numeric_text)
 
     def window(
         self,
@@ -2320,7 +2361,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
                 row makes its window emit another row with the updated values.
             early: the interval of early firings, in which an open window of a stream emits a row if it has changed.
                 Bounded input needs none.
-            name: names the operator in a stream's status. An upgrade finds its state by it.
+            name: the name of the operator in a stream's status. An upgrade finds the operator's state by this name.
 
         Raises:
             UsageError: the rows have no event time (see :meth:`with_time`), or lateness is undefined because they are
@@ -2348,17 +2389,17 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             from mrcore.engine.operators.time_zones import check_zone
 
             check_zone(windows.zone)
-        often = 0 if early is None else parse_duration(early, "early", least=1)
+        early_us = 0 if early is None else parse_duration(early, "early", least=1)
         rows = clocked(self._plan)
-        when = parse_duration(grace, "grace"), often
-        return Windowed(rows, fit_windows(rows, windows), when, Dataset, operator_name(name))
+        grace_and_early = parse_duration(grace, "grace"), early_us
+        return Windowed(rows, fit_windows(rows, windows), grace_and_early, Dataset, operator_name(name))
 
     def late(self) -> Dataset[Any]:
-        """Returns the rows that ``process()`` and joins by time leave out: those behind the watermark of their file.
+        """Returns the rows that ``process()`` and joins by time drop for being behind the watermark of their file.
 
-        On the result of such an operator, it returns the late rows of its input. For a join, these have the columns of
-        both sides, with nulls for the other one. Windows accept some of these rows; see :meth:`Windowed.late`.
-        :meth:`join_asof` still uses those of its right side for later rows.
+        Called on the result of such an operator, it returns the late rows of the operator's input. For a join, these
+        rows have the columns of both sides, with nulls for the opposite side. Windows accept some late rows; see
+        :meth:`Windowed.late`. :meth:`join_asof` still matches the late rows of its right side with later rows.
 
         Raises:
             UsageError: the rows have no event time.
@@ -2382,7 +2423,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Args:
             every: the minimum interval between two epochs with rows.
-            name: names the operator in the stream's status. An upgrade finds its state by it.
+            name: the name of the operator in the stream's status. An upgrade finds the operator's state by this name.
 
         Example:
             >>> totals = mr.read_csv("clicks/", follow=True).group_by("user").agg(n=mr.count())
@@ -2396,7 +2437,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         groups = self._plan
         steps = []
-        while isinstance(groups, nodes.Select):  # agg() of expressions ends in one
+        while isinstance(groups, nodes.Select):  # agg() with expressions ends in a Select node
             steps.append(groups)
             groups = groups.input
         interval = parse_duration(every, "every", least=1)
@@ -2409,8 +2450,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Data appended after the cut is ignored, so this job and the rest of the stream together read each row exactly
         once. Each run locates the files that have been renamed since. Files deleted before the cut are not included.
-        Messages are read from where the stream began, or from behind its last skipped gap; those that had expired at
-        the cut are not included.
+        Messages are read from where the stream began, or from the end of the last gap that it skipped. Messages that
+        had already expired at the cut are not included.
 
         Args:
             cut: the source offsets that :meth:`StreamHandle.cut` returned for a stream of the same input.
@@ -2496,18 +2537,18 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             >>> mr.from_items([8, 40]).iterate(halve, rounds=100, until=lambda numbers: numbers.max() < 1).collect()
             [0.125, 0.625]
         """
-        made: Dataset[T_co] = self
+        current: Dataset[T_co] = self
         for _ in range(whole_number(rounds, 0, "rounds")):
-            made = body(made)
-            if not isinstance(made, Dataset):
-                raise UsageError(f"the body of iterate() must return a dataset, got {type(made).__name__}")
+            current = body(current)
+            if not isinstance(current, Dataset):
+                raise UsageError(f"the body of iterate() must return a dataset, got {type(current).__name__}")
             if until is not None:
-                made = made.cache()
-                is_done = until(made)
-                made = Dataset(use_caches(made.plan, of_last_job=True))  # so that it does not keep earlier rounds
+                current = current.cache()
+                is_done = until(current)
+                current = Dataset(use_caches(current.plan, of_last_job=True))  # drops the references to earlier rounds
                 if is_done:
                     break
-        return made
+        return current
 
     def verify(self) -> Dataset[T_co]:
         """Tests the aggregates of the whole chain while the job runs. The elements are unchanged.
@@ -2556,8 +2597,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         Args:
             executor: where the job runs, such as :class:`mrcore.Inline`; by default ``mrcore.Local()``.
-            workers, memory: the number of worker processes and the memory budget, such as ``"4GiB"``, as ``-j`` and
-                ``--memory`` of the commands. They replace those of the executor; see :class:`mrcore.Local`.
+            workers, memory: the number of worker processes and the memory budget, such as ``"4GiB"``, like ``-j`` and
+                ``--memory`` on the command line. They override the executor's settings; see :class:`mrcore.Local`.
             run: if False, run nothing and return a :class:`mrcore.Sink` for :func:`mrcore.run`, whose result has the
                 list as ``elements``.
 
@@ -2626,10 +2667,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         from mrcore.dataflow.display.preview import show_elements
 
-        found = self.take(whole_number(count, 0, "the count of show()") + 1, executor)
+        elements = self.take(whole_number(count, 0, "the count of show()") + 1, executor)
         try:
             print(
-                show_elements(self._plan, found[:count]), *(["..."] if len(found) > count else []), sep="\n", flush=True
+                show_elements(self._plan, elements[:count]),
+                *(["..."] if len(elements) > count else []),
+                sep="\n",
+                flush=True,
             )
         except BrokenPipeError:  # the reader closed the pipe, as `head` does
             discard_output(sys.stdout.fileno())
@@ -2662,11 +2706,11 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             28
         """
         executor = with_limits(executor, workers, memory, run=run)
-        found = self._execute(nodes.Size(self._plan), executor, run=run)
-        if isinstance(found, Sink):
-            return found
-        assert found.number is not None
-        return found.number
+        result = self._execute(nodes.Size(self._plan), executor, run=run)
+        if isinstance(result, Sink):
+            return result
+        assert result.number is not None
+        return result.number
 
     def reduce(
         self,
@@ -2680,16 +2724,16 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Any:
         """Runs the job and combines all elements into one value, as ``functools.reduce`` does with :meth:`collect`.
 
-        Each task combines its own elements, and one task then the results. Which elements share a task follows from
-        the input alone, so even the rounding of floats does not depend on the workers.
+        Each task combines its own elements, and then one task combines the partial results. The assignment of elements
+        to tasks depends only on the input, so even the rounding of floats does not depend on the workers.
 
         Args:
             function: ``function(a, b)``, where ``a`` stands for earlier elements than ``b``. It must be associative,
-                but need not be commutative. Or an aggregate, such as ``mr.Sum()`` or ``mr.Aggregate(zero, add,
-                merge)``, whose state may have another type than the elements.
-            default: the result for an empty dataset. An aggregate has one of its own.
-            executor, workers, memory, run: as for :meth:`collect`. With ``run=False``, ``elements`` of the job's result
-                has the value, or is empty.
+                but need not be commutative. It can also be an aggregate, such as ``mr.Sum()`` or ``mr.Aggregate(zero,
+                add, merge)``, whose state may differ in type from the elements.
+            default: the result for an empty dataset. An aggregate provides its own default.
+            executor, workers, memory, run: as for :meth:`collect`. With ``run=False``, the list ``elements`` of the
+                job's result holds the value, or is empty.
 
         Raises:
             UsageError: the dataset is a stream; or it is empty, and there is no default.
@@ -2716,9 +2760,9 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     ) -> Dataset[dict[str, Any]]:
         """Runs a job, and returns a row for each statistic of the columns, such as ``count``, ``mean`` and ``50%``.
 
-        The statistics of numbers and bools are floats, and those of other columns strings. Percentiles are exact, so
-        the job sorts each column of numbers; ``percentiles=None`` reads the input once and sorts nothing.
-        Timedeltas are described as seconds.
+        The statistics are floats for numeric and bool columns, and strings for other columns. Percentiles are exact, so
+        the job sorts each numeric column; ``percentiles=None`` reads the input once and sorts nothing. Timedeltas are
+        described in seconds.
 
         Example:
             >>> mr.from_dict({"x": [1, 2, 3, 4, 10, None]}).describe().with_columns(mr.col("x").round(2)).show()
@@ -2739,7 +2783,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return described(self._rows(), () if percentiles is None else percentiles, executor)
 
     def is_empty(self) -> bool:
-        """Runs the job as far as its first element, and returns whether there is none.
+        """Returns whether the dataset has no elements. It runs the job only up to the first element.
 
         Example:
             >>> mr.read_csv("sales.csv").filter(year=1999).is_empty()
@@ -2811,16 +2855,16 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.formats.arrow.arrow_arrays import table_of
         from mrcore.formats.arrow.arrow_library import import_pyarrow
 
-        import_pyarrow()  # before the job runs
+        import_pyarrow()  # if it is missing, fail before the job runs
         if (table := self._rows(needs_types=True)).plan is not self._plan:
             return table.to_arrow(executor, plain_types=plain_types)
         columns = columns_of(self._plan)
         if columns is None:
-            found: list[Any] = self.collect(executor)
-            for other in (one for one in found if not hasattr(one, "get")):
+            elements: list[Any] = self.collect(executor)
+            for non_row in (element for element in elements if not hasattr(element, "get")):
                 remedy = "name its parts with named(), as in named(word=str, n=int)"
-                raise UsageError(f"a table needs rows, got the element {other!r:.80}: {remedy}")
-            return table_of(found, columns)
+                raise UsageError(f"a table needs rows, got the element {non_row!r:.80}: {remedy}")
+            return table_of(elements, columns)
         from mrcore.plan.json_keys import without_others
         from mrcore.plan.typed_outputs import with_numbers
         from mrcore.runtime.sinks.table import TableSink, table_end, table_of_objects
@@ -2855,7 +2899,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         from mrcore.formats.arrow.record_batches import import_polars
 
-        polars = import_polars()  # before the job runs
+        polars = import_polars()  # if it is missing, fail before the job runs
         return polars.from_arrow(self.to_arrow(executor, plain_types=plain_types))
 
     def __arrow_c_stream__(self, requested_schema: object = None) -> object:
@@ -2873,8 +2917,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     def explain(self, executor: Executor | None = None) -> str:
         """Returns the plan of :meth:`collect` as text: the logical plan, the stages, the workers and the budgets.
 
-        Of files it reads only names and sizes; a source of messages is asked for its offsets and a sample. For another
-        action or a sink, call that with ``run=False``, and then :meth:`mrcore.Sink.explain` on the result.
+        It reads only the names and sizes of files, and only the offsets and a sample of a message source. To explain
+        another action or a sink, call it with ``run=False``, and then call :meth:`mrcore.Sink.explain` on the result.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -2921,8 +2965,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.dataflow.starting import run_now
 
         executor = with_limits(executor, workers, memory)
-        how = WriteOptions(reducers, single, overwrite, resume, compression)
-        return run_now(self._job("run", path, how, split, executor))[0]
+        write_options = WriteOptions(reducers, single, overwrite, resume, compression)
+        return run_now(self._job("run", path, write_options, split, executor))[0]
 
     @overload
     def submit(
@@ -3000,13 +3044,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.submit, stream)
-        how = WriteOptions(reducers, single, overwrite, resume, compression)
+        write_options = WriteOptions(reducers, single, overwrite, resume, compression)
         if path is not None and not isinstance(path, str | bytes | os.PathLike):
             from mrcore.dataflow.streams import note_unused
             from mrcore.dataflow.unbounded.stream_ends import submit_to
 
-            plain = WriteOptions(None, single=False, overwrite=False, resume=False)
-            unused = [name for name in how._fields if getattr(how, name) != getattr(plain, name)]
+            defaults = WriteOptions(None, single=False, overwrite=False, resume=False)
+            unused = [name for name in write_options._fields if getattr(write_options, name) != getattr(defaults, name)]
             if split is not None:
                 unused.append("split")
             if executor is not None and not run:
@@ -3017,14 +3061,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             from mrcore.dataflow.streams import note_unused, stream_to
 
             note_unused([] if split is None else ["split"])
-            handle = stream_to(self._sink("submit", "", path, how), executor, stream)
+            handle = stream_to(self._sink("submit", "", path, write_options), executor, stream)
             handle.start()
             return handle
         if not run:
-            _refuse("submit(run=False) needs a mr.View or mr.ForEachEpoch: for files, call a write method with it")
+            _refuse("submit(run=False) needs a mr.View or mr.ForEachEpoch: for files, pass run=False to a write method")
         if stream:
             _refuse(f"submit() takes {min(stream)}= only for a stream with a path: read with follow=True, or remove it")
-        return start(Dataset._job, (self, "submit", path, how, split, executor), lambda results: results[0])
+        return start(Dataset._job, (self, "submit", path, write_options, split, executor), lambda results: results[0])
 
     # ---- statistics ------------------------------------------------------------------------------
 
@@ -3066,8 +3110,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Finds the smallest value of each column, or the smallest element; see :meth:`sum`.
 
         Args:
-            key: compare by ``key(element)``. The job then runs at once and returns a whole element, also of rows.
-            default: the result if there are no elements, which is otherwise a ``UsageError``.
+            key: compare by ``key(element)``. The job then runs at once and returns a whole element, even for rows.
+            default: the result for an empty dataset. Without it, an empty dataset raises a ``UsageError``.
 
         Example:
             >>> mr.from_items(["pear", "fig", "banana"]).min(key=len)
@@ -3224,13 +3268,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         Args:
             path: a directory for part files, ``_manifest.json`` and ``_SUCCESS``. It is one file with ``single``, or if
                 it has a name such as ``out.tsv`` or ``out.gz``.
-            reducers: the number of part files after a shuffle; by default one per 256 MiB of input, as a power of two.
+            reducers: the number of part files after a shuffle; by default one per 256 MiB of input, rounded to a power
+                of two.
             split: bytes per map task, as a number or as text such as ``"64MiB"``; or ``"file"`` for one task per file.
             single: write one file, in the order of :meth:`collect`.
             overwrite: replace existing output.
             resume: continue an interrupted job in ``path``, if there is one; see :func:`mrcore.run`.
             executor, workers, memory: as for :meth:`collect`.
-            run: as for :meth:`collect`. If False, pass these three and ``split`` to :func:`mrcore.run` instead.
+            run: as for :meth:`collect`. If False, pass ``executor``, ``workers``, ``memory`` and ``split`` to
+                :func:`mrcore.run` instead.
             compression: ``"gzip"``, ``"zstd"``, ``"bzip2"``, ``"xz"``, ``"lz4"`` or ``"none"``. With ``"auto"``, the
                 suffix of a single file selects the codec, and part files are uncompressed.
             escape_formulas: prevent CSV injection: put ``'`` before text that a spreadsheet would run as a formula,
@@ -3253,8 +3299,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.write_tsv, stream)
-        how = WriteOptions(reducers, single, overwrite, resume, compression, escape_formulas, partition_by)
-        return self._write(self._sink("write_tsv", "tsv", path, how), executor, split, stream, run=run)
+        write_options = WriteOptions(reducers, single, overwrite, resume, compression, escape_formulas, partition_by)
+        return self._write(self._sink("write_tsv", "tsv", path, write_options), executor, split, stream, run=run)
 
     @overload
     def write_csv(
@@ -3337,8 +3383,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.write_csv, stream)
-        how = WriteOptions(reducers, single, overwrite, resume, compression, escape_formulas, partition_by)
-        return self._write(self._sink("write_csv", "csv", path, how), executor, split, stream, run=run)
+        write_options = WriteOptions(reducers, single, overwrite, resume, compression, escape_formulas, partition_by)
+        return self._write(self._sink("write_csv", "csv", path, write_options), executor, split, stream, run=run)
 
     @overload
     def write_jsonl(
@@ -3408,8 +3454,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.write_jsonl, stream)
-        how = WriteOptions(reducers, single, overwrite, resume, compression, partition_by=partition_by)
-        return self._write(self._sink("write_jsonl", "jsonl", path, how), executor, split, stream, run=run)
+        write_options = WriteOptions(reducers, single, overwrite, resume, compression, partition_by=partition_by)
+        return self._write(self._sink("write_jsonl", "jsonl", path, write_options), executor, split, stream, run=run)
 
     @overload
     def write_parquet(
@@ -3481,9 +3527,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         type. These are the exceptions:
 
         - String dictionaries stay dictionaries in Parquet, unordered and with indices of at least 32 bits. Other
-          dictionaries, and all in Arrow output, are decoded. Nested string views become strings.
-        - Unions, list views and Arrow's intervals become JSON text, and extension types of other libraries their
-          storage type. Parquet's ``INTERVAL`` stays one in Parquet, and is text of an opaque extension type in Arrow.
+          dictionaries, and all dictionaries in Arrow output, are decoded. Nested string views become strings.
+        - Unions, list views and Arrow's intervals become JSON text. Extension types of other libraries become their
+          storage type. Parquet's ``INTERVAL`` is preserved in Parquet, and becomes text with an opaque extension type
+          in Arrow.
         - Fields that a ``filter`` function adds to an object do not reach a struct; use :meth:`map`.
         - Streams, and pipes of more than 1 MiB, keep JSON objects as text. If a stream also writes CSV or JSON, nested
           values are JSON text in all of its outputs. NaN and infinities in its collected lists are null.
@@ -3504,8 +3551,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.write_parquet, stream)
-        how = WriteOptions(reducers, single, overwrite, resume, partition_by=partition_by, plain_types=plain_types)
-        return self._write(self._sink("write_parquet", "parquet", path, how), executor, split, stream, run=run)
+        write_options = WriteOptions(
+            reducers, single, overwrite, resume, partition_by=partition_by, plain_types=plain_types
+        )
+        return self._write(
+            self._sink("write_parquet", "parquet", path, write_options), executor, split, stream, run=run
+        )
 
     @overload
     def write_ipc(
@@ -3578,8 +3629,10 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """
         executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.write_ipc, stream)
-        how = WriteOptions(reducers, single, overwrite, resume, partition_by=partition_by, plain_types=plain_types)
-        return self._write(self._sink("write_ipc", "arrow", path, how), executor, split, stream, run=run)
+        write_options = WriteOptions(
+            reducers, single, overwrite, resume, partition_by=partition_by, plain_types=plain_types
+        )
+        return self._write(self._sink("write_ipc", "arrow", path, write_options), executor, split, stream, run=run)
 
     def write_files(
         self,
@@ -3602,7 +3655,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         """Writes rows in any format of :func:`mrcore.read_files`. Everything else is as in :meth:`write_csv`.
 
         Args:
-            format: such as ``"parquet"``. By default it follows from the file name.
+            format: the output format, such as ``"parquet"``. By default it is inferred from the file name.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -3613,8 +3666,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
 
         executor = with_limits(executor, workers, memory, run=run)
         _check_stream_options(Dataset.write_files, stream)
-        how = WriteOptions(reducers, single, overwrite, resume, compression, partition_by=partition_by)
-        sink = self._sink("write_files", output_format(format, path), path, how)
+        write_options = WriteOptions(reducers, single, overwrite, resume, compression, partition_by=partition_by)
+        sink = self._sink("write_files", output_format(format, path), path, write_options)
         return self._write(sink, executor, split, stream, run=run)
 
     def write_view(
@@ -3633,8 +3686,8 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         After :meth:`upto`, the version also includes everything that the stream's :class:`mrcore.View` receives after
         the cut. Publication is one atomic rename: until then readers see the old version, even if a process is killed.
 
-        A job may use any of the stream's last 15 cuts. Without ``at=``, they expire if no job starts writing within a
-        day of the last.
+        A job may use any of the stream's last 15 cuts. If the view has no ``at=``, the cuts expire unless a job starts
+        writing within a day of the last cut.
 
         The keys of pairs cannot have a ``Decimal``, ``time`` or ``timedelta``, or None inside an inner tuple. Their
         values must be numbers, text, bytes, dates, decimals, or tuples, lists, sets and dicts of these. Rows other than
@@ -3644,12 +3697,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             path: the directory of the view.
             name: by default the name of the stream's view, of the previous version, or of the directory.
             key: the primary key of a view without a stream; by default the columns of ``group_by``.
-            overwrite: replace a version that has another name, or that has a stream which this one lacks.
+            overwrite: replace the current version even if it has a different name, or has a stream that the new version
+                lacks.
             executor, workers, memory: as for :meth:`collect`.
 
         Raises:
-            UsageError: the elements have no keys or a duplicate key; they cannot be merged exactly with the stream's;
-                or the cut is older than that of the current version.
+            UsageError: the elements have no keys or a duplicate key; they cannot be merged exactly with the stream's
+                results; or the cut is older than the current version's cut.
             OutputExistsError: another job is writing the view, or it needs ``overwrite``.
 
         Example:
@@ -3681,23 +3735,27 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return Dataset(kind(self._plan, *fields))
 
     def _apply(self, kind: str, function: object) -> Dataset[Any]:
+        """Adds a step, such as ``map`` or ``filter``, that calls a user function. Warns if it treats bytes as str."""
         from mrcore.dataflow.diagnostics.str_comparisons import check_function
 
         check_function(kind, self._plan, function_of(kind, function))
         return self._transform(nodes.Apply, kind, function)
 
     def _statistic(self, method: str, **arguments: Any) -> Any:
+        """Computes the statistic ``method``, such as ``sum``: a one-row dataset for rows, otherwise the value."""
         from mrcore.dataflow.methods.statistics import statistic_of
 
         return statistic_of(self, method, arguments)
 
     def _first_by_key(self, method: str, count: int, key: object, *, descending: object) -> Dataset[Any]:
+        """Sorts the elements by the function ``key`` and keeps the first ``count``. Errors name ``method``."""
         from mrcore.dataflow.methods.element_methods import sorted_elements
 
         limit = whole_number(count, 0, f"the count of {method}()")
         return self._transform(sorted_elements, method, key, descending).limit(limit)
 
     def _tokens(self, name: str, keys: KeyExtraction, column: str | None = None, by: Names = ()) -> Dataset[Any]:
+        """Adds the tokenizing step for the method ``name``, which is ``words``, ``ngrams`` or ``lines``."""
         check_keys(keys)
         if name != "lines" and (column is not None or by or schema_of(self._plan) is not None):
             from mrcore.dataflow.methods.documents import words_of_rows
@@ -3709,14 +3767,14 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self._transform(nodes.Tokens, keys)
 
     def _kind_of_elements(self) -> str | None:
-        """Returns ``rows``, ``text`` or ``pairs``; None if only the user's functions know it."""
+        """Returns ``rows``, ``text`` or ``pairs``, or None if the element type depends on a user function."""
         if schema_of(self._plan) is not None:
             return "rows"
         kind = element_type(self._plan)
         return "text" if kind in ("bytes", "str") else kind
 
     def _word_columns(self) -> tuple[str, ...] | None:
-        """Returns the columns of rows that have words or lines; None for all other elements."""
+        """Returns the column names if the elements are rows of words or lines, and None otherwise."""
         if schema_of(self._plan) is None and not isinstance(maker_of(self._plan), nodes.Explode | nodes.GroupBy):
             return None
         from mrcore.plan.word_rows import names_of
@@ -3724,7 +3782,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return names_of(self._plan)
 
     def _rows(self, *, needs_types: bool = False) -> Dataset[Any]:
-        """Returns lines, words and pairs as rows of their columns; other elements stay."""
+        """Converts lines, words and pairs to rows with their implied columns. Other elements are unchanged."""
         self._refuse_estimate()
         if schema_of(self._plan) is not None:
             return self
@@ -3733,6 +3791,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return Dataset(as_rows(self._plan, needs_types=needs_types))
 
     def _with_fields(self, names: Iterable[object]) -> Dataset[Any]:
+        """Adds a column for each name in ``names`` that refers to a nested field, such as ``user.name``."""
         from mrcore.plan.lists import with_field_columns
 
         return Dataset(with_field_columns(self._plan, names))
@@ -3745,33 +3804,43 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return self.drop(added) if added else self
 
     def _restate(self, error: UsageError, call: Any, frame: Any) -> None:
+        """Rewrites the message of a type error so that it quotes the expression as the user wrote it."""
         from mrcore.dataflow.expr.type_errors import restate
 
         restate(error, call, frame, Dataset(self._plan))
 
     def _select(self, unnamed: Sequence[Any], named: Mapping[str, Any], *, keeps: bool) -> Dataset[Any]:
+        """Implements :meth:`select`, or :meth:`with_columns` if ``keeps`` is true."""
         from mrcore.dataflow.expr.placeholders import placeholders_in
         from mrcore.dataflow.expr.selection import named_columns
         from mrcore.plan.coercion import fit_expression
 
         method = "with_columns" if keeps else "select"
         plan = self._plan
-        found = named_columns(method, plan, unnamed, named)
-        if not found:
+        expressions = named_columns(method, plan, unnamed, named)
+        if not expressions:
             raise UsageError(f"{method}() needs at least one column")
-        if any(placeholders_in(one) for one in found.values()):
+        if any(placeholders_in(expression) for expression in expressions.values()):
             from mrcore.dataflow.methods.aggregation import select_aggregated
 
-            return select_aggregated(self, found, keeps=keeps)
-        columns = tuple([(key, one if callable(one) else fit_expression(plan, one)) for key, one in found.items()])
-        if any(callable(made) for _, made in columns):
+            return select_aggregated(self, expressions, keeps=keeps)
+        columns = tuple(
+            [
+                (key, expression if callable(expression) else fit_expression(plan, expression))
+                for key, expression in expressions.items()
+            ]
+        )
+        if any(callable(expression) for _, expression in columns):
             from mrcore.dataflow.expr.returned_types import function_returning
             from mrcore.plan.computed_columns import with_functions
 
-            made = [(name, function_returning(name, one) if callable(one) else one) for name, one in columns]
-            return self._transform(with_functions, tuple(made), keeps)
+            typed_columns = [
+                (name, function_returning(name, expression) if callable(expression) else expression)
+                for name, expression in columns
+            ]
+            return self._transform(with_functions, tuple(typed_columns), keeps)
         selected = self._transform(nodes.Select, columns, keeps)
-        schema_of(selected.plan)  # which checks the types
+        schema_of(selected.plan)  # raises if the types do not match
         return selected
 
     def _deduplicate(self, columns: tuple[str, ...], within: str | Timedelta | None) -> Dataset[T_co]:
@@ -3789,13 +3858,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             raise UsageError("distinct(within=...) needs event times: call it directly after with_time()")
         if plan.clock.disorder < 0 and _reads_stream(plan):
             raise UsageError("distinct(within=...) of a stream needs a watermark: use with_time(..., disorder='5s')")
-        types = None if (known := fields_of(plan)) is None else {one.name: one.type for one in known}
+        types = None if (fields := fields_of(plan)) is None else {field.name: field.type for field in fields}
         for column in columns:
             check_column(column, types)
             if types is not None and types[column] == "json":
                 raise UsageError(f"distinct() needs scalar columns, but {column!r} has objects: choose another")
-        horizon = parse_duration(within, "within", least=1)
-        clock = msgspec.structs.replace(plan.clock, ids=columns, within=horizon)
+        within_us = parse_duration(within, "within", least=1)
+        clock = msgspec.structs.replace(plan.clock, ids=columns, within=within_us)
         return Dataset(nodes.EventTime(plan.input, clock, plan.is_text, plan.format, plan.counts))
 
     def _is_text(self) -> bool:
@@ -3804,11 +3873,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return isinstance(plan, nodes.Scan)
 
     def _refuse_estimate(self) -> None:
+        """Raises ``UsageError`` after ``distinct(approx=True)``, which has only a size and no elements."""
         if isinstance(self._plan, nodes.Distinct) and self._plan.approx:
             raise UsageError("distinct(approx=True) only estimates the number of elements: call size() on it")
 
     def _named_rows(self, columns: Sequence[str], names: Sequence[str]) -> Dataset[Any]:
-        """Does :meth:`named` for rows: names of columns select these, and other names rename all columns in order."""
+        """Implements :meth:`named` for rows: existing names select columns, and new names rename them in order."""
         from mrcore.dataflow.expr.expressions import col
 
         if len(set(names)) < len(names):
@@ -3817,14 +3887,18 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             return self.select(*names)
         is_in_order = all(name == column or name not in columns for name, column in zip(names, columns, strict=False))
         if len(names) != len(columns) or not is_in_order:
-            raise UsageError(f"named() of rows with the columns {', '.join(columns)}: write select() or rename()")
+            raise UsageError(
+                f"named() got names that do not match the columns {', '.join(columns)}: write select() or rename()"
+            )
         return self.select(*[col(column).alias(name) for name, column in zip(names, columns, strict=True)])
 
     def _refuse_rows(self, name: str, remedy: str) -> None:
+        """Raises ``UsageError`` if the elements are rows, which the method ``name`` does not support."""
         if schema_of(self._plan) is not None:
             raise UsageError(f"{name}() does not take rows: {remedy}")
 
     def _require_pairs(self, name: str) -> None:
+        """Raises ``UsageError`` if the method ``name`` needs pairs and the elements are known to be something else."""
         if name.endswith("_by_key") or name == "partition_by":
             self._refuse_rows(name, "write group_by('column').agg(...), or call key_by() first")
         if (kind := element_type(self._plan)) in ("bytes", "str"):
@@ -3833,12 +3907,13 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
     # ---- running plans ---------------------------------------------------------------------------
 
     def _collect(self, limit: int | None, executor: Executor | None, *, run: bool) -> list[Any] | Sink:
+        """Runs the job and returns up to ``limit`` elements. If ``run`` is false, returns a :class:`Sink` instead."""
         self._refuse_estimate()
-        found = self._execute(nodes.Collect(self._plan, limit), executor, run=run)
-        if isinstance(found, Sink):
-            return found
-        assert found.elements is not None
-        return found.elements
+        result = self._execute(nodes.Collect(self._plan, limit), executor, run=run)
+        if isinstance(result, Sink):
+            return result
+        assert result.elements is not None
+        return result.elements
 
     def _execute(
         self,
@@ -3849,7 +3924,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         *,
         run: bool,
     ) -> JobResult | Sink:
-        """Runs an action or a sink; or, without ``run``, returns it as a :class:`Sink` for :func:`mrcore.run`."""
+        """Runs an action or a write. If ``run`` is false, returns it as a :class:`Sink` for :func:`mrcore.run`."""
         if run:
             _check_bounded(end)
             options = options_of(executor, parse_split(split))
@@ -3865,9 +3940,17 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         return Sink(end, place)
 
     def _job(
-        self, name: str, path: Path | None, how: WriteOptions, split: int | str | None, executor: Executor | None
+        self,
+        name: str,
+        path: Path | None,
+        write_options: WriteOptions,
+        split: int | str | None,
+        executor: Executor | None,
     ) -> Job:
-        """Returns the job that the method ``name`` runs."""
+        """Plans a job that writes to ``path``, or collects the elements if it is None.
+
+        Errors name the method ``name``.
+        """
         from mrcore.plan.physical.lower import job_graph
 
         _check_bounded(self._plan)
@@ -3876,17 +3959,18 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         end: nodes.End = nodes.Collect(self._plan)
         place = None
         if path is not None:
-            sink = self._sink(name, "", path, how)
+            sink = self._sink(name, "", path, write_options)
             end = sink.end
             place = sink.place()
         return job_graph(end, options), options, [place]
 
-    def _sink(self, name: str, form: str, path: Path, how: WriteOptions) -> Sink:
-        """Returns the sink of the method ``name``.
+    def _sink(self, name: str, form: str, path: Path, write_options: WriteOptions) -> Sink:
+        """Validates the arguments of a write, and returns the sink that writes this dataset to ``path``.
 
         Args:
-            form: the format, as in :class:`mrcore.plan.nodes.Write`; ``tsv`` also accepts rows. Empty: the file name
-                selects it.
+            name: the calling method, for error messages.
+            form: the format, as in :class:`mrcore.plan.nodes.Write`; ``tsv`` also accepts rows. If it is empty, the
+                file name selects the format.
         """
         from mrcore.plan.writes import write_of
         from mrcore.runtime.sinks.names import target_of
@@ -3894,7 +3978,7 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         from mrcore.runtime.sinks.spelling import PYTHON
 
         self._refuse_estimate()
-        by = _partition_columns(how.partition_by)
+        by = _partition_columns(write_options.partition_by)
         columns = None if form == "text" else columns_of(self._plan)
         if form in ("", "tsv") and not by:
             self._require_pairs(name)
@@ -3904,15 +3988,15 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             # Parquet and Arrow would hold numbers of unknown type as text.
             if (rows := self._rows(needs_types=form in ("csv", "tsv", "jsonl"))).plan is self._plan:
                 raise no_columns(name, self._plan)
-            return rows._sink(name, form, path, how)
-        if by and how.single:
+            return rows._sink(name, form, path, write_options)
+        if by and write_options.single:
             raise UsageError("partition_by cannot be combined with single=True: it writes a directory of files")
         target = target_of(
             output_path(path),
             PYTHON,
-            single=how.single,
-            resume=how.resume,
-            compression=how.compression,
+            single=write_options.single,
+            resume=write_options.resume,
+            compression=write_options.compression,
             is_partitioned=bool(by),
             is_stream=not self._plan.is_bounded,
         )
@@ -3925,20 +4009,21 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
             form,
             columns or (),
             single=target.single,
-            reducers=how.reducers,
+            reducers=write_options.reducers,
             by=by,
-            text=target.text_options(form, escape_formulas=how.escape_formulas),
-            plain_types=how.plain_types,
+            text=target.text_options(form, escape_formulas=write_options.escape_formulas),
+            plain_types=write_options.plain_types,
         )
         if not self._plan.is_bounded:
             from mrcore.dataflow.streams import note_unused
 
-            note_unused([name for name in ("overwrite", "resume") if getattr(how, name)])
-        return Sink(end, place_at(path, single=target.single, overwrite=how.overwrite, resume=target.resume))
+            note_unused([name for name in ("overwrite", "resume") if getattr(write_options, name)])
+        return Sink(end, place_at(path, single=target.single, overwrite=write_options.overwrite, resume=target.resume))
 
     def _write(
         self, sink: Sink, executor: Executor | None, split: int | str | None, stream: Mapping[str, Any], *, run: bool
     ) -> JobResult | Sink | StreamResult:
+        """Runs a sink as a batch job or as a stream, and returns the result. If ``run`` is false, returns the sink."""
         if sink.end.is_bounded and not stream:
             return self._execute(sink.end, executor, split, sink.place, run=run)
         from mrcore.dataflow.streams import note_unused, stream_to, with_options
@@ -3968,33 +4053,39 @@ def concat(items: Iterable[Dataset[V]], *, how: str = "vertical") -> Dataset[V]:
     parts = [] if isinstance(items, Dataset | str) or not hasattr(items, "__iter__") else list(items)
     if not parts:
         raise UsageError("concat() needs a list of datasets, as in concat([a, b]); mr.concat_str() joins strings")
-    return concatenated([_dataset_of("concat", one) for one in parts], how)
+    return concatenated([_dataset_of("concat", part) for part in parts], how)
 
 
-def _dataset_of(method: str, given: Any) -> Dataset[Any]:
-    """Returns an argument that is a dataset or a data frame as a dataset."""
-    if not isinstance(found := given, Dataset):
+def _dataset_of(method: str, argument: Any) -> Dataset[Any]:
+    """Returns an argument of ``method`` as a dataset, converting it if it is a data frame."""
+    if not isinstance(dataset := argument, Dataset):
         from mrcore.dataflow.readers.frame_tables import plan_of_frame
 
-        if (plan := plan_of_frame(given)) is None:
-            raise UsageError(f"{method}() needs a dataset, such as mr.read_parquet(path), got {given!r}")
-        found = Dataset(plan)
-    found._refuse_estimate()
-    return found
+        if (plan := plan_of_frame(argument)) is None:
+            raise UsageError(f"{method}() needs a dataset, such as mr.read_parquet(path), got {argument!r}")
+        dataset = Dataset(plan)
+    dataset._refuse_estimate()
+    return dataset
 
 
-def _partition_columns(given: Any) -> tuple[str, ...]:
-    """Returns the names in the argument ``partition_by``."""
-    if given is None or isinstance(given, str):
-        return (given,) if given else ()
-    names = tuple(given) if hasattr(type(given), "__iter__") and not hasattr(type(given), "alias") else (given,)
+def _partition_columns(partition_by: Any) -> tuple[str, ...]:
+    """Validates the ``partition_by`` argument and returns its column names as a tuple."""
+    if partition_by is None or isinstance(partition_by, str):
+        return (partition_by,) if partition_by else ()
+    names = (
+        tuple(partition_by)
+        if hasattr(type(partition_by), "__iter__") and not hasattr(type(partition_by), "alias")
+        else (partition_by,)
+    )
     if not all(isinstance(name, str) for name in names):
-        _refuse(f"partition_by needs names of columns, got {given!r}: add computed ones with with_columns() first")
+        _refuse(
+            f"partition_by needs names of columns, got {partition_by!r}: add computed ones with with_columns() first"
+        )
     return names
 
 
 def _check_stream_options(method: Callable[..., Any], stream: Mapping[str, Any]) -> None:
-    """Refuses further keyword arguments that are no options of streams. Without any, no code of streams is loaded."""
+    """Raises if an extra keyword argument is not a stream option. Imports the streaming code only if there are any."""
     if stream:
         from mrcore.dataflow.streams import check_option_names
 
@@ -4002,6 +4093,7 @@ def _check_stream_options(method: Callable[..., Any], stream: Mapping[str, Any])
 
 
 def _refuse(message: str) -> NoReturn:
+    """Raises a ``CallError``, which is both a ``UsageError`` and a ``TypeError``."""
     from mrcore.dataflow.diagnostics.guesses import CallError
 
     raise CallError(message)
@@ -4017,14 +4109,15 @@ def _check_bounded(plan: nodes.Node) -> None:
 
 def _extract_rows(text: nodes.Node, code: Any) -> nodes.Node:
     """Returns the node of ``extract()``. Files are decoded by the scan, which gives better error messages."""
-    below = text.input if isinstance(text, nodes.Tokens) else text
-    if isinstance(below, nodes.Scan) and below.encoding is None:
-        scan = msgspec.structs.replace(below, encoding="utf-8")
+    source = text.input if isinstance(text, nodes.Tokens) else text
+    if isinstance(source, nodes.Scan) and source.encoding is None:
+        scan = msgspec.structs.replace(source, encoding="utf-8")
         text = text.reading((scan,)) if isinstance(text, nodes.Tokens) else scan
     return nodes.Apply(text, "flat_map", code)
 
 
 def _map_text_batches(plan: nodes.Node, function: Callable[..., Any]) -> nodes.Node:
+    """Returns the plan node for ``map_batches()`` over raw lines or words, or raises if the input is anything else."""
     from mrcore.engine.text.keys import is_plain
 
     if not isinstance(plan.input if isinstance(plan, nodes.Tokens) else plan, nodes.Scan):
@@ -4038,7 +4131,7 @@ def _map_text_batches(plan: nodes.Node, function: Callable[..., Any]) -> nodes.N
 
 
 def _reads_stream(plan: nodes.Node) -> bool:
-    """Whether the input is a stream's: followed files, files up to a cut, or the rows of a ``StreamDriver``."""
+    """Whether a plan reads streaming input: followed files, files up to a cut, or the rows of a ``StreamDriver``."""
     return not plan.is_bounded or any(scan.cut or scan.paths[:1] == (nodes.PLAYED,) for scan in _scans(plan))
 
 
@@ -4048,13 +4141,13 @@ def _scans(plan: nodes.Node) -> list[nodes.Table | nodes.Scan]:
 
 def _clock_at_cut(clock: Clock, plan: nodes.Node) -> Clock:
     """Returns the clock with the stream's watermark decisions, if the plan reads up to a cut."""
-    data = next((scan.cut for scan in _scans(plan) if scan.cut), None)
-    if data is None:
+    encoded_cut = next((scan.cut for scan in _scans(plan) if scan.cut), None)
+    if encoded_cut is None:
         return clock
     from mrcore.connectors.files.cut import Cut
     from mrcore.streaming.planner.up_to_cut import with_horizons
 
-    return with_horizons(clock, Cut.decode(data))
+    return with_horizons(clock, Cut.decode(encoded_cut))
 
 
 def _time_unit(column: str, unit: str | None, kind: str | None) -> tuple[int, int]:
