@@ -4003,7 +4003,12 @@ class Dataset(CorpusMethods, KafkaMethods, PostgresMethods, Generic[T_co]):
         if not form and columns is None:
             target.check_pairs("call named() for rows, or write_tsv() for such lines")
         if form in ("", "tsv"):
-            form = "tsv" if columns is None else "tabs" if form else target.format or "tabs"
+            if columns is None:
+                form = "tsv"  # pairs, as "key TAB value" lines
+            elif form:
+                form = "tabs"  # tab-separated rows
+            else:
+                form = target.format or "tabs"
         end = write_of(
             self._plan,
             form,
