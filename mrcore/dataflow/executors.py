@@ -27,7 +27,7 @@ class Inline(NamedTuple):
     Args:
         memory: the job's memory budget, in bytes or as a size such as ``"1GiB"``; by default half of what is
             available.
-        tmp: folder for intermediate files; by default ``$TMPDIR`` or ``/tmp``.
+        tmp: the directory for intermediate files; by default ``$TMPDIR`` or ``/tmp``.
         tmp_limit: the maximum total size of these files; by default unlimited.
         env, files: see :class:`Local`. The variables are set in this process while the job's functions run.
 
@@ -50,22 +50,22 @@ class Local(NamedTuple):
     """Runs a job on this machine, in worker processes. This is the default executor.
 
     Args:
-        workers: number of worker processes; by default one per core, and none for a native job that reads up to about
-            32 MiB. Of Parquet, only the columns that the job reads count.
+        workers: the number of worker processes; by default one per core, and none for a native job that reads up to
+            about 32 MiB. For Parquet, only the columns that the job reads count toward that size.
         memory: the memory budget of all the job's processes, in bytes or as a size such as ``"4GiB"``; by default half
             of what is available.
-        tmp: folder for intermediate files; by default ``$TMPDIR`` or ``/tmp``.
+        tmp: the directory for intermediate files; by default ``$TMPDIR`` or ``/tmp``.
         tmp_limit: the maximum total size of these files; by default unlimited.
         max_attempts: the maximum number of attempts per task before the job fails.
-        skip_bad: how many records the job may skip, as a number or a rate such as ``"1%"``: malformed rows, records
-            on which your functions failed twice, and rows that a sink refuses.
-            Streams also accept this and ``skipped``.
+        skip_bad: how many records the job may skip, as a number or a rate such as ``"1%"``. It covers malformed rows,
+            records on which your functions failed twice, and rows that a sink rejects. Streams also accept this option
+            and ``skipped``.
         speculation: ``"auto"`` starts speculative attempts for stragglers; ``"off"`` disables them.
         timeout: seconds without read progress after which a task attempt is stopped and counts as failed; None: never.
         resources: what each task needs, such as ``{"memory": "2GiB", "cpu": 1}``. Only as many tasks run at a time as
             fit.
-        skipped: the dead-letter file for skipped records, as JSON lines. An output folder always has them in
-            ``_skipped.jsonl``, and every result in its attribute ``skipped``.
+        skipped: the dead-letter file for skipped records, as JSON lines. They are always also available in
+            ``_skipped.jsonl`` of an output directory, and in the result's ``skipped`` attribute.
         env: environment variables for the job's functions: a dict, or a list of names whose values are taken from this
             process. Values may be secrets: mrcore never displays them.
         files: paths of data files that every worker gets, up to 50 MiB together; see :func:`mrcore.data_file`.
@@ -104,9 +104,10 @@ class Cluster(NamedTuple):
         certificate: the certificate fingerprint that the coordinator prints, to pin it; by default the token
             authenticates the coordinator.
         replicas: the replication factor of intermediate files, up to 3. Copies are made in the background.
-        hedge: hedged reads: a worker whose fetch is unusually slow also asks another replica.
-        verify_tasks: the number of extra workers that run each task, up to 5. A result is accepted when all agree, so
-            that many workers may be faulty. Each one adds the job's CPU time again.
+        hedge: whether to use hedged reads, in which a worker whose fetch is unusually slow also asks another replica.
+        verify_tasks: the number of extra workers that run each task, up to 5. A result is accepted only when all of
+            them agree, which protects against this many faulty workers. Each extra worker costs the job's CPU time
+            again.
 
     The other arguments are those of :class:`Local`; ``memory``, ``tmp`` and ``tmp_limit`` are for this process.
     Results that it fetches from workers do not count toward ``tmp_limit``.
@@ -138,12 +139,13 @@ class Cluster(NamedTuple):
     files: Sequence[Path] | None = None
 
     def wait_for_workers(self, count: int, timeout: float | None = None) -> int:
-        """Waits until ``count`` workers with this process's versions are ready, and returns how many are.
+        """Waits until ``count`` workers are ready, and returns the number of ready workers.
 
-        A job is planned for the workers that it finds at its start. The coordinator need not be up yet.
+        Only workers whose versions match this process count. A job is planned for the workers that are present when it
+        starts. The coordinator need not be up yet.
 
         Args:
-            count: the number of workers, not of their tasks.
+            count: the number of workers, not the number of task slots.
             timeout: seconds after which :class:`WorkerLostError` is raised; by default it waits indefinitely.
         """
         from mrcore.distributed.driver.worker_wait import wait_for_workers
@@ -158,8 +160,8 @@ class Dask(NamedTuple):
     """Runs a job on the workers of a Dask cluster. The client and the workers need the ``dask`` extra.
 
     Args:
-        address: of Dask's scheduler, such as ``"tcp://host:8786"``, or an open ``distributed.Client``. The job
-            makes its own connection, with the TLS settings of that client or of the program's current one.
+        address: the address of the Dask scheduler, such as ``"tcp://host:8786"``, or an open ``distributed.Client``.
+            The job opens its own connection, with the TLS settings of that client or of the program's current client.
 
     The other arguments are those of :class:`Cluster`.
 
@@ -221,30 +223,33 @@ Executor = Inline | Local | Cluster | Dask | Ray
 def with_limits(
     executor: Executor | None, workers: int | None, memory: int | str | None, *, run: bool = True
 ) -> Executor | None:
-    """Returns the executor of a call that also takes ``workers=`` and ``memory=``, which replace the executor's own.
+    """Returns the executor with its settings overridden by a call's ``workers=`` and ``memory=`` arguments.
 
     Raises:
-        UsageError: the call starts no job, or the executor has no number of workers.
+        UsageError: a limit is combined with ``run=False``, or ``workers`` with an executor other than ``Local``.
     """
     if workers is None and memory is None:
         return executor
     if not run:
         raise UsageError("workers= and memory= cannot be combined with run=False: pass them to mr.run() or mr.submit()")
-    local_of(executor)  # refuses what is no executor
+    local_of(executor)  # raises if it is not an executor
     limited = executor or Local()
     if workers is not None:
         if not isinstance(limited, Local):
             name = type(limited).__name__
-            raise UsageError(f"workers={workers!r} starts local processes, unlike mr.{name}(): remove one of the two")
+            raise UsageError(
+                f"workers={workers!r} starts local processes, so it cannot be combined with mr.{name}(): remove one "
+                "of the two"
+            )
         limited = limited._replace(workers=workers)
     return limited if memory is None else limited._replace(memory=memory)
 
 
 def options_of(executor: Executor | None, split: int | None = None) -> Options:
-    """Returns the options that an executor stands for.
+    """Converts an executor's settings to job options.
 
     Raises:
-        UsageError: it is no executor, or one of its values makes no sense.
+        UsageError: the value is not an executor, or one of its settings is invalid.
     """
     local = local_of(executor)
     if local.speculation not in ("auto", "off"):
@@ -265,6 +270,7 @@ def options_of(executor: Executor | None, split: int | None = None) -> Options:
 
 
 def _attachments_of(local: Local) -> Attachments | None:
+    """Returns the executor's environment variables and data files, or None if it sets neither."""
     if local.env is None and local.files is None:
         return None
     from mrcore.storage.inputs.attachments import attachments_of
@@ -273,6 +279,7 @@ def _attachments_of(local: Local) -> Attachments | None:
 
 
 def _place_of(cluster: Executor | None) -> ClusterPlace | EnginePlace | None:
+    """Returns the connection settings of a Cluster, Dask or Ray executor, or None for a local executor."""
     if isinstance(cluster, Dask) and isinstance(cluster.address, getattr(sys.modules.get("distributed"), "Client", ())):
         client: Any = cluster.address
         if client.scheduler is None:
@@ -287,12 +294,12 @@ def _place_of(cluster: Executor | None) -> ClusterPlace | EnginePlace | None:
         return None
     coordinator = os.environ.get("MRCORE_COORDINATOR", "") if cluster.coordinator == "" else cluster.coordinator
     if not isinstance(coordinator, str) or not coordinator:
-        how = "give its host, such as mr.Cluster('node1'), or set MRCORE_COORDINATOR"
-        raise UsageError(f"not a coordinator: {cluster.coordinator!r}: {how}")
-    file = None if cluster.token_file is None else os.fsencode(path_of(cluster.token_file))
+        remedy = "give its host, such as mr.Cluster('node1'), or set MRCORE_COORDINATOR"
+        raise UsageError(f"not a coordinator: {cluster.coordinator!r}: {remedy}")
+    token_file = None if cluster.token_file is None else os.fsencode(path_of(cluster.token_file))
     place = ClusterPlace(
         coordinator,
-        file,
+        token_file,
         cluster.certificate,
         replicas=cluster.replicas,
         hedge=cluster.hedge,
@@ -300,15 +307,15 @@ def _place_of(cluster: Executor | None) -> ClusterPlace | EnginePlace | None:
     )
     from mrcore.distributed.driver.input_finder import look_through
 
-    look_through(place)  # input may be on the disks of its workers
+    look_through(place)  # input files may be on the disks of this cluster's workers
     return place
 
 
 def local_of(executor: Executor | None) -> Local:
-    """Returns any executor as a :class:`Local`.
+    """Returns a :class:`Local` with the settings that it shares with ``executor``.
 
     Raises:
-        UsageError: it is no executor.
+        UsageError: the value is not an executor.
     """
     if executor is None:
         return Local()
@@ -316,13 +323,13 @@ def local_of(executor: Executor | None) -> Local:
         raise UsageError(f"not an executor: {executor!r}: write mr.Inline() or mr.Local(workers=2)")
     if isinstance(executor, Local):
         return executor
-    workers = 0 if isinstance(executor, Inline) else 1  # elsewhere, small jobs have worker processes, too
+    workers = 0 if isinstance(executor, Inline) else 1  # on a cluster, even small jobs use worker processes
     shared = {name: getattr(executor, name) for name in Local._fields if name in executor._fields}
     return Local(workers, **shared)
 
 
 def parse_resources(resources: Mapping[str, Any] | None) -> TaskResources:
-    """Returns what a task takes, from a mapping such as ``{"memory": "2GiB", "cpu": 1}``.
+    """Parses the resources that each task needs from a mapping such as ``{"memory": "2GiB", "cpu": 1}``.
 
     Raises:
         UsageError: a name is unknown, or a value is invalid.
@@ -337,10 +344,10 @@ def parse_resources(resources: Mapping[str, Any] | None) -> TaskResources:
 
 
 def parse_bytes(size: int | str | None) -> int | None:
-    """Returns a number of bytes from a number or from text.
+    """Returns a size in bytes, given an int or text such as ``"1GiB"``. None is returned unchanged.
 
     Raises:
-        UsageError: it is not a size.
+        UsageError: the value is not a size.
     """
     if size is not None and (isinstance(size, bool) or not isinstance(size, int | str)):
         raise UsageError(f"not a size: {size!r}: write bytes as an int, or text such as '1GiB'")

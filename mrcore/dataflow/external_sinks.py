@@ -1,4 +1,4 @@
-"""Plans the end of a dataset that goes to a :class:`mrcore.StreamSink`, for a stream or a batch job."""
+"""Plans the write of a dataset to a :class:`mrcore.StreamSink`, for a stream or a batch job."""
 
 from __future__ import annotations
 
@@ -26,7 +26,9 @@ if TYPE_CHECKING:
 
 
 def sink_for(sink: StreamSink, plan: Node) -> Sink:
-    """Returns the end of a dataset. That of a batch job commits the whole result as epoch 1 of a new stream ID.
+    """Returns the :class:`Sink` that writes the output of ``plan`` to an external sink.
+
+    A batch job commits its whole result as epoch 1 of a new stream ID.
 
     Raises:
         UsageError: the sink's attributes are invalid, or its format needs columns that are not known.
@@ -47,29 +49,32 @@ def write_to(
     plan: Node,
     executor: Executor | None,
     split: int | str | None,
-    how: Mapping[str, Any],
+    stream_options: Mapping[str, Any],
     *,
     run: bool,
 ) -> JobResult | Sink | StreamResult:
-    """Does what a ``write_`` method does: runs the job or the stream; without ``run``, returns the end."""
+    """Writes to an external sink as a batch job or as a stream. If ``run`` is false, returns the :class:`Sink`."""
     from mrcore.dataflow.starting import run_now
     from mrcore.dataflow.streams import note_unused, stream_to, with_options
     from mrcore.plan.physical.lower import job_graph
 
-    end = sink_for(sink, plan)
+    planned_sink = sink_for(sink, plan)
     if not run and (executor is not None or split is not None):
         raise UsageError("executor= and split= cannot be combined with run=False: pass them to mr.run()")
     if not run:
-        return with_options(end, how)
-    if how or not plan.is_bounded:
+        return with_options(planned_sink, stream_options)
+    if stream_options or not plan.is_bounded:
         note_unused([] if split is None else ["split"])
-        return stream_to(end, executor, how).wait()
+        return stream_to(planned_sink, executor, stream_options).wait()
     options = options_of(executor, parse_split(split))
-    return run_now((job_graph(end.end, options), options, [end.place()]))[0]
+    return run_now((job_graph(planned_sink.end, options), options, [planned_sink.place()]))[0]
 
 
 def staged_write(plan: Node, form: SinkFormat) -> Write:
-    """Returns the node that stages the elements of a dataset. Those that are no rows are staged as Python objects."""
+    """Returns the plan node that stages output for an external sink.
+
+    Elements that are not rows are staged as Python objects.
+    """
     columns = columns_of(plan) or ()
     if form == "arrow":
         from mrcore.formats.arrow.arrow_library import import_pyarrow

@@ -1,9 +1,12 @@
-"""Records the calls that built a dataset of CSV or JSON, and repeats them for :mod:`mrcore.plan.widening`.
+"""Records the calls that built a CSV or JSON dataset, so that they can be replayed with wider column types.
 
-Every public method passes through :func:`call_recorded`. Only the outermost call counts, which is the program's own.
-Its result gets a :class:`Call` if an argument has one, and the first of a chain is that of the reader. So other
-datasets have no lineage, and neither has one that was unpickled, or built with an argument that can be used only once,
-such as a generator. Their jobs are not repeated.
+If a job fails because the schema was inferred from too few rows, :mod:`mrcore.plan.widening` infers it from all rows,
+and the recorded calls (the dataset's lineage) rebuild the plan.
+
+Every public method passes through :func:`call_recorded`. Only the outermost call, which the user's program made, is
+recorded. Its result gets a :class:`Call` if one of its arguments has one, and each chain starts at a CSV or JSON
+reader. Other datasets therefore have no lineage. Neither does a dataset that was unpickled, or built with a single-use
+argument such as a generator. Jobs without lineage are not retried.
 """
 
 from __future__ import annotations
@@ -23,21 +26,21 @@ if TYPE_CHECKING:
 
 _IS_NESTED = contextvars.ContextVar("is_nested", default=False)
 _TRANSPARENT = ("pipe", "iterate", "lazy")
-"""Methods that add no step of their own. A user's function is not called again, but the calls in it are recorded."""
+"""Methods that add no step of their own. Their user function is not replayed, but the calls that it makes are."""
 _CONTAINERS = (list, tuple, set, frozenset)
 
 
 class _OneShotError(Exception):
-    """An argument may not give the same values a second time."""
+    """Raised for an argument, such as a generator, that may not yield the same values when it is iterated again."""
 
 
 class Call:
-    """A function with its arguments, which can be called again with the wider versions of the datasets among them.
+    """A recorded call that can be replayed after its dataset arguments have been rebuilt with wider types.
 
     Attributes:
-        inference: if the call is that of a reader, what has inferred its columns.
-        inputs: the calls that made its arguments.
-        notes: those that it has printed.
+        inference: the schema inference of a reader call; None for other calls.
+        inputs: the calls that produced the arguments.
+        notes: the notes that this call has printed, so that a replay does not repeat them.
     """
 
     def __init__(
@@ -56,19 +59,21 @@ class Call:
         self._arguments, self._keywords = _mapped((tuple(arguments), dict(keywords)), self._add_input)
 
     def __reduce__(self) -> tuple[type[None], tuple[()]]:
-        """Pickles as None: a bundle for the service needs the plan alone."""
+        """Pickles as None, because a bundle for the service needs only the plan."""
         return type(None), ()
 
     def _add_input(self, value: Any) -> Any:
+        """Adds the call that produced ``value``, if any, to :attr:`inputs`. Returns ``value``."""
         if (call := _call_of(value)) is not None:
             self.inputs.append(call)
         return value
 
     def retry(self, error: MrcoreError, then: Callable[[Any], Any] | None = None) -> Any:
-        """Repeats the call on wider datasets after it has failed, or raises its error if that cannot help.
+        """Replays a failed call with wider column types and returns its result, or raises ``error`` if that cannot
+        help.
 
         Args:
-            then: gets the new result, and runs it if it is only the plan of the job that has failed.
+            then: applied to the result of the replay. It runs the job when the call only plans it.
         """
         from mrcore.plan.reader_flags import as_arguments
         from mrcore.plan.widening import rerun_widened
@@ -77,7 +82,8 @@ class Call:
 
         def rerun() -> Any:
             for call in ancestors:
-                if call._result is None:  # else an earlier action has widened it, and may have filled its cache
+                # Otherwise reuse the result that an earlier action widened, whose cache may be filled.
+                if call._result is None:
                     call._result = call._repeat()
             return self._repeat() if then is None else then(self._repeat())
 
@@ -85,7 +91,7 @@ class Call:
             return rerun_widened(error, [call.inference for call in ancestors if call.inference is not None], rerun)
 
     def _ancestors(self) -> Iterator[Call]:
-        """Yields each call that this one depends on, after its own inputs. A chain may be too long for recursion."""
+        """Yields the calls that this call depends on, inputs first. It iterates because a chain may be very long."""
         seen: set[Call] = set()
         stack = [(self, iter(self.inputs))]
         while stack:
@@ -99,13 +105,17 @@ class Call:
                 stack.append((call, iter(call.inputs)))
 
     def _repeat(self) -> Any:
+        """Calls the function again, with each dataset argument replaced by its widened version."""
         arguments, keywords = _mapped((self._arguments, self._keywords), _widened)
         with _nested(self.notes):
             return self._function(*arguments, **keywords)
 
 
 def call_recorded(function: Callable[..., Any], arguments: Sequence[Any], keywords: Mapping[str, Any]) -> Any:
-    """Calls a public function, and repeats it with wider types if its datasets were inferred from too few rows."""
+    """Calls a public function and records the call as the lineage of its result.
+
+    If the call fails because a schema was inferred from too few rows, it is retried with wider types.
+    """
     if _IS_NESTED.get() or not _has_lineage([*arguments, *keywords.values()]) or function.__name__ in _TRANSPARENT:
         return function(*arguments, **keywords)
     call = call_on(function, arguments, keywords)
@@ -117,8 +127,9 @@ def call_recorded(function: Callable[..., Any], arguments: Sequence[Any], keywor
             raise
         result = call.retry(error)
     if call is not None:
-        if _call_of(result) is not None and not _is_series(result):  # an argument, which keeps its own lineage
-            import copy  # which most commands need not load
+        # The function returned one of its arguments, whose lineage must not be overwritten.
+        if _call_of(result) is not None and not _is_series(result):
+            import copy  # imported here because most commands do not need it
 
             result = copy.copy(result)
         record(result, call)
@@ -126,7 +137,7 @@ def call_recorded(function: Callable[..., Any], arguments: Sequence[Any], keywor
 
 
 def call_on(function: Callable[..., Any], arguments: Sequence[Any], keywords: Mapping[str, Any]) -> Call | None:
-    """Returns a call that can be repeated; None if no argument has lineage, or one can be used only once."""
+    """Returns a replayable :class:`Call`, or None if no argument has lineage or an argument is single-use."""
     with contextlib.suppress(_OneShotError):
         return Call(function, arguments, keywords) if _has_lineage([*arguments, *keywords.values()]) else None
     return None
@@ -134,7 +145,10 @@ def call_on(function: Callable[..., Any], arguments: Sequence[Any], keywords: Ma
 
 @contextlib.contextmanager
 def _nested(notes: set[str]) -> Iterator[None]:
-    """Surrounds a call of the program. The calls inside it may depend on the types, so they are never recorded."""
+    """Suspends recording during a call, and suppresses the notes that the call has already printed.
+
+    Nested calls may depend on the column types, so they are never recorded.
+    """
     token = _IS_NESTED.set(True)
     try:
         with without_repeated_notes(notes):
@@ -144,7 +158,7 @@ def _nested(notes: set[str]) -> Iterator[None]:
 
 
 def _has_lineage(arguments: Sequence[Any]) -> bool:
-    """Whether an argument has lineage, or an item in a list of datasets or sinks. Other lists may be very long."""
+    """Whether any argument has lineage. Only lists of datasets or sinks are searched, as others may be very long."""
     for argument in arguments:
         is_list = type(argument) in (list, tuple) and len(argument) > 0
         has_datasets = is_list and (hasattr(type(argument[0]), "_lineage") or _is_sink(argument[0]))
@@ -154,7 +168,7 @@ def _has_lineage(arguments: Sequence[Any]) -> bool:
 
 
 def record(result: Any, call: Call) -> None:
-    """Keeps a call in its result, if that is a dataset, its groups or windows, or a sink."""
+    """Stores ``call`` as the lineage of ``result``, if that is a dataset, a grouped or windowed dataset, or a sink."""
     if hasattr(type(result), "_lineage"):
         result._lineage = call
     elif _is_sink(result):
@@ -170,7 +184,10 @@ def _is_series(value: Any) -> bool:
 
 
 def _call_of(value: Any) -> Call | None:
-    """Returns the call that made a value. It asks the type first, because a deferred dataset plans itself if asked."""
+    """Returns the call that produced a value, or None if the value has no lineage.
+
+    It checks the type first, because reading an attribute of a deferred dataset triggers its planning.
+    """
     if hasattr(type(value), "_lineage"):
         return getattr(value, "_lineage", None)
     if _is_series(value):
@@ -179,13 +196,18 @@ def _call_of(value: Any) -> Call | None:
 
 
 def _widened(value: Any) -> Any:
+    """Returns the version of a value that was rebuilt with wider types, or the value itself if it has no lineage."""
     if (call := _call_of(value)) is None:
         return value
     return value._of_rows(call._result) if _is_series(value) else call._result
 
 
 def _mapped(value: Any, function: Callable[[Any], Any]) -> Any:
-    """Returns a copy of nested containers, with a function applied to all else that is in them."""
+    """Returns a copy of nested containers, with ``function`` applied to each leaf value.
+
+    Raises:
+        _OneShotError: a leaf is an iterable that may be single-use.
+    """
     kind = type(value)
     if kind in _CONTAINERS:
         return kind([_mapped(item, function) for item in value])

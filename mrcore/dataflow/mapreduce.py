@@ -27,14 +27,14 @@ if TYPE_CHECKING:
     from mrcore.engine.context import Context
     from mrcore.plan.options import TaskResources
 
-FIELDS_MAX = 1000  # of a key with descending fields, each of which has a flag
+FIELDS_MAX = 1000  # bounds the indexes in descending_fields, because KeyOrder stores one flag per field
 
 
 class _MissingRun:
-    """Explains ``Job.run()``, with which mrjob starts a job.
+    """A descriptor that gives a helpful error for ``Job.run()``, which is how mrjob starts a job.
 
-    A metaclass would conflict with those of users. A plain method would take the name from jobs that have it in another
-    base class, as a field of a dataclass, or as an attribute that they test for.
+    A metaclass would conflict with users' metaclasses. A plain method would interfere with jobs that inherit ``run``
+    from another base class, declare it as a dataclass field, or test for it as an attribute.
     """
 
     def __get__(self, job: MapReduce | None, kind: type[MapReduce]) -> Any:
@@ -46,31 +46,31 @@ class _MissingRun:
         run = getattr(super(MapReduce, kind if job is None else job), "run", refuse)
         if run is refuse and (job is not None or "run" in kind.__annotations__):
             raise AttributeError(message)
-        return run  # dir() of a class lists the name, so reading it there must not fail
+        return run  # dir() of a class lists the name, so reading it from the class must not fail
 
 
 class MapReduce:
     """Base class of MapReduce jobs: subclass it, define ``map``, and override other methods as needed.
 
-    The job's object is pickled when the job starts, and each task works on its own copy. So what a method keeps in
-    ``self`` lives as long as its task.
+    The job object is pickled when the job starts, and each task works on its own copy. State that a method stores in
+    ``self`` therefore lives only as long as its task.
 
-    A method yields pairs, returns an iterable of them, or returns one pair, as in ``return key, total``. Where a
-    returned tuple may as well mean several elements, it is flattened with a note.
+    A method yields pairs, returns an iterable of them, or returns one pair, as in ``return key, total``. If a returned
+    tuple could also mean several elements, it is flattened and a note is printed.
 
     Attributes:
         combine: an aggregate, such as ``mr.Sum()``; ``reduce`` then gets its result as the only value. Or a method
             ``combine(self, key, values, ctx)`` that yields pairs of the same key. It is called on parts of a key's
             values, any number of times, so it must be associative, and the class must have ``reduce``, too.
-        encoding: of the text; records are then str, and invalid lines are errors. By default they are bytes. UTF-16,
-            EBCDIC, UTF-7 and ISO-2022 are refused.
+        encoding: the encoding of the input text. If it is set, records are str, and invalid lines are errors. By
+            default records are bytes. UTF-16, EBCDIC, UTF-7 and ISO-2022 are not supported.
         resources: what each task needs, such as ``{"memory": "2GiB", "cpu": 1}``; see :class:`mrcore.Local`.
-        grouping_fields: for a secondary sort, how many first fields of a key, which is a tuple, make its group.
-            ``reduce`` is called once for each group, and gets it in place of the key: the first field, or a tuple if
-            there are several. So does ``partition``. The values come in the order of their whole keys, which
-            ``values.items()`` yields with them. ``combine`` still applies to each whole key.
-        descending_fields: the indexes of the fields of a key, which is a tuple, that sort from largest to smallest.
-            None comes first in them.
+        grouping_fields: for a secondary sort, the number of leading fields of a tuple key that form the group key.
+            ``reduce`` is called once per group. It and ``partition`` receive the group key in place of the key: the
+            first field, or a tuple if there are several. The values arrive sorted by their full keys, and
+            ``values.items()`` yields ``(full key, value)`` pairs. ``combine`` still applies to each full key.
+        descending_fields: the indexes of the fields of a tuple key that sort from largest to smallest. In these fields,
+            None sorts first.
         map_only: if true, there is no shuffle, and the output is what ``map`` yields, in input order. ``reducers=0``
             does the same for one run, and leaves out ``combine`` and ``reduce``.
 
@@ -122,8 +122,8 @@ class MapReduce:
         """Yields pairs ``(key, value)`` for a record, which is a line without its LF, or the element of a dataset.
 
         Keys are bytes, str, numbers, bool, dates, times, or tuples of these. All keys of a job have the same type, but
-        None may stand anywhere, and sorts last. NaN, lone surrogates, times of day with a zone, and subclasses such as
-        named tuples are refused as keys. Values are anything that can be pickled; int, float, str, bytes, and tuples,
+        None is allowed anywhere, and sorts last. NaN, lone surrogates, times of day with a zone, and subclasses such as
+        named tuples are rejected as keys. Values are anything that can be pickled; int, float, str, bytes, and tuples,
         lists and dicts of these are the fastest.
 
         Example:
@@ -143,8 +143,8 @@ class MapReduce:
     def reduce(self, key: Any, values: Any, ctx: Context) -> Iterable[Any]:
         """Yields pairs for a key. ``values`` can be read once, in input order.
 
-        Without ``reduce``, the output is the pairs of each key and its aggregate; without an aggregate, all pairs,
-        sorted by key.
+        If the class does not define ``reduce``, the output is one ``(key, aggregate)`` pair per key. If it has no
+        aggregate either, the output is all pairs, sorted by key.
 
         Example:
             >>> class PagesByUser(mr.MapReduce):
@@ -185,8 +185,9 @@ class MapReduce:
     def teardown(self, ctx: Context) -> Any:
         """Called after the last record or key of each task; ``ctx.phase`` is ``"map"`` or ``"reduce"``.
 
-        It may yield pairs. In a map task they are shuffled with the others; in a reduce task they are written last.
-        If it does, or if the task fails, globals and class attributes are reset, so that no count is emitted twice.
+        It may yield pairs. In a map task they are shuffled with the other pairs; in a reduce task they are written
+        last. If it yields pairs, or if the task fails, globals and class attributes are reset, so that no count is
+        emitted twice.
 
         Example:
             >>> class LongestLine(mr.MapReduce):
@@ -207,7 +208,7 @@ class MapReduce:
 
     @callback
     def partition(self, key: Any, reducers: int) -> int:
-        r"""Returns the number of the reducer for a key, taken modulo ``reducers``. By default a hash decides.
+        r"""Returns the index of the reducer for a key, taken modulo ``reducers``. By default keys are hashed.
 
         Output to a single file has one partition.
 
@@ -254,34 +255,34 @@ class MapReduce:
 
 
 def resources_of(job: MapReduce) -> TaskResources:
-    """Returns what each task of a job takes, as its class says."""
+    """Returns the per-task resources that a job declares."""
     return parse_resources(job.resources)
 
 
 def plan_of(job: MapReduce, paths: tuple[str | bytes, ...], *, raw: bool = False, is_map_only: bool = False) -> Node:
-    """Returns the plan of a job on the lines of files; see :func:`steps_of`."""
+    """Returns the plan that runs a job on the lines of the given files; see :func:`steps_of`."""
     check_encoding(job.encoding)
     return steps_of(job, Scan(paths, job.encoding, raw), is_map_only=is_map_only)
 
 
 def steps_of(job: MapReduce, records: Node, *, is_map_only: bool = False, partitions: int | None = None) -> Node:
-    """Returns the steps of a job on top of its records: its ``map``, a shuffle, and its ``reduce``.
+    """Returns the plan that applies a job to ``records``: its ``map``, a shuffle, and its ``reduce``.
 
-    It warns of methods that have the names of mrjob or Hadoop, such as ``reducer``, if nothing calls them, and of
-    :func:`mrcore.dataflow.diagnostics.job_pitfalls.pitfalls`.
+    It warns about methods with mrjob or Hadoop names, such as ``reducer``, that nothing calls, and about the mistakes
+    that :func:`mrcore.dataflow.diagnostics.job_pitfalls.pitfalls` finds.
 
     Args:
-        is_map_only: leave out the shuffle, whatever the class defines.
-        partitions: of the shuffle; None: the engine chooses.
+        is_map_only: omit the shuffle, regardless of what the class defines.
+        partitions: the number of shuffle partitions, or None to let the engine choose.
 
     Raises:
         UsageError: a method is missing or cannot be called, or an attribute is invalid.
     """
     name = type(job).__name__
     _check_methods(job, name)
-    batches = _own(job, "map_batches")
+    has_map_batches = _own(job, "map_batches")
     uncalled = uncalled_methods(job)
-    if not _own(job, "map") and not batches:
+    if not _own(job, "map") and not has_map_batches:
         remedy = "rename mapper() to" if "mapper" in uncalled else "define"
         raise UsageError(f"job has no map(): {name}: {remedy} map(self, record, ctx)")
     for method in uncalled:
@@ -290,9 +291,11 @@ def steps_of(job: MapReduce, records: Node, *, is_map_only: bool = False, partit
         warn(text)
     check_function(f"{name}.map", records, job.map)
     hooks = Hooks(job.setup if _own(job, "setup") else None, job.teardown if _own(job, "teardown") else None)
-    if batches and type(records) is not Scan:
-        raise UsageError(f"map_batches() takes the lines of files: {name}: use it directly behind read_text()")
-    pairs = Batches(records, job.map_batches, hooks) if batches else Apply(records, "map_record", job.map, hooks)
+    if has_map_batches and type(records) is not Scan:
+        raise UsageError(f"map_batches() takes the lines of files: {name}: use it directly after read_text()")
+    pairs = (
+        Batches(records, job.map_batches, hooks) if has_map_batches else Apply(records, "map_record", job.map, hooks)
+    )
     order = _key_order(job, name)
     if job.map_only:
         _check_map_only(job, name, partitions)
@@ -309,20 +312,20 @@ def steps_of(job: MapReduce, records: Node, *, is_map_only: bool = False, partit
     reduce = job.reduce if _own(job, "reduce") else None
     if combine is not None and reduce is None:  # the output would depend on memory and splits
         raise UsageError(f"combine() without reduce(): {name}: define reduce(), or set reduce = combine")
-    place = job.partition if _own(job, "partition") else None
+    partitioner = job.partition if _own(job, "partition") else None
     if reduce is None and aggregate is None:
-        return Repartition(pairs, partitions, place, hooks, order)
-    return Group(pairs, aggregate, combine, reduce, place, partitions, hooks=hooks, order=order)
+        return Repartition(pairs, partitions, partitioner, hooks, order)
+    return Group(pairs, aggregate, combine, reduce, partitioner, partitions, hooks=hooks, order=order)
 
 
 def check_job_reducers(reducers: int | None) -> None:
-    """Refuses a number of reducers for a class. 0 asks for a map-only job."""
+    """Validates the ``reducers`` argument for a MapReduce class. 0 is allowed and requests a map-only job."""
     if type(reducers) is not int or reducers:
         check_reducers(reducers)
 
 
 def object_of(job: object) -> MapReduce:
-    """Returns the job itself, or a new object if a class is given. Anything else is refused."""
+    """Returns a :class:`MapReduce` instance, given an instance or a subclass. Raises ``UsageError`` otherwise."""
     if isinstance(job, MapReduce):
         return job
     if isinstance(job, type) and issubclass(job, MapReduce):
@@ -336,6 +339,7 @@ def object_of(job: object) -> MapReduce:
 
 
 def _key_order(job: MapReduce, name: str) -> KeyOrder | None:
+    """Validates a job's secondary-sort attributes and returns their key order, or None if it sets neither."""
     grouping: Any = job.grouping_fields
     descending: Any = job.descending_fields
     if type(grouping) is not int or grouping < 0:
@@ -351,6 +355,7 @@ def _key_order(job: MapReduce, name: str) -> KeyOrder | None:
 
 
 def _check_map_only(job: MapReduce, name: str, partitions: int | None) -> None:
+    """Raises ``UsageError`` if a map-only job has a method or an option that needs a shuffle."""
     unused = [method for method in ("reduce", "partition") if _own(job, method)]
     unused += [option for option in ("combine", "grouping_fields", "descending_fields") if getattr(job, option)]
     if unused:
@@ -360,13 +365,14 @@ def _check_map_only(job: MapReduce, name: str, partitions: int | None) -> None:
 
 
 def _check_methods(job: MapReduce, name: str) -> None:
+    """Raises ``UsageError`` if a job overrides one of the standard methods with a value that is not callable."""
     for method in ("map", "reduce", "setup", "teardown", "partition", "map_batches"):
-        found = getattr(job, method)
-        if not callable(found):
-            hint = f"pass an aggregate as combine = {found!r}" if hasattr(found, "fold") else "define a method"
-            raise UsageError(f"{method} is not a method: {name}: {found!r}: {hint}")
+        attribute = getattr(job, method)
+        if not callable(attribute):
+            hint = f"pass an aggregate as combine = {attribute!r}" if hasattr(attribute, "fold") else "define a method"
+            raise UsageError(f"{method} is not a method: {name}: {attribute!r}: {hint}")
 
 
 def _own(job: MapReduce, name: str) -> bool:
-    """Whether the job's class, or the job itself, defines the method."""
+    """Whether the job's class, or the job instance, overrides the method ``name``."""
     return getattr(type(job), name) is not getattr(MapReduce, name) or name in vars(job)

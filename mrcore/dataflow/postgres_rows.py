@@ -1,4 +1,4 @@
-"""Plans ``write_postgres()``: converts the columns whose text in CSV PostgreSQL would misread."""
+"""Plans ``write_postgres()``, and converts the columns whose CSV text PostgreSQL would misread."""
 
 from __future__ import annotations
 
@@ -34,15 +34,17 @@ if TYPE_CHECKING:
 def postgres_sink(
     rows: Dataset[Any], dsn: str, table: object, key: Any, *, create: bool, invalid_text: str, delete: object = None
 ) -> tuple[PostgresSink, Node]:
-    """Returns the sink, and the plan of the rows that it gets.
+    """Returns the PostgreSQL sink, and the plan that produces the rows to write to it.
 
     Raises:
         UsageError: an argument is invalid, or the columns are not known.
     """
     if invalid_text not in ("fail", "replace"):
         raise UsageError(f"invalid_text={invalid_text!r}: use 'fail' or 'replace'")
-    names = (key,) if isinstance(key, str) else tuple(key) if isinstance(key, list | tuple) else ((key,) if key else ())
-    if not all(isinstance(name, str) for name in names):
+    key_names = (
+        (key,) if isinstance(key, str) else tuple(key) if isinstance(key, list | tuple) else ((key,) if key else ())
+    )
+    if not all(isinstance(name, str) for name in key_names):
         raise UsageError(f"key= needs the names of columns, got {key!r}")
     columns = columns_of(rows._plan)
     if not columns:
@@ -51,38 +53,38 @@ def postgres_sink(
         raise no_columns("write_postgres", rows._plan)
     if not rows._plan.is_bounded:
         _check_stream(rows._plan, columns)
-    _note_overwritten_groups(rows._plan, columns, names)
-    if delete is not None and not names:
+    _note_overwritten_groups(rows._plan, columns, key_names)
+    if delete is not None and not key_names:
         raise UsageError("write_postgres(delete=...) needs key=: name the columns that identify a row")
-    rows, flag = with_delete_flag("write_postgres", rows, delete, names)
+    rows, delete_flag = with_delete_flag("write_postgres", rows, delete, key_names)
     columns = columns_of(rows._plan) or ()
-    given_types = {column.name: column.type for column in columns}
-    plan, columns = with_numbers(rows._plan, columns, keys=names)
+    original_types = {column.name: column.type for column in columns}
+    plan, columns = with_numbers(rows._plan, columns, keys=key_names)
     rows = type(rows)(plan)
     schema = schema_of(rows._plan) or NO_COLUMNS
-    typed = tuple([_row_column(logical_column(column), schema.logical_type(column.name)) for column in columns])
-    parsed = {column.name for column in columns if column.type != given_types[column.name]}
-    typed = tuple([column._replace(has_markers=column.name in parsed) for column in typed])
+    row_columns = tuple([_row_column(logical_column(column), schema.logical_type(column.name)) for column in columns])
+    retyped_names = {column.name for column in columns if column.type != original_types[column.name]}
+    row_columns = tuple([column._replace(has_markers=column.name in retyped_names) for column in row_columns])
     sink = PostgresSink(
         Address(dsn),
         TableName.parse(table),
-        RowLayout(typed, names, delete=flag),
+        RowLayout(row_columns, key_names, delete=delete_flag),
         creates=create,
         replaces_invalid_text=invalid_text == "replace",
     )
-    encoders = {one.name: _as_hex(one.name) for one in typed if one.type == "binary"}
-    # CSV has lists and objects as JSON already, but it does not tell the string "1" from the number.
+    encoders = {row_column.name: _as_hex(row_column.name) for row_column in row_columns if row_column.type == "binary"}
+    # CSV output already encodes lists and objects as JSON, but does not distinguish the string "1" from the number.
     encoders |= {
-        one.name: _as_json(one.name)
-        for one, column in zip(typed, columns, strict=True)
-        if one.type == "json" and not _is_nested(column)
+        row_column.name: _as_json(row_column.name)
+        for row_column, column in zip(row_columns, columns, strict=True)
+        if row_column.type == "json" and not _is_nested(column)
     }
     plan = rows._select((), encoders, keeps=True)._plan if encoders else rows._plan
-    return sink, for_upsert(plan) if names and plan.is_bounded else plan
+    return sink, for_upsert(plan) if key_names and plan.is_bounded else plan
 
 
 def _check_stream(plan: Node, columns: Sequence[Column]) -> None:
-    """Refuses whole rows of JSON with inferred columns, which would be others at the next start."""
+    """Raises if a stream writes whole JSON rows with inferred columns, which could differ after a restart."""
     from mrcore.streaming.planner.stream_code import unknown_columns
 
     while len(plan.inputs) == 1 and not has_all_columns(plan) and not isinstance(plan, Apply):
@@ -92,11 +94,14 @@ def _check_stream(plan: Node, columns: Sequence[Column]) -> None:
 
 
 def _note_overwritten_groups(plan: Node, columns: Sequence[Column], key: Sequence[str]) -> None:
-    """Tells of a key that several groups share. It is not refused, because the key may determine the other columns."""
+    """Prints a note if the upsert key omits a ``group_by()`` column, so that groups may overwrite each other.
+
+    This is not an error, because the key may determine the omitted columns.
+    """
     from mrcore.streaming.planner.view_forms import key_of
 
-    grouped = key_of(plan) if key else ()
-    missing = [one.name for one in columns if one.name in grouped and one.name not in (*key, *BOUNDS)]
+    group_keys = key_of(plan) if key else ()
+    missing = [column.name for column in columns if column.name in group_keys and column.name not in (*key, *BOUNDS)]
     if missing:
         note(
             f"key= lacks {', '.join(map(repr, missing))} of group_by(): groups with the same key overwrite each other "
@@ -105,6 +110,7 @@ def _note_overwritten_groups(plan: Node, columns: Sequence[Column], key: Sequenc
 
 
 def _row_column(column: Column, logical: LogicalType) -> RowColumn:
+    """Returns the description of a column that the PostgreSQL sink needs, identifying durations and times of day."""
     kind = column.type
     if kind == "json" and logical.unit == TIMEDELTA and not _is_nested(column):
         kind = "duration"
@@ -115,13 +121,15 @@ def _row_column(column: Column, logical: LogicalType) -> RowColumn:
 
 
 def _is_nested(column: Column) -> bool:
-    """Whether Parquet or Arrow input says that all values are lists or objects."""
+    """Whether the column's Parquet or Arrow type guarantees that all values are lists or objects."""
     from mrcore.formats.arrow.arrow_types import has_own_type, output_type
 
     return has_own_type(column) and output_type(column).num_fields > 0
 
 
 def _as_hex(name: str) -> Callable[[dict[str, Any]], str | None]:
+    """Returns a row function that formats the column ``name`` in PostgreSQL's hex format for ``bytea``."""
+
     def bytea_text(row: dict[str, Any]) -> str | None:
         return None if row[name] is None else "\\x" + row[name].hex()
 
@@ -129,6 +137,8 @@ def _as_hex(name: str) -> Callable[[dict[str, Any]], str | None]:
 
 
 def _as_json(name: str) -> Callable[[dict[str, Any]], str | None]:
+    """Returns a row function that formats the column ``name`` as JSON text."""
+
     def json_text(row: dict[str, Any]) -> str | None:
         return None if row.get(name) is None else row_text(row[name])
 

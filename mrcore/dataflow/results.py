@@ -12,7 +12,7 @@ T_co = TypeVar("T_co", covariant=True)
 
 
 class Result(Protocol[T_co]):
-    """What ``write_tsv`` and ``write_text`` return."""
+    """The result of a write method, such as ``write_tsv`` or ``write_text``."""
 
     @property
     def outputs(self) -> tuple[str, ...]:
@@ -21,7 +21,7 @@ class Result(Protocol[T_co]):
 
     @property
     def counters(self) -> dict[str, int]:
-        """Exact numbers of what the job did, by name."""
+        """The job's counters by name. Their values are exact."""
         ...
 
     @property
@@ -31,7 +31,7 @@ class Result(Protocol[T_co]):
 
     @property
     def used(self) -> dict[str, int]:
-        """The peaks of memory and of intermediate files, in bytes."""
+        """The peak memory use and the peak size of intermediate files, in bytes."""
         ...
 
     @property
@@ -46,7 +46,7 @@ class Result(Protocol[T_co]):
 
     @property
     def skipped(self) -> tuple[dict[str, Any], ...]:
-        """The rows and records that ``skip_bad`` left out; of very many, the first ones."""
+        """The rows and records that ``skip_bad`` skipped. If there are very many, only the first ones are kept."""
         ...
 
     @property
@@ -55,5 +55,5 @@ class Result(Protocol[T_co]):
         ...
 
     def read(self) -> Iterator[T_co]:
-        """Yields the elements that were written, with their types, part after part."""
+        """Yields the elements that were written, with their types, one part file after another."""
         ...

@@ -1,4 +1,4 @@
-"""``mr.run`` and ``mr.submit``, which run a class with ``map`` and ``reduce``, or several ends of datasets at once."""
+"""``mr.run`` and ``mr.submit``, which run a class with ``map`` and ``reduce``, or several dataset sinks at once."""
 
 from __future__ import annotations
 
@@ -32,7 +32,8 @@ if TYPE_CHECKING:
     from mrcore.runtime.results import JobResult, JobResults
     from mrcore.streaming.runner.handle import StreamHandle
 
-_OF_EXECUTOR = ("max_attempts", "skip_bad", "speculation", "timeout", "resources")  # that run() can replace
+# Executor settings that run() can override.
+_OF_EXECUTOR = ("max_attempts", "skip_bad", "speculation", "timeout", "resources")
 
 
 class RunOptions(TypedDict, total=False):
@@ -122,7 +123,7 @@ def run(
             arguments than ``executor``, ``workers``, ``memory`` and ``split``, so resuming needs ``resume=True`` on
             each sink. Output to a terminal or pipe cannot be taken back. Functions after the last shuffle run once for
             the ordered results, and again for part files.
-        inputs: files, folders, glob patterns, or ``-`` for standard input.
+        inputs: files, directories, glob patterns, or ``-`` for standard input.
         output: a directory for part files, with ``_manifest.json`` and ``_SUCCESS``; or a file, with ``single`` or with
             a name such as ``out.tsv``. None: the pairs stay in memory, and ``result.read()`` gives them.
         reducers: number of part files; by default one per 256 MiB of input, in powers of two. 0: run only
@@ -133,15 +134,15 @@ def run(
         split: bytes per map task, as a number or as text such as ``"64MiB"``; or ``"file"`` for one task per file.
         single: write one file, sorted as a whole.
         overwrite: replace existing output.
-        resume: continue an interrupted job in ``output``: only what is missing runs, and stages whose code has changed.
-            If there is nothing to continue, the job starts from the beginning; if the output is complete, nothing runs.
-            The job is refused if an input or an option that changes the answer is different now. An interrupted job
-            also needs the same ``split``, and complete output the same code.
+        resume: continue an interrupted job in ``output``. Only the missing work runs, plus any stages whose code has
+            changed. If there is nothing to continue, the job starts from the beginning; if the output is complete,
+            nothing runs. It is an error if an input, or an option that affects the result, has changed. An interrupted
+            job also requires the same ``split``, and complete output requires the same code.
         verify: test on the job's values that the combiner is associative, and that an aggregate has its declared
             properties.
         compression, all_files: as for :func:`mrcore.read_text`.
-        max_attempts, skip_bad, speculation, timeout, resources: used in place of the executor's; see
-            :class:`mrcore.Local`. ``resources`` also replaces that of the job's class.
+        max_attempts, skip_bad, speculation, timeout, resources: override the executor's settings; see
+            :class:`mrcore.Local`. ``resources`` also overrides the attribute of the job's class.
         output_compression: as ``compression`` of :meth:`mrcore.Dataset.write_tsv`.
 
     Returns:
@@ -169,10 +170,10 @@ def run(
         >>> written.outputs, top.elements
         (('counts.tsv',), [(b'the', 6)])
     """
-    how = _with_executor(dict(locals()))
+    options = _with_executor(dict(locals()))
     if _endless([job] if isinstance(job, Sink) else job):
         raise UsageError("a dataset with follow=True is unbounded: run it with mr.submit([...], state=DIR)")
-    results = run_now(_planned(how.pop("job"), how.pop("inputs"), how.pop("output"), how))
+    results = run_now(_planned(options.pop("job"), options.pop("inputs"), options.pop("output"), options))
     return results[0] if _is_class(job) else results
 
 
@@ -210,8 +211,8 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
 
     Sinks of an unbounded dataset run as a stream. They take ``state=DIR`` and the other options of
     :class:`StreamOptions`, and their handle is a :class:`StreamHandle`, which can stop them. They share sources and
-    operators, but a Python function before two different datasets runs once for each, unless ``named()`` declares its
-    columns.
+    operators, but a Python function that feeds two different datasets runs once for each, unless ``named()`` declares
+    its columns.
 
     Raises:
         UsageError: an argument is invalid. ``handle.wait()`` raises all other errors.
@@ -232,10 +233,10 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
         3
     """
     options = _with_executor(options)
-    if isinstance(lone := resolved(job, options.get("state")), Sink) and not lone.end.is_bounded:
-        job = [lone]
+    if isinstance(single_sink := resolved(job, options.get("state")), Sink) and not single_sink.end.is_bounded:
+        job = [single_sink]
     if isinstance(job, list | tuple):
-        job = [resolved(one, options.get("state")) for one in job]
+        job = [resolved(sink, options.get("state")) for sink in job]
     if sinks := _endless(job):
         from mrcore.dataflow.streams import check_option_names, note_unused, stream_of
 
@@ -254,31 +255,31 @@ def submit(job: Any, inputs: Any = None, output: Path | None = None, **options: 
 
 def _with_executor(options: Mapping[str, Any]) -> dict[str, Any]:
     """Returns the options with ``workers`` and ``memory`` moved into the executor."""
-    others = dict(options)
-    others["executor"] = with_limits(others.get("executor"), others.pop("workers", None), others.pop("memory", None))
-    return others
+    merged = dict(options)
+    merged["executor"] = with_limits(merged.get("executor"), merged.pop("workers", None), merged.pop("memory", None))
+    return merged
 
 
 def _endless(job: Any) -> list[Sink]:
-    """Returns the ends of a list whose datasets never end.
+    """Returns the sinks of unbounded datasets in ``job``, or an empty list if ``job`` is not a list or tuple.
 
     Raises:
-        UsageError: there are others beside them.
+        UsageError: they are mixed with sinks of bounded datasets.
     """
-    sinks = [one for one in job if isinstance(one, Sink)] if isinstance(job, list | tuple) else []
-    endless = [one for one in sinks if not one.end.is_bounded]
-    if endless and len(endless) < len(sinks):
+    sinks = [sink for sink in job if isinstance(sink, Sink)] if isinstance(job, list | tuple) else []
+    unbounded = [sink for sink in sinks if not sink.end.is_bounded]
+    if unbounded and len(unbounded) < len(sinks):
         raise UsageError("cannot mix streaming sinks and batch sinks: submit them separately")
-    return endless
+    return unbounded
 
 
 def _is_class(job: Any) -> bool:
-    """Whether the job is a class with ``map``, or an object of one; anything else must be ends of datasets."""
+    """Whether ``job`` is a class or a :class:`MapReduce` instance, as opposed to a list of sinks."""
     return isinstance(job, type | MapReduce)
 
 
 def _planned(job: Any, inputs: Any, output: Path | None, options: Mapping[str, Any]) -> Job:
-    """Returns the stages to run, the options, and where the results go."""
+    """Plans a MapReduce class or a list of sinks. Returns the stage graph, the options and the output writers."""
     if _is_class(job):
         instance = object_of(job)
         if inputs is None:
@@ -288,17 +289,18 @@ def _planned(job: Any, inputs: Any, output: Path | None, options: Mapping[str, A
             raise UsageError(f"the inputs of {name} must be paths, got a dataset: write dataset.map_reduce({name})")
         return _of_class(instance, inputs, output, options)
     sinks = _ends_in(job)
-    said = {name for name, value in options.items() if value not in (None, False, "auto")}
-    if inputs is not None or output is not None or not said <= {"executor", "split"}:
+    non_default_options = {name for name, value in options.items() if value not in (None, False, "auto")}
+    if inputs is not None or output is not None or not non_default_options <= {"executor", "split"}:
         raise UsageError(
             "a list of sinks takes only executor= and split=, workers= and memory=: pass other options to each sink"
         )
-    how = options_of(options.get("executor"), parse_split(options.get("split")))
-    graph = job_graph(ends_of([sink.end for sink in sinks]), how)
-    return graph, how, [one.place() for one in sinks]
+    job_options = options_of(options.get("executor"), parse_split(options.get("split")))
+    graph = job_graph(ends_of([sink.end for sink in sinks]), job_options)
+    return graph, job_options, [sink.place() for sink in sinks]
 
 
 def _ends_in(job: Any) -> list[Sink]:
+    """Returns ``job`` as a non-empty list of sinks, or raises a ``UsageError`` that says what to pass instead."""
     if isinstance(job, Sink):
         raise UsageError(f"expected a list of sinks: {job!r}: write mr.run([sink]), or remove run=False")
     try:
@@ -310,40 +312,43 @@ def _ends_in(job: Any) -> list[Sink]:
         from mrcore.dataflow.diagnostics.foreign_jobs import refuse_foreign_class
 
         refuse_foreign_class(job)
-        wrong = next((sink for sink in sinks if not isinstance(sink, Sink)), job)
+        invalid = next((sink for sink in sinks if not isinstance(sink, Sink)), job)
         remedy = "pass a class derived from mr.MapReduce, or a list of sinks created with run=False"
         if isinstance(job, Dataset):
             remedy = "call its own run() or submit()"
-        raise UsageError(f"not a job: {wrong!r}: {remedy}")
+        raise UsageError(f"not a job: {invalid!r}: {remedy}")
     return sinks
 
 
-def _of_class(made: MapReduce, inputs: Path | Iterable[Path], output: Path | None, how: Mapping[str, Any]) -> Job:
-    single = how.get("single", False)
-    resume = how.get("resume", False)
-    reducers = how.get("reducers")
+def _of_class(
+    job: MapReduce, inputs: Path | Iterable[Path], output: Path | None, run_options: Mapping[str, Any]
+) -> Job:
+    """Plans a :class:`MapReduce` job. Returns the stage graph, the options and the output writer."""
+    single = run_options.get("single", False)
+    resume = run_options.get("resume", False)
+    reducers = run_options.get("reducers")
     if single and output is None:
         raise UsageError("single=True requires an output: give the file")
     if resume and output is None:
         raise UsageError("resume=True requires an output: give the directory to resume")
     check_job_reducers(reducers)
-    paths = text_paths(paths_of(inputs), all_files=how.get("all_files", False))
-    plan = plan_of(made, paths, raw=is_raw(how.get("compression", "auto")), is_map_only=reducers == 0)
-    plan = Verify(plan) if how.get("verify") else plan
+    paths = text_paths(paths_of(inputs), all_files=run_options.get("all_files", False))
+    plan = plan_of(job, paths, raw=is_raw(run_options.get("compression", "auto")), is_map_only=reducers == 0)
+    plan = Verify(plan) if run_options.get("verify") else plan
     sink = None
     end: Collect | Write = Collect(plan)
     if output is not None:
         spelling = PYTHON._replace(output="output=", compression="output_compression={!r}")
-        compression = how.get("output_compression", "auto")
+        compression = run_options.get("output_compression", "auto")
         target = target_of(output_path(output), spelling, single=single, resume=resume, compression=compression)
         target.check_pairs("name it *.tsv, or write rows with a Dataset", may_refuse=not single)
-        overwrite = how.get("overwrite", False)
+        overwrite = run_options.get("overwrite", False)
         sink = sink_at(output, single=target.single, overwrite=overwrite, resume=target.resume, spelling=spelling)
         end = Write(plan, single=target.single, partitions=reducers or None, text=target.text_options("tsv"))
-    executor = how.get("executor")
-    where = executor if isinstance(executor, Cluster | Dask | Ray) else local_of(executor)
-    own: dict[str, Any] = {"resources": made.resources}
-    own |= {name: how.get(name) for name in _OF_EXECUTOR if how.get(name) is not None}
-    where = where._replace(**{name: value for name, value in own.items() if value is not None})
-    options = options_of(where, parse_split(how.get("split")))
-    return job_graph(end, options, type(made).__name__), options, [sink]
+    executor = run_options.get("executor")
+    job_executor = executor if isinstance(executor, Cluster | Dask | Ray) else local_of(executor)
+    overrides: dict[str, Any] = {"resources": job.resources}
+    overrides |= {name: run_options.get(name) for name in _OF_EXECUTOR if run_options.get(name) is not None}
+    job_executor = job_executor._replace(**{name: value for name, value in overrides.items() if value is not None})
+    options = options_of(job_executor, parse_split(run_options.get("split")))
+    return job_graph(end, options, type(job).__name__), options, [sink]

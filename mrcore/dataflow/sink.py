@@ -83,18 +83,18 @@ def explain_end(end: End, executor: Executor | None) -> str:
 
     options = options_of(executor)
     graph = replace(job_graph(end, options), is_stream=not end.is_bounded)
-    how = show_sizing(graph, size_graph(graph, options), is_elsewhere=options.cluster is not None)
-    return escape_controls(f"{show_tree(end)}\n\n{show_stages(graph)}\n\n{how}")
+    sizing = show_sizing(graph, size_graph(graph, options), is_elsewhere=options.cluster is not None)
+    return escape_controls(f"{show_tree(end)}\n\n{show_stages(graph)}\n\n{sizing}")
 
 
 def in_memory() -> None:
-    """The ``place`` of a result that is returned to the caller."""
+    """Returns no writer. It serves as :attr:`Sink.place` for a result that is returned to the caller."""
 
 
 def place_at(path: Path, *, single: bool, overwrite: bool, resume: bool) -> Callable[[], Place]:
     """Returns a function that creates a path's writer for each run. An invalid path is rejected at once."""
     from mrcore.runtime.sinks.places import sink_at
 
-    make = functools.partial(sink_at, path, single=single, overwrite=overwrite, resume=resume)
-    make()
-    return make
+    create_writer = functools.partial(sink_at, path, single=single, overwrite=overwrite, resume=resume)
+    create_writer()
+    return create_writer

@@ -1,4 +1,4 @@
-"""Starts jobs: in the calling thread until they end, or in a thread of their own."""
+"""Starts jobs, either blocking the calling thread or in a background thread."""
 
 from __future__ import annotations
 
@@ -27,25 +27,25 @@ if TYPE_CHECKING:
     from mrcore.runtime.sinks.base import Sink
 
     Job: TypeAlias = tuple[StageGraph, Options, Sequence[Sink | None]]
-    """The stages to run, the options, and where the result of each end goes."""
+    """A planned job: the stage graph, the options, and the writer of each output."""
 
 R = TypeVar("R", bound="JobResult | JobResults")
 
 PROGRESS_AFTER_S = 2.0
-"""A job that takes longer shows its progress, if standard error is a terminal or a notebook."""
+"""A job that runs longer than this many seconds shows its progress, if standard error is a terminal or a notebook."""
 
 
 def run_now(job: Job) -> JobResults:
-    """Runs a job to its end. On a terminal and in a notebook, a long job shows its progress."""
+    """Runs a job to completion and returns its results. On a terminal or in a notebook, a long job shows progress."""
     return _handle(job, lambda results: results, _watched_stream()).wait()
 
 
 def start(plan: Callable[..., Job], arguments: Sequence[Any], result_of: Callable[[JobResults], R]) -> JobHandle[R]:
-    """Starts a job in a thread of its own.
+    """Starts a job in a background thread and returns its handle.
 
     Args:
-        plan: returns the job for these arguments. It is called again if the job has to run with wider types.
-        result_of: makes the result of the handle from the results of the ends.
+        plan: plans the job from ``arguments``. It is called again if the job must be retried with wider types.
+        result_of: computes the handle's result from the results of the job's outputs.
     """
     return _handle(plan(*arguments), result_of, None, call_on(plan, arguments, {})).start()
 
@@ -53,7 +53,14 @@ def start(plan: Callable[..., Job], arguments: Sequence[Any], result_of: Callabl
 def _handle(
     job: Job, result_of: Callable[[JobResults], R], out: TextIO | None, planning: Call | None = None
 ) -> JobHandle[R]:
-    totals = capturing()  # now, because the job may run in another thread
+    """Returns the handle of a job that has not been started yet.
+
+    Args:
+        result_of: computes the handle's result from the results of the job's outputs.
+        out: the stream on which to show progress, if any.
+        planning: the call that planned the job. It is replayed if the job must be retried with wider types.
+    """
+    totals = capturing()  # read now, because the job may run in another thread
 
     def work(control: JobControl) -> R:
         try:
@@ -82,7 +89,10 @@ def _handle(
 
 
 def _shown(graph: StageGraph, control: JobControl, out: TextIO | None) -> AbstractContextManager[object]:
-    """Returns what shows the job's progress and log; it does nothing if nobody looks and no function can log."""
+    """Returns a context manager that displays the job's progress and log.
+
+    It does nothing if there is no stream to show progress on and no user function that could log.
+    """
     if out is None and not graph.calls_user:
         return contextlib.nullcontext()
     from mrcore.runtime.display import Display
@@ -97,10 +107,10 @@ def _shown(graph: StageGraph, control: JobControl, out: TextIO | None) -> Abstra
 
 
 def _watched_stream() -> TextIO | None:
-    """Returns standard error if it is a terminal or a notebook's; None if it is a file, a pipe or missing."""
+    """Returns standard error if it is a terminal or a notebook, or None if it is a file, a pipe or missing."""
     err = sys.stderr
     try:
-        is_seen = err is not None and (err.isatty() or type(err).__module__.partition(".")[0] == "ipykernel")
-    except ValueError:  # it is closed
+        is_interactive = err is not None and (err.isatty() or type(err).__module__.partition(".")[0] == "ipykernel")
+    except ValueError:  # the stream is closed
         return None
-    return err if is_seen else None
+    return err if is_interactive else None
