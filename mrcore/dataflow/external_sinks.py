@@ -89,7 +89,9 @@ def staged_write(plan: Node, form: SinkFormat) -> Write:
         return Write(plan, form, True, None, columns)
     if form == "jsonl":
         return Write(plan, form, columns=columns)
-    return Write(plan, "pairs" if element_type(plan) == "pairs" else form if columns else "elements", columns=columns)
+    if element_type(plan) == "pairs":
+        return Write(plan, "pairs", columns=columns)
+    return Write(plan, form if columns else "elements", columns=columns)
 
 
 def is_updating(plan: Node) -> bool:

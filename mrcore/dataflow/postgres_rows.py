@@ -41,9 +41,13 @@ def postgres_sink(
     """
     if invalid_text not in ("fail", "replace"):
         raise UsageError(f"invalid_text={invalid_text!r}: use 'fail' or 'replace'")
-    key_names = (
-        (key,) if isinstance(key, str) else tuple(key) if isinstance(key, list | tuple) else ((key,) if key else ())
-    )
+    key_names: tuple[Any, ...]
+    if isinstance(key, str):
+        key_names = (key,)
+    elif isinstance(key, list | tuple):
+        key_names = tuple(key)
+    else:
+        key_names = (key,) if key else ()
     if not all(isinstance(name, str) for name in key_names):
         raise UsageError(f"key= needs the names of columns, got {key!r}")
     columns = columns_of(rows._plan)
