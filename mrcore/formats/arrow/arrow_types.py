@@ -1,6 +1,7 @@
-"""The types of pyarrow beside those of columns: which column a type gives, and which type a column has in output.
+"""Maps pyarrow types to column types, and column types to the pyarrow types that are used in output.
 
-A column says little: all ints are ``int``, and lists and structs are ``json``. The rest is in ``Column.arrow``::
+Column types are coarse: all integers are ``int``, and lists and structs are ``json``. The *plain type* of a column is
+the default Arrow type for its column type. ``Column.arrow`` records the exact type::
 
     arrow := ""                  the plain type of the column: int64, double, timestamp[us], JSON text, ...
            | "plain"             the same, and the plan must not choose another (``plain_types=True``)
@@ -33,7 +34,7 @@ PLAIN = "plain"
 TEXT = "text"
 STORED = "stored:"
 LIST_OF = "list of "
-# of an int64, and of Arrow's decimal128
+# The maximum number of decimal digits in an int64 and in Arrow's decimal128.
 DECIMAL_DIGITS = 19
 WIDE_DIGITS = 38
 _IPC = "ipc:"
@@ -51,9 +52,9 @@ class FieldType(NamedTuple):
     """The type of a column, or of a field of a struct, in one file.
 
     Attributes:
-        kind: as of :class:`mrcore.formats.row_form.Column`.
-        arrow: the type of pyarrow, or its name if a Parquet footer gave it; None: that footer gives no name.
-        precision, scale: of a decimal.
+        kind: the column type, as in :class:`mrcore.formats.row_form.Column`.
+        arrow: the pyarrow type. If the type comes from a Parquet footer, its name, or None if the footer gives none.
+        precision, scale: the precision and scale of a decimal.
     """
 
     kind: str
@@ -65,26 +66,28 @@ class FieldType(NamedTuple):
     is_ordered: bool = False
 
 
-def field_types(fields: Any, above: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], FieldType]]:
-    """Yields the path and the type of each field of a schema of pyarrow, and of the structs in it."""
+def field_types(fields: Any, prefix: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ...], FieldType]]:
+    """Yields the path and the type of each field in a pyarrow schema, including the fields of nested structs."""
     types = import_pyarrow().types
     for field in fields:
-        yield (*above, field.name), field_type(field.type)
+        yield (*prefix, field.name), field_type(field.type)
         if types.is_struct(field.type):
-            yield from field_types(field.type, (*above, field.name))
+            yield from field_types(field.type, (*prefix, field.name))
 
 
-def field_type(found: Any) -> FieldType:
-    """Describes a type of pyarrow."""
+def field_type(data_type: Any) -> FieldType:
+    """Returns the :class:`FieldType` that describes a pyarrow type."""
     types = import_pyarrow().types
-    precision, scale = (found.precision, found.scale) if types.is_decimal(found) else (0, 0)
-    is_ordered = types.is_dictionary(found) and found.ordered
-    kind = type_of_array(types, found)
-    return FieldType(kind, found, precision, scale, types.is_uint64(found), types.is_null(found), is_ordered)
+    precision, scale = (data_type.precision, data_type.scale) if types.is_decimal(data_type) else (0, 0)
+    is_ordered = types.is_dictionary(data_type) and data_type.ordered
+    kind = type_of_array(types, data_type)
+    return FieldType(
+        kind, data_type, precision, scale, types.is_uint64(data_type), types.is_null(data_type), is_ordered
+    )
 
 
 def type_of_array(types: Any, kind: Any) -> str:
-    """Returns the type of a column with values of a type of pyarrow; ``json`` stands for all that have no other."""
+    """Returns the column type for the pyarrow type ``kind``, or ``json`` if no other column type fits."""
     if types.is_dictionary(kind):
         kind = kind.value_type
     if types.is_integer(kind):
@@ -105,18 +108,18 @@ def type_of_array(types: Any, kind: Any) -> str:
 
 
 def narrow_type(kind: str) -> str:
-    """Returns the type that a column of a wide one has if its values fit 64 bits."""
+    """Returns the 64-bit counterpart of a wide column type. Returns other types unchanged."""
     return _NARROW.get(kind, kind)
 
 
-def holds(found: Any, kind: str) -> bool:
-    """Whether a column of a type can have a type of pyarrow in output."""
+def holds(data_type: Any, kind: str) -> bool:
+    """Whether a column of type ``kind`` can be written with the given pyarrow type."""
     types = import_pyarrow().types
-    return bool(types.is_null(found)) or type_of_array(types, found) == narrow_type(kind)
+    return bool(types.is_null(data_type)) or type_of_array(types, data_type) == narrow_type(kind)
 
 
 def arrow_type(kind: str) -> Any:
-    """Returns the plain type of a column's values as pyarrow has it. Values that may be anything are text."""
+    """Returns the default pyarrow type for a column type. ``json`` maps to a string."""
     arrow = import_pyarrow()
     if kind in DECIMALS:
         return arrow.decimal128(DECIMAL_DIGITS, DECIMALS.index(kind))
@@ -137,20 +140,21 @@ def arrow_type(kind: str) -> Any:
 
 @functools.cache
 def interval_type() -> Any:
-    """Returns the type of Parquet's INTERVAL, whose values are text; see
-    :mod:`mrcore.formats.parquet.parquet_intervals`.
+    """Returns the pyarrow type that represents Parquet's INTERVAL as text.
+
+    See :mod:`mrcore.formats.parquet.parquet_intervals`.
     """
     arrow = import_pyarrow()
     return arrow.opaque(arrow.string(), "interval", "parquet")
 
 
 def schema_of(columns: Sequence[Column]) -> Any:
-    """Returns the schema of rows with plain types, as functions get them."""
+    """Returns the pyarrow schema that user functions receive, with the default Arrow type for each column."""
     return import_pyarrow().schema([(column.name, arrow_type(column.type)) for column in columns])
 
 
 def has_own_type(column: Column) -> bool:
-    """Whether a column says which type of Arrow it has."""
+    """Whether a column specifies an exact Arrow type instead of the default for its column type."""
     return column.arrow not in ("", PLAIN, TEXT)
 
 
@@ -180,52 +184,60 @@ def is_spelled(column: Column) -> bool:
 
 
 def output_schema(columns: Sequence[Column]) -> Any:
-    """Returns the schema of rows in Arrow output. Dictionaries are decoded, because a file can have only one each."""
+    """Returns the schema of Arrow output. Dictionaries are decoded, because a file allows only one per column."""
     fields = [(column.name, changed(output_type(column))) for column in columns]
     return import_pyarrow().schema(fields, metadata_of(columns))
 
 
-def name_of(found: Any, kind: str) -> str:
-    """Returns what ``Column.arrow`` has for a type; empty if it is the plain one of ``kind``, or cannot be written."""
-    if found is None or (found == arrow_type(kind) and kind != "json"):
+def name_of(data_type: Any, kind: str) -> str:
+    """Encodes a pyarrow type as a string for ``Column.arrow``.
+
+    Returns an empty string if the type is the default for the column type ``kind``, or cannot be written.
+    """
+    if data_type is None or (data_type == arrow_type(kind) and kind != "json"):
         return ""
-    if found == interval_type():
+    if data_type == interval_type():
         return _INTERVAL
     arrow = import_pyarrow()
     with contextlib.suppress(ValueError):
-        if arrow.type_for_alias(str(found)) == found:
-            return "" if kind == "json" and found == arrow.string() else str(found)
+        if arrow.type_for_alias(str(data_type)) == data_type:
+            return "" if kind == "json" and data_type == arrow.string() else str(data_type)
     try:
-        made = changed(found, _checked)
+        writable = changed(data_type, _checked)
     except TypeError:
         return ""
-    if arrow.types.is_nested(made):
-        made = without_views(made)  # which pandas does not take inside of lists
-    if arrow.types.is_dictionary(found) and type_of_array(arrow.types, made) in ("string", "binary"):
-        # Rows of several dictionaries come together, so their order is lost, and narrow indices may not do.
-        index = found.index_type if found.index_type.bit_width >= 32 else arrow.int32()
-        made = arrow.dictionary(index, without_views(made))
-    return _IPC + binascii.b2a_base64(arrow.schema([("", made)]).serialize(), newline=False).decode()
+    if arrow.types.is_nested(writable):
+        writable = without_views(writable)  # pandas does not support views inside lists
+    if arrow.types.is_dictionary(data_type) and type_of_array(arrow.types, writable) in ("string", "binary"):
+        # The output merges several dictionaries, so their order is lost and narrow indices may overflow.
+        index = data_type.index_type if data_type.index_type.bit_width >= 32 else arrow.int32()
+        writable = arrow.dictionary(index, without_views(writable))
+    return _IPC + binascii.b2a_base64(arrow.schema([("", writable)]).serialize(), newline=False).decode()
 
 
 def _checked(leaf: Any) -> Any:
-    """Refuses a type that Parquet does not have, or whose values pyarrow cannot make of Python objects."""
+    """Returns the type in which to write a leaf type.
+
+    Raises:
+        TypeError: Parquet does not support the type, or pyarrow cannot build its values from Python objects.
+    """
     arrow = import_pyarrow()
     if isinstance(leaf, arrow.BaseExtensionType) and not leaf.extension_name.startswith("arrow."):
-        return changed(leaf.storage_type, _checked)  # as a process has it that lacks the library of the type
+        return changed(leaf.storage_type, _checked)  # as seen by a process without the extension's library
     if isinstance(leaf, arrow.BaseExtensionType):
-        is_kept = leaf.extension_name in _KEPT_EXTENSIONS or leaf == interval_type()
+        is_supported = leaf.extension_name in _KEPT_EXTENSIONS or leaf == interval_type()
     elif arrow.types.is_decimal(leaf):
-        is_kept = 0 <= leaf.scale <= leaf.precision
+        is_supported = 0 <= leaf.scale <= leaf.precision
     else:
-        is_kept = not (leaf.num_fields or arrow.types.is_nested(leaf) or arrow.types.is_interval(leaf))
-    if not is_kept:
+        is_supported = not (leaf.num_fields or arrow.types.is_nested(leaf) or arrow.types.is_interval(leaf))
+    if not is_supported:
         raise TypeError(leaf)
     return leaf
 
 
 @functools.lru_cache(1024)
 def _parsed(name: str) -> Any:
+    """Returns the pyarrow type that a ``Column.arrow`` string encodes."""
     arrow = import_pyarrow()
     if name.startswith(LIST_OF):
         return arrow.list_(arrow_type(name.removeprefix(LIST_OF)))
@@ -239,11 +251,11 @@ def _parsed(name: str) -> Any:
 def changed(
     kind: Any, change: Callable[[Any], Any] = lambda leaf: leaf, *, as_stored: bool = False, is_coded: bool = False
 ) -> Any:
-    """Returns a type without dictionaries, in which each type inside of lists, structs and maps is changed.
+    """Returns an Arrow type with ``change`` applied to each leaf type, and dictionaries replaced by their value types.
 
     Args:
-        as_stored: maps become the lists of structs that they are in memory, and fields are named by their places.
-        is_coded: dictionaries stay.
+        as_stored: convert maps to lists of structs, which is their memory layout, and name fields by position.
+        is_coded: keep dictionary types.
     """
     arrow = import_pyarrow()
     types = arrow.types
@@ -256,7 +268,9 @@ def changed(
         return arrow.dictionary(kind.index_type, values) if is_coded else values
     if types.is_struct(kind) and kind.num_fields:
         fields = [inner(field) for field in kind]
-        return arrow.struct([one.with_name(str(at)) for at, one in enumerate(fields)] if as_stored else fields)
+        return arrow.struct(
+            [field.with_name(str(index)) for index, field in enumerate(fields)] if as_stored else fields
+        )
     if types.is_map(kind):
         if as_stored:
             return arrow.list_(inner(kind.field(0)))
@@ -269,16 +283,19 @@ def changed(
 
 
 def without_views(kind: Any, *, is_coded: bool = False) -> Any:
-    """Returns a type in which views of strings and of bytes are plain ones: pyarrow can do little with views."""
+    """Returns the type with plain strings and binaries in place of views, for which pyarrow has little support.
+
+    Dictionaries are also replaced by their value types, unless ``is_coded`` is set.
+    """
     arrow = import_pyarrow()
     plain = {"string_view": arrow.string(), "binary_view": arrow.binary()}
     return changed(kind, lambda leaf: plain.get(str(leaf), leaf), is_coded=is_coded)
 
 
-def common_type(found: Iterable[Any]) -> Any:
-    """Returns a type that has the values of all of these; None if there is none, or it is the plain one."""
+def common_type(data_types: Iterable[Any]) -> Any:
+    """Returns a common supertype of pyarrow types, or None if there is none or the column's default type applies."""
     arrow = import_pyarrow()
-    kinds = list(dict.fromkeys(found))
+    kinds = list(dict.fromkeys(data_types))
     kinds = [kind for kind in kinds if not arrow.types.is_null(kind)] or kinds
     if len(kinds) == 1:
         return kinds[0]
@@ -291,6 +308,8 @@ def common_type(found: Iterable[Any]) -> Any:
         zone = kinds[0].tz if len(zones) == 1 else None if None in zones else "UTC"
         return arrow.timestamp(kinds[0].unit if len(units) == 1 else "us", zone)  # nanoseconds end in 2262
     try:
-        return arrow.unify_schemas([arrow.schema([("", one)]) for one in kinds], promote_options="permissive").types[0]
+        return arrow.unify_schemas([arrow.schema([("", kind)]) for kind in kinds], promote_options="permissive").types[
+            0
+        ]
     except arrow.ArrowException:
         return None

@@ -14,41 +14,41 @@ import struct
 
 
 def field_at(buffer: bytes, table: int, index: int) -> int:
-    """Returns the offset of a field of a table; 0: it has its default."""
+    """Returns the offset of a table's field, or 0 if the field is absent and has its default value."""
     vtable = table - struct.unpack_from("<i", buffer, table)[0]
     if vtable < 0:
-        raise struct.error("a vtable before the buffer")
+        raise struct.error("a vtable offset points before the start of the buffer")
     (size,) = struct.unpack_from("<H", buffer, vtable)
     offset = struct.unpack_from("<H", buffer, vtable + 4 + 2 * index)[0] if 4 + 2 * index < size else 0
     return table + offset if offset else 0
 
 
-def target_of(buffer: bytes, at: int = 0) -> int:
-    """Returns the offset to which the distance at an offset points; by default, that of the root table."""
-    return at + int(struct.unpack_from("<I", buffer, at)[0])
+def target_of(buffer: bytes, offset: int = 0) -> int:
+    """Follows the relative offset stored at ``offset`` and returns its target. The default gives the root table."""
+    return offset + int(struct.unpack_from("<I", buffer, offset)[0])
 
 
 def scalar(buffer: bytes, table: int, index: int, code: str, default: int = 0) -> int:
-    """Returns an integer field, whose type is a format character of :mod:`struct`."""
-    at = field_at(buffer, table, index)
-    return int(struct.unpack_from(f"<{code}", buffer, at)[0]) if at else default
+    """Returns an integer field of a table. ``code`` is its type, as a :mod:`struct` format character."""
+    offset = field_at(buffer, table, index)
+    return int(struct.unpack_from(f"<{code}", buffer, offset)[0]) if offset else default
 
 
 def child(buffer: bytes, table: int, index: int) -> int:
-    """Returns the offset of a field that is a table, vector or string; 0: it is absent."""
-    at = field_at(buffer, table, index)
-    return at and target_of(buffer, at)
+    """Returns the offset of the table, vector or string that a field refers to, or 0 if the field is absent."""
+    offset = field_at(buffer, table, index)
+    return offset and target_of(buffer, offset)
 
 
 def string(buffer: bytes, table: int, index: int) -> bytes:
     """Returns a string field; empty if it is absent."""
-    at = child(buffer, table, index)
-    size = at and struct.unpack_from("<I", buffer, at)[0]
-    return bytes(struct.unpack_from(f"{size}s", buffer, at + 4)[0]) if size else b""
+    offset = child(buffer, table, index)
+    size = offset and struct.unpack_from("<I", buffer, offset)[0]
+    return bytes(struct.unpack_from(f"{size}s", buffer, offset + 4)[0]) if size else b""
 
 
 def tables(buffer: bytes, table: int, index: int) -> list[int]:
     """Returns the offsets of the tables in a vector field."""
-    at = child(buffer, table, index)
-    count = at and struct.unpack_from("<I", buffer, at)[0]
-    return [target_of(buffer, at + 4 + 4 * number) for number in range(count)]
+    offset = child(buffer, table, index)
+    count = offset and struct.unpack_from("<I", buffer, offset)[0]
+    return [target_of(buffer, offset + 4 + 4 * number) for number in range(count)]

@@ -1,7 +1,8 @@
-"""Lets the columns that a batch function leaves alone keep their types.
+"""Preserves the types of the columns that a user's batch function passes through unchanged.
 
-A function gets nested values as JSON text, and mrcore must know its columns before the job runs. So the trial call has
-marked columns, and those that come back are the kept ones. In the job, their texts become values again.
+The function receives nested values as JSON text, and mrcore must know its output columns before the job runs. So a
+trial call passes it marked columns, and the marked columns that it returns are the *kept* columns. When the job runs,
+their JSON text is converted back to typed values.
 """
 
 from __future__ import annotations
@@ -26,10 +27,11 @@ _MARK = b"mrcore.column"
 
 
 class KeptColumn(NamedTuple):
-    """A column that a function returns as it got it, perhaps under another name.
+    """A column that a user function returns unchanged, possibly renamed.
 
     Attributes:
-        given: the column that it gets. If that has nested values, it says their type in Arrow, where they have one.
+        name: the name of the column in the function's result.
+        given: the input column. For nested values, it records their Arrow type, if they have one.
     """
 
     name: str
@@ -37,56 +39,65 @@ class KeptColumn(NamedTuple):
 
 
 def marked_batch(schema: Any) -> Batch:
-    """Returns a batch without rows whose columns can be recognized, by their fields or by their memory."""
+    """Returns an empty batch whose columns can be recognized later, by field metadata or by buffer address."""
     arrow = import_pyarrow()
     fields = [field.with_metadata({**(field.metadata or {}), _MARK: field.name}) for field in schema]
     arrays = [arrow.nulls(1, field.type).slice(0, 0) for field in schema]  # an empty array would share its memory
     return arrow.RecordBatch.from_arrays(arrays, schema=arrow.schema(fields))
 
 
-def kept_names(given: Batch, returned: Any) -> dict[str, str]:
-    """Returns the names that the columns of a :func:`marked_batch` had, by their names in the table made of it."""
-    names_by_address = {_address_of(array): name for name, array in zip(given.schema.names, given.columns, strict=True)}
+def kept_names(input_batch: Batch, output_table: Any) -> dict[str, str]:
+    """Maps the output name to the input name of each :func:`marked_batch` column that a function passed through."""
+    names_by_address = {
+        _address_of(array): name for name, array in zip(input_batch.schema.names, input_batch.columns, strict=True)
+    }
     names_by_address.pop(None, None)
-    kept = {}
-    for field, array in zip(returned.schema, returned.columns, strict=True):
+    input_names = {}
+    for field, array in zip(output_table.schema, output_table.columns, strict=True):
         mark = (field.metadata or {}).get(_MARK, b"").decode()
         name = names_by_address.get(_address_of(array.chunk(0))) if array.num_chunks else None
         name = name or mark
-        if name in given.schema.names and given.schema.field(name).type == field.type:
-            kept[field.name] = name
-    return kept
+        if name in input_batch.schema.names and input_batch.schema.field(name).type == field.type:
+            input_names[field.name] = name
+    return input_names
 
 
 def _address_of(array: Any) -> int | None:
+    """Returns the address of an array's first buffer, or None if it has no buffers."""
     return next((buffer.address for buffer in array.buffers() if buffer is not None), None)
 
 
-def restored_values(kept: KeptColumn, returned: Any, given: Batch, nulls: Sequence[str]) -> list[Any]:
-    """Returns the values of a nested column, given the texts that a function has returned for a batch.
+def restored_values(column: KeptColumn, output_array: Any, input_batch: Batch, nulls: Sequence[str]) -> list[Any]:
+    """Parses the JSON texts of a nested column that a user function passed through, and returns the typed values.
 
     Args:
-        nulls: texts that stand for null inside of the values, as the reader has them.
+        nulls: the reader's strings that stand for null inside the values.
     """
-    originals = set(given.column(kept.given.name).drop_null().to_pylist())
-    arrow_type = output_type(kept.given) if has_own_type(kept.given) else None
+    originals = set(input_batch.column(column.given.name).drop_null().to_pylist())
+    arrow_type = output_type(column.given) if has_own_type(column.given) else None
     decode = json_decoder(nulls) if arrow_type is None else lambda text: _typed(json.loads(text), arrow_type)
-    # A text that the function has made is a string, as in any other column.
-    return [decode(text.encode()) if text in originals else text for text in returned.to_pylist()]
+    # Text that the function itself produced stays a string, as in any other column.
+    return [decode(text.encode()) if text in originals else text for text in output_array.to_pylist()]
 
 
-def restored_texts(kept: KeptColumn, returned: Any, given: Batch) -> Any:
-    """Does the same as :func:`restored_values` for native code, which takes JSON text."""
+def restored_texts(column: KeptColumn, output_array: Any, input_batch: Batch) -> Any:
+    """Returns a nested column that a user function passed through, as JSON text for native code.
+
+    Texts from the input batch are JSON already. Any other text is quoted as a JSON string.
+    """
     arrow = import_pyarrow()
-    if returned.equals(given.column(kept.given.name)):
-        return returned
-    originals = set(given.column(kept.given.name).to_pylist())
-    return arrow.array([text if text in originals else json_of(text) for text in returned.to_pylist()], arrow.string())
+    if output_array.equals(input_batch.column(column.given.name)):
+        return output_array
+    originals = set(input_batch.column(column.given.name).to_pylist())
+    return arrow.array(
+        [text if text in originals else json_of(text) for text in output_array.to_pylist()], arrow.string()
+    )
 
 
 def _typed(value: Any, arrow_type: Any) -> Any:
-    """Undoes :func:`mrcore.formats.json.json_text.json_of` for a value of a type of Arrow: JSON has no times, for
-    one.
+    """Converts a parsed JSON value to the Python objects of an Arrow type, restoring times, decimals and the like.
+
+    This is the inverse of :func:`mrcore.formats.json.json_text.json_of`.
     """
     types = import_pyarrow().types
     if isinstance(value, dict) and types.is_struct(arrow_type):

@@ -1,8 +1,8 @@
-"""Makes a column of a named ``RangeIndex``, which pandas stores only in the metadata of Parquet and Arrow files.
+"""Exposes a named ``RangeIndex``, which pandas stores only in Parquet and Arrow metadata, as a column.
 
-pandas writes every other index as a column behind the others, so this one goes there too. An index without a name only
-numbers the rows, and is left out. So is one whose length is not the file's: programs that filter or partition a table
-copy its metadata unchanged, and pandas then ignores it as well.
+pandas writes every other index as a column after the data columns, so this column goes last too. An unnamed index only
+numbers the rows, and is omitted. An index whose length differs from the file's row count is also omitted, as in pandas:
+programs that filter or partition a table copy its metadata unchanged.
 """
 
 from __future__ import annotations
@@ -33,18 +33,18 @@ _RLE = 3
 
 
 class RangeIndex(NamedTuple):
-    """An index: the name of its column, and its value for each row of the file."""
+    """A pandas range index: the name of its column, and its value for each row of the file."""
 
     name: str
     values: range
 
     def page(self, first_row: int, rows: int) -> bytes:
-        """Returns some values as a Parquet data page, so that the native scan reads them like any other column.
+        """Encodes a slice of the index as a Parquet data page, so that the native scan reads it like any other column.
 
-        In the encoding DELTA_BINARY_PACKED, a constant step takes no bits for each value.
+        With DELTA_BINARY_PACKED, a constant step needs zero bits per value.
         """
         first = self.values[first_row] if rows else 0
-        block = _zigzag(self.values.step) + b"\0"  # its least delta, and the bit width of its only miniblock
+        block = _zigzag(self.values.step) + b"\0"  # the minimum delta, and the bit width of the only miniblock
         body = _varint(_BLOCK_VALUES) + _varint(1) + _varint(rows) + _zigzag(first) + block * -(-rows // _BLOCK_VALUES)
         page_header = _thrift_ints(0, len(body), len(body))  # the type DATA_PAGE, and both sizes
         data_page_header = _thrift_ints(rows, _DELTA_BINARY_PACKED, _RLE, _RLE)
@@ -52,30 +52,30 @@ class RangeIndex(NamedTuple):
 
 
 def find_range_index(text: bytes | None, columns: Collection[str], count_rows: Callable[[], int]) -> RangeIndex | None:
-    """Returns the index of a file, if it is to be a column.
+    """Returns the file's pandas range index, or None if it has no index that should become a column.
 
     Args:
         text: the file's metadata under :data:`KEY`.
-        columns: the names of those that the file stores.
+        columns: the names of the columns that the file stores.
     """
-    if not text or b'"range"' not in text or _UNNAMED in text:  # nearly always, and then nothing is decoded
+    if not text or b'"range"' not in text or _UNNAMED in text:  # the common case, which skips JSON parsing
         return None
     import json
 
     try:
-        (described,) = json.loads(text)["index_columns"]
-        values = range(described["start"], described["stop"], described["step"])
-        if described["kind"] != "range" or described["name"] is None or len(values) != count_rows():
+        (descriptor,) = json.loads(text)["index_columns"]
+        values = range(descriptor["start"], descriptor["stop"], descriptor["step"])
+        if descriptor["kind"] != "range" or descriptor["name"] is None or len(values) != count_rows():
             return None
     except (ValueError, KeyError, TypeError, OverflowError, RecursionError):
         return None  # not what pandas writes
-    name = _IF_TAKEN if str(described["name"]) in columns else str(described["name"])
+    name = _IF_TAKEN if str(descriptor["name"]) in columns else str(descriptor["name"])
     fits_int64 = all(-(1 << 63) <= number < 1 << 63 for number in (*values[:1], *values[-1:], values.step))
     return RangeIndex(name, values) if fits_int64 and name not in columns else None
 
 
 def report_omissions(text: bytes | None, path: bytes) -> None:
-    """Reports what only pandas' metadata says of a file's rows, and is not read."""
+    """Reports information in pandas' metadata that mrcore ignores: period types, and a non-default unnamed index."""
     if text and b'"period[' in text:
         report(_PERIODS, 0, shown(path))
     if text and (numbers := re.search(_UNNAMED_RANGE, text)) and numbers.group(1, 3) != (b"0", b"1"):
@@ -83,7 +83,7 @@ def report_omissions(text: bytes | None, path: bytes) -> None:
 
 
 def with_stored_index(text: bytes, index: RangeIndex) -> bytes:
-    """Returns pandas' metadata for a copy that has the index as a column, whatever rows it keeps."""
+    """Rewrites pandas' metadata to describe the index as a stored column, which stays valid if rows are filtered."""
     import json
 
     metadata = json.loads(text)

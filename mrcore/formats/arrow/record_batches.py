@@ -1,4 +1,4 @@
-"""What users' functions get and return in batches: record batches, tables, or arrays by the names of columns."""
+"""Converts the input and output of user batch functions: record batches, tables, or dicts of arrays."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ if TYPE_CHECKING:
 
 
 def import_polars() -> Any:
-    """Returns Polars.
+    """Imports and returns Polars.
 
     Raises:
-        UsageError: it is missing.
+        UsageError: Polars is not installed.
     """
     try:
         import polars
@@ -33,61 +33,63 @@ def import_polars() -> Any:
     return polars
 
 
-def table_made(found: Any, columns: Sequence[Column] | None = None) -> Any:
-    """Returns what a function made as a ``pyarrow.Table``, with columns of these types if they are given.
+def table_made(result: Any, columns: Sequence[Column] | None = None) -> Any:
+    """Converts the result of a user function to a ``pyarrow.Table``, cast to ``columns`` if they are given.
 
     Raises:
-        TypeError: it is no table, or has other columns.
+        TypeError: the result is not a table, or has different columns.
         ValueError: a value does not fit the type of its column, or columns differ in length.
     """
     arrow = import_pyarrow()
-    if isinstance(found, arrow.RecordBatch):
-        found = arrow.Table.from_batches([found])
-    elif not isinstance(found, arrow.Table):
-        if found is None or isinstance(found, list | tuple | str | bytes):
-            kind = type(found).__name__
+    if isinstance(result, arrow.RecordBatch):
+        result = arrow.Table.from_batches([result])
+    elif not isinstance(result, arrow.Table):
+        if result is None or isinstance(result, list | tuple | str | bytes):
+            kind = type(result).__name__
             raise TypeError(f"map_batches() got {kind}: return a record batch, a table, or a dict of arrays")
-        found = arrow.table(found)  # also of pandas, Polars and others that share Arrow's memory
+        result = arrow.table(result)  # also accepts pandas, Polars and other Arrow-compatible frames
     if columns is None:
-        return found
-    names = found.column_names
-    made = []
+        return result
+    names = result.column_names
+    arrays = []
     if sorted(names) != sorted(column.name for column in columns):
-        wanted = ", ".join([column.name for column in columns])
-        raise TypeError(f"map_batches() got the columns {', '.join(names)}, not {wanted}: declare them with schema=")
+        expected_names = ", ".join([column.name for column in columns])
+        raise TypeError(
+            f"map_batches() got the columns {', '.join(names)}, not {expected_names}: declare them with schema="
+        )
     for column in columns:
         try:
-            made.append(typed_array(found.column(column.name), column.type))
+            arrays.append(typed_array(result.column(column.name), column.type))
         except arrow.ArrowInvalid as error:
-            what = f"a value that does not fit type {column.type} of column {column.name!r}"
-            raise ValueError(f"{what}: {error}: declare the type with schema=") from None
-    return arrow.table(made, [column.name for column in columns])
+            problem = f"a value does not fit type {column.type} of column {column.name!r}"
+            raise ValueError(f"{problem}: {error}: declare the type with schema=") from None
+    return arrow.table(arrays, [column.name for column in columns])
 
 
-def trial_result(function: Callable[[Batch], Any], nothing: Batch) -> Any:
-    """Returns the table that a function makes of a batch without rows.
+def trial_result(function: Callable[[Batch], Any], empty_batch: Batch) -> Any:
+    """Calls a user function on an empty batch to infer its output schema, and returns the result as a table.
 
     Raises:
-        UsageError: it raises, or returns columns without types.
+        UsageError: the function raises, or returns columns without types.
     """
     arrow = import_pyarrow()
     remedy = "declare what it returns, as in schema={'a': int}"
     try:
-        found = table_made(function(nothing))
-    except Exception as error:  # the user's function is not made for this
-        what = f"a function that fails on an empty batch: {type(error).__name__}: {error}"
-        raise UsageError(f"map_batches() of {what}: {remedy}") from error
-    for field in found.schema:
+        table = table_made(function(empty_batch))
+    except Exception as error:  # the user function does not handle empty batches
+        problem = f"the function fails on an empty batch: {type(error).__name__}: {error}"
+        raise UsageError(f"map_batches() cannot infer the output schema, because {problem}: {remedy}") from error
+    for field in table.schema:
         if arrow.types.is_null(field.type):
             raise UsageError(f"map_batches(): cannot infer the type of column {field.name!r} without values: {remedy}")
-    return found
+    return table
 
 
 def columns_stated(schema: Any) -> tuple[Column, ...]:
-    """Returns the columns that a user states: a ``pyarrow.Schema``, or types by the names of columns.
+    """Returns the columns that the user declared, as a ``pyarrow.Schema`` or a dict of column names to types.
 
     Raises:
-        UsageError: there is no such type.
+        UsageError: the schema or one of its types is invalid.
     """
     if isinstance(schema, dict):
         for kind in schema.values():
@@ -99,7 +101,7 @@ def columns_stated(schema: Any) -> tuple[Column, ...]:
 
 
 def columns_of(schema: Any) -> tuple[Column, ...]:
-    """Returns the columns of a ``pyarrow.Schema`` that a function returns; raises a UsageError if two have one name."""
+    """Converts a user function's ``pyarrow.Schema`` to columns. Raises UsageError if it is empty or repeats a name."""
     names = [field.name for field in schema]
     if len(set(names)) < len(names) or not names:
         raise UsageError(f"map_batches(): the function returns columns {names}: give each a unique name")
@@ -107,22 +109,27 @@ def columns_of(schema: Any) -> tuple[Column, ...]:
 
 
 def _column_of(field: Any) -> Column:
+    """Converts a pyarrow field to a column, recording its exact Arrow type if that is fully known."""
     types = import_pyarrow().types
-    found = field.type
-    kind = type_of_array(types, found)
-    if types.is_decimal(found) and DECIMAL_DIGITS < found.precision <= WIDE_DIGITS and found.scale >= WIDE_PLACES:
-        kind = WIDE_DECIMALS[found.scale]
-    is_vague = ": null" in str(found)  # a list without values says nothing of them
-    return Column(field.name, kind, arrow="" if is_vague else name_of(found, kind))
+    data_type = field.type
+    kind = type_of_array(types, data_type)
+    if (
+        types.is_decimal(data_type)
+        and DECIMAL_DIGITS < data_type.precision <= WIDE_DIGITS
+        and data_type.scale >= WIDE_PLACES
+    ):
+        kind = WIDE_DECIMALS[data_type.scale]
+    is_incomplete = ": null" in str(data_type)  # the element type of an empty list is unknown
+    return Column(field.name, kind, arrow="" if is_incomplete else name_of(data_type, kind))
 
 
 def batch_of_rows(rows: list[dict[str, Any]], columns: Sequence[Column]) -> Batch:
-    """Returns rows as a record batch. Values that may be anything are text of JSON."""
-    anything = [column.name for column in columns if column.type == "json"]
-    if anything:
+    """Converts row dicts to a record batch. The values of ``json`` columns are serialized to JSON text."""
+    json_names = [column.name for column in columns if column.type == "json"]
+    if json_names:
         rows = [dict(row) for row in rows]
         for row in rows:
-            for name in anything:
+            for name in json_names:
                 row[name] = json_of(row[name])
     schema = schema_of(columns)
     arrays = [array_of([row.get(field.name) for row in rows], field.type) for field in schema]

@@ -1,4 +1,4 @@
-"""Writes tables with pyarrow: batches of rows become a file of Parquet, or of another format of its."""
+"""Writes batches of rows to Parquet files, or to other columnar formats, with pyarrow."""
 
 from __future__ import annotations
 
@@ -29,22 +29,25 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
     from mrcore.kernels.values.columns import Columns
 
-GROUP_ROWS = 1 << 17  # of a row group that is written
-GROUP_BYTES = 32 << 20  # about, because a group is in memory until it is complete
-BATCH_BYTES = 4 << 20  # about the most of a record batch; a group of narrow rows is a single one, and needs no copy
-CONVERTED_BYTES = 1 << 20  # the same for rows whose conversion may make Python objects, which are many times larger
-STEP_ROWS = 1 << 10  # a group of long rows has a multiple of so many
+GROUP_ROWS = 1 << 17  # the maximum number of rows in an output row group
+GROUP_BYTES = 32 << 20  # approximate size limit of a row group, which stays in memory until it is complete
+# Approximate size limit of a record batch. A group of narrow rows fits in one batch and needs no copy.
+BATCH_BYTES = 4 << 20
+# The batch size limit if converting the rows may create Python objects, which are many times larger.
+CONVERTED_BYTES = 1 << 20
+STEP_ROWS = 1 << 10  # a row group that reaches its size limit ends at a multiple of this many rows
 
 
 def cell_type(column: Column) -> str:
-    """Returns the type in which a writer takes a column: bytes, if native code has no type for it."""
+    """Returns the type in which a writer receives a column: its own type if that is plain, otherwise ``binary``."""
     return column.type if column.type in PLAIN_TYPES else "binary"
 
 
 class _Target:
-    """What pyarrow takes for a file that can only be written."""
+    """A write-only file object for pyarrow that forwards the bytes to a callback."""
 
     closed = False
+    # False discards all further writes.
     is_wanted = True
 
     def __init__(self, write: Callable[[memoryview], None]) -> None:
@@ -52,6 +55,7 @@ class _Target:
         self._size = 0
 
     def write(self, data: Any) -> int:
+        """Forwards the data in 1 MiB pieces, or discards it if the file was abandoned. Returns its size."""
         view = memoryview(data).cast("B")  # a whole column of a group, which is too large to be copied at once
         for start in range(0, len(view) if self.is_wanted else 0, 1 << 20):
             self._write(view[start : start + (1 << 20)])
@@ -78,56 +82,56 @@ class _Target:
 
 
 class FixedBatches:
-    """Copies rows into batches of ``STEP_ROWS`` rows, so that a file does not depend on the batches that they came in.
+    """Copies rows into batches of ``STEP_ROWS`` rows, so that the output bytes do not depend on input batching.
 
-    pyarrow ends pages where batches end, and copies what lies behind nulls.
+    pyarrow ends pages at batch boundaries, and also copies the undefined bytes in null slots.
     """
 
     def __init__(self) -> None:
         self._arrow = import_pyarrow()
-        # From a buffer, because pyarrow imports pandas when it converts Python objects, which takes longer than a job.
+        # Build from a buffer: converting Python objects would import pandas, which takes longer than a job.
         indices = self._arrow.py_buffer(array.array("i", range(STEP_ROWS)))
         self._indices = self._arrow.Array.from_buffers(self._arrow.int32(), STEP_ROWS, [None, indices])
         self._held: list[Batch] = []  # slices of batches, together fewer than STEP_ROWS rows
         self._rows = 0
 
     def add(self, batch: Batch, schema: Any = None) -> Iterator[Batch]:
-        """Takes rows, cast to ``schema`` if there is one, and yields the batches that they complete."""
+        """Buffers rows, cast to ``schema`` if it is given, and yields each batch that becomes full."""
         start = 0
         while start < batch.num_rows:
-            some = batch.slice(start, STEP_ROWS - self._rows)
-            self._held.append(some if schema is None else some.cast(schema))
-            start = start + some.num_rows
-            self._rows = self._rows + some.num_rows
+            piece = batch.slice(start, STEP_ROWS - self._rows)
+            self._held.append(piece if schema is None else piece.cast(schema))
+            start = start + piece.num_rows
+            self._rows = self._rows + piece.num_rows
             if self._rows == STEP_ROWS:
                 yield from self.flush()
 
     def add_arrow_file(self, fd: int) -> Iterator[Any]:
-        """Does what :meth:`add` does for each batch of an Arrow file that a task has written."""
+        """Buffers the rows of an Arrow file that a task wrote, and yields each batch that becomes full."""
         arrow = import_pyarrow()
         with arrow.memory_map(f"/proc/self/fd/{fd}") as source:  # so that the file takes no private memory
             file = arrow.ipc.open_file(source)
             plain = arrow.schema([field.with_type(without_views(field.type)) for field in file.schema])
-            has_views = plain != file.schema  # which pyarrow cannot copy; the writer makes them again
+            has_views = plain != file.schema  # pyarrow cannot copy views; the writer restores them
             for batch in map(file.get_batch, range(file.num_record_batches)):
                 yield from self.add(batch, plain if has_views else None)
                 arrow.default_memory_pool().release_unused()
 
     def flush(self) -> Iterator[Batch]:
-        """Yields a batch of the rows that are held, if there are any."""
-        held = self._held
+        """Yields the buffered rows as one batch, if there are any."""
+        slices = self._held
         rows = self._rows
         self._held = []
         self._rows = 0
         if rows:
-            yield (held[0] if len(held) == 1 else self._arrow.concat_batches(held)).take(self._indices[:rows])
+            yield (slices[0] if len(slices) == 1 else self._arrow.concat_batches(slices)).take(self._indices[:rows])
 
 
 class TableWriter:
-    """Writes batches of rows, in groups of so many: the base of :class:`ParquetWriter` and of its like.
+    """Buffers batches of rows and writes them in row groups. The base class of :class:`ParquetWriter` and others.
 
     Args:
-        write: takes the bytes of the file.
+        write: called with the bytes of the file.
 
     Raises:
         UsageError: pyarrow is missing.
@@ -148,21 +152,23 @@ class TableWriter:
         self._builder = ArrowBuilder(
             len(columns), self.group_rows, CONVERTED_BYTES if has_objects else self.batch_bytes
         )
-        self._runs: list[tuple[int, tuple[str, ...]]] = []  # of its rows with equal types: the first, and these types
+        # The first row and the column types of each run of rows in the builder that have the same types.
+        self._runs: list[tuple[int, tuple[str, ...]]] = []
         self._file = self._open(self._arrow.PythonFile(self._target, mode="w"))
         self._passed: dict[str, Any] = {}
         self._batches: list[Batch] = []
-        # of these batches: their rows, and about their bytes
+        # The row count and the approximate size in bytes of the buffered batches.
         self._rows = 0
         self._held = 0
-        # their first rows whose exact size is known, and that size
+        # The number of leading buffered rows that have been measured exactly, and their size in bytes.
         self._measured = 0
         self._size = 0
 
     def add(self, columns: Columns) -> None:
-        """Appends rows, whose columns have the types of :func:`cell_type`, or cells or JSON in the place of bytes.
+        """Appends a native batch of rows.
 
-        The file does not show where batches end, or in which of these forms a value came.
+        The columns have the types from :func:`cell_type`, except that cells or JSON may replace ``binary``. The output
+        depends neither on batch boundaries nor on which of these representations a value has.
         """
         added = 0
         while added < columns.rows:
@@ -173,7 +179,7 @@ class TableWriter:
                 self._append_built()
 
     def _append_built(self) -> None:
-        """Appends the rows of the builder, with the types of the output."""
+        """Converts the rows in the builder to the output types, and appends them to the current row group."""
         if not self._builder.rows:
             return
         batch = built_batch(self._builder, self._given)
@@ -186,27 +192,35 @@ class TableWriter:
         self._append(batch)
 
     def _converted(self, batch: Batch, types: tuple[str, ...]) -> Batch:
+        """Converts a batch, whose columns had ``types`` in the kernels, to the output schema."""
         arrays = list(map(self._output_array, batch.columns, types, self._columns, self._schema.types))
         return self._arrow.RecordBatch.from_arrays(arrays, schema=self._schema)
 
-    def _output_array(self, built: Any, given: str, column: Column, wanted: Any) -> Any:
+    def _output_array(self, input_array: Any, kernel_type: str, column: Column, target_type: Any) -> Any:
+        """Converts one column to its output type, or looks up its values in the array from :meth:`pass_arrays`."""
         if (values := self._passed.get(column.name)) is None:
-            return output_array(built, given, column, wanted)
-        rows = self._arrow.Array.from_buffers(self._arrow.int32(), len(built), built.buffers()[::2], 0, built.offset)
+            return output_array(input_array, kernel_type, column, target_type)
+        rows = self._arrow.Array.from_buffers(
+            self._arrow.int32(), len(input_array), input_array.buffers()[::2], 0, input_array.offset
+        )
         return values if len(rows) == len(values) else values.take(rows)
 
     def pass_arrays(self, arrays: dict[str, Any]) -> None:
-        """Says that these columns have ascending indices of these arrays in place of cells, until the next call."""
+        """Sets the arrays from which the named columns take their values, until the next call.
+
+        In the rows that are added, these columns hold ascending indices into their array instead of encoded values.
+        """
         if arrays or self._passed:
             self._append_built()
         self._passed = arrays
 
     def add_batch(self, batch: Batch) -> None:
-        """Appends rows that have the columns already, perhaps in the types with which Parquet gives them back."""
+        """Appends a record batch that has the output columns. Casts it if, say, a Parquet round trip changed a type."""
         self._append_built()
         self._append(batch if batch.schema == self._schema else batch.cast(self._schema))
 
     def _append(self, batch: Batch) -> None:
+        """Buffers a batch, and writes every row group that is now complete."""
         self._batches.append(batch)
         self._rows += batch.num_rows
         self._held += batch.get_total_buffer_size()
@@ -214,48 +228,50 @@ class TableWriter:
             self._write(rows)
 
     def _group_end(self) -> int:
-        """Returns how many rows the next group has, if it is complete; else 0.
+        """Returns the row count of the next row group if it is complete, otherwise 0.
 
-        That must not depend on the batches in which the rows came, as the size of their buffers does.
+        The result must not depend on how the rows were batched. Buffer sizes do depend on that, so the rows are
+        measured by their serialized size, in fixed steps.
         """
         arrow = self._arrow
-        most = min(self._rows, self.group_rows)
+        rows_max = min(self._rows, self.group_rows)
         if self._held >= GROUP_BYTES // 2:
             table = arrow.Table.from_batches(self._batches, self._schema)
             plain = arrow.schema([field.with_type(without_views(field.type)) for field in self._schema])
-            while self._measured + STEP_ROWS <= most:
+            while self._measured + STEP_ROWS <= rows_max:
                 step = table.slice(self._measured, STEP_ROWS)
                 step = (step if plain == self._schema else step.cast(plain)).combine_chunks()
                 self._size += sum(map(arrow.ipc.get_record_batch_size, step.to_batches()))
                 self._measured += STEP_ROWS
                 if self._size >= GROUP_BYTES:
                     return self._measured
-        return most if most == self.group_rows else 0
+        return rows_max if rows_max == self.group_rows else 0
 
     def abandon(self) -> None:
-        """Lets go of a file that is not wanted any more."""
+        """Closes the writer without writing any more bytes."""
         self._target.is_wanted = False
-        with contextlib.suppress(Exception):  # pyarrow would write its end later, and complain
+        with contextlib.suppress(Exception):  # if left open, pyarrow would write the footer later and report an error
             self._file.close()
 
     def _write(self, rows: int) -> None:
+        """Writes the first ``rows`` buffered rows as one row group, and keeps the rest."""
         table = self._arrow.Table.from_batches(self._batches, self._schema)
         self._write_group(table.slice(0, rows))
         self._batches = table.slice(rows).to_batches()
         self._rows = self._rows - rows
-        self._held = sum([one.get_total_buffer_size() for one in self._batches])
+        self._held = sum([batch.get_total_buffer_size() for batch in self._batches])
         self._measured = 0
         self._size = 0
 
     def close(self) -> None:
-        """Writes what is left, and the end of the file."""
+        """Writes the remaining rows and the file's footer."""
         self._append_built()
         if self._rows:
             self._write(self._rows)
         self._file.close()
 
     def _open(self, file: Any) -> Any:
-        """Returns what writes into a file of pyarrow's."""
+        """Returns the format's pyarrow writer for a pyarrow file object."""
         raise NotImplementedError
 
     def _write_group(self, table: Any) -> None:
@@ -266,11 +282,13 @@ class ParquetWriter(TableWriter):
     """Writes Parquet, compressed by zstd."""
 
     def _open(self, file: Any) -> Any:
-        # A dictionary of numbers takes more time than it saves, and mostly more space, too.
+        # Dictionary-encode only text and bytes. For numbers it costs more time than it saves, and usually more space.
         arrow = self._arrow
         fields = [(column.name, output_type(column)) for column in self._columns]
         self._written = arrow.schema(fields, self._schema.metadata)
-        texts = [one.name for one in self._written if type_of_array(arrow.types, one.type) in ("string", "binary")]
+        texts = [
+            field.name for field in self._written if type_of_array(arrow.types, field.type) in ("string", "binary")
+        ]
         options = {
             "compression": "zstd",
             "compression_level": 1,
@@ -282,6 +300,6 @@ class ParquetWriter(TableWriter):
     def _write_group(self, table: Any) -> None:
         for index, field in enumerate(self._written):
             if self._arrow.types.is_dictionary(field.type):
-                coded = table.column(index).combine_chunks().dictionary_encode()
-                table = table.set_column(index, field, coded.cast(field.type))
+                encoded = table.column(index).combine_chunks().dictionary_encode()
+                table = table.set_column(index, field, encoded.cast(field.type))
         self._file.write_table(table, row_group_size=GROUP_ROWS)

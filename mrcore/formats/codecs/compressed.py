@@ -1,10 +1,11 @@
-"""Recognizes compressed input: by its first bytes, and where a format has no such mark, by the file's name.
+"""Detects compressed input by its magic bytes or, for formats that have none, by the file name.
 
-mrcore reads some formats itself (:mod:`mrcore.formats.codecs.decompression`). For the others the error names a program
-that unpacks them. With the compression ``none``, mrcore takes the bytes as they are.
+mrcore decompresses some formats itself (:mod:`mrcore.formats.codecs.decompression`). For the others, the error names a
+program that can. With the compression ``none``, mrcore reads the raw bytes.
 
-The *packing* of an input says how its bytes become UTF-8 text: a format of compression; the same with the MiB of a
-larger window than usual, as in ``zstd:2048``; or ``utf-16`` or ``utf-32`` for plain text with a byte order mark.
+The *packing* of an input names the codec that turns its bytes into UTF-8 text. It is a compression format; a
+compression format with an unusually large window in MiB, as in ``zstd:2048``; or ``utf-16`` or ``utf-32`` for
+uncompressed text with a byte order mark.
 """
 
 from __future__ import annotations
@@ -22,11 +23,11 @@ AS_BYTES = "--compression none, in Python compression='none'"
 READABLE = ("gzip", "bzip2", "xz", "lzma", "zstd", "lz4", "deflate", "hadoop-snappy", "hadoop-lz4")
 UNICODE = ("utf-16", "utf-32")
 RECODED = "text"
-"""The packing of a plain file in another encoding than UTF-8, which tasks have to read as UTF-8."""
+"""The packing of an uncompressed file that tasks must transcode to UTF-8."""
 WINDOWS = {"zstd": 8 << 20, "xz": 64 << 20, "lzma": 64 << 20}
-"""By format, the largest window that its tool chooses by a level alone."""
+"""For each format, the largest window that its standard tool uses when given only a compression level."""
 
-_KINDS = {  # by format: endings of names, and a program that unpacks to standard output
+_KINDS = {  # for each format: its file suffixes, and a command that decompresses to standard output
     "gzip": ((b".gz", b".tgz", b".bgz"), "zcat"),
     "compress": ((b".Z",), "zcat"),
     "bzip2": ((b".bz2", b".tbz2"), "bzcat"),
@@ -46,7 +47,7 @@ _KINDS = {  # by format: endings of names, and a program that unpacks to standar
 }
 _GZIP = b"\x1f\x8b"
 _ZSTD = b"\x28\xb5\x2f\xfd"
-_MAGIC = (  # format, first bytes, and what follows after one more byte; no text begins so
+_MAGIC = (  # format, first bytes, and optionally the bytes after a one-byte gap; no text starts like this
     ("gzip", _GZIP),
     ("compress", b"\x1f\x9d"),
     ("bzip2", b"BZh", b"1AY&SY"),
@@ -63,13 +64,14 @@ _MAGIC = (  # format, first bytes, and what follows after one more byte; no text
     ("lzma", b"\x5d\0\0"),
     ("snappy", b"\x82SNAPPY\0"),
 )
-_MARK_BYTES = 10  # the longest of these
-_BOMS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)  # that of UTF-32 LE begins as the first
+_MARK_BYTES = 10  # the length of the longest magic sequence
+# The UTF-32 LE mark is covered too, because it starts with the UTF-16 LE mark.
+_BOMS = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)
 _FIRST_BYTES = (*[first for _, first, *_ in _MAGIC], *_BOMS, b"\0")
 _ZLIB = (b"\x78\x01", b"\x78\x5e", b"\x78\x9c", b"\x78\xda")
-_CONTROL = rb"[\0-\x08\x0e-\x19]"  # no text has these
-_SKIPPABLE = b"\x2a\x4d\x18"  # skippable frames of zstd and lz4 begin so, after a byte from 0x50 to 0x5F
-_UNMARKED = ("brotli", "tar")  # no mark at their beginning: the name tells
+_CONTROL = rb"[\0-\x08\x0e-\x19]"  # control bytes that do not occur in text
+_SKIPPABLE = b"\x2a\x4d\x18"  # the magic of skippable zstd and lz4 frames, after a byte from 0x50 to 0x5F
+_UNMARKED = ("brotli", "tar")  # these do not start with magic bytes, so they are detected by name
 _TAR = rb"(?i)\.(tar(\.\w+)?|tgz|tbz2|txz|tzst)$"
 _SUFFIXES = {suffix: kind for kind, (suffixes, _) in _KINDS.items() for suffix in suffixes}
 
@@ -83,7 +85,7 @@ class CompressedError(InputError):
 
 
 def is_raw(compression: str) -> bool:
-    """Whether every byte of the input is taken as it is.
+    """Whether the ``compression`` option asks for the raw bytes, without decompression.
 
     Raises:
         UsageError: the compression is neither ``auto`` nor ``none``.
@@ -94,44 +96,52 @@ def is_raw(compression: str) -> bool:
 
 
 def has_packed_name(path: bytes) -> bool:
-    """Whether a file's name says that it is compressed. Its first bytes know it better."""
+    """Whether a file name has the suffix of a compression format. Magic bytes are more reliable."""
     return _named(path) is not None
 
 
 def packing_by_name(path: bytes) -> str:
-    """Returns the format that a file's name says, readable or not; empty if it says none."""
+    """Returns the compression or archive format that a file name implies, even if unsupported, or an empty string."""
     return "tar" if _has_tar_name(path) else _named(path) or ""
 
 
 def packing_of(path: bytes, head: bytes) -> str:
-    """Returns the packing of an input; empty if it is plain.
+    """Detects the compression or UTF-16/32 encoding of an input, and returns its name, or empty for plain text.
 
     Args:
         head: the first :data:`HEAD_BYTES` bytes, or all bytes if there are fewer.
 
     Raises:
-        InputError: mrcore cannot read the format, or the input is an archive. The error names what unpacks it.
+        InputError: the format is unsupported, or the input is an archive. The error names a command to extract it.
     """
-    if head.startswith(_GZIP) and not _has_tar_name(path):  # the usual case, of which there may be very many
+    if head.startswith(_GZIP) and not _has_tar_name(path):  # fast path: there may be very many gzip files
         return "gzip"
     if encoding := unicode_of(head):
         return encoding
-    name = _named(path)
-    how = "by its first bytes"
-    kind = _marked(head) or _of_hadoop(head, "deflate" if shown_name(path) == STDIN else name)
+    suffix_format = _named(path)
+    evidence = "by its first bytes"
+    kind = _marked(head) or _of_hadoop(head, "deflate" if shown_name(path) == STDIN else suffix_format)
     if not kind:
-        if not name or not head or name in READABLE or (name not in _UNMARKED and not _is_binary(head)):
-            return ""  # text, which a browser may have unpacked
-        kind = name
-        how = "by its name"
+        if (
+            not suffix_format
+            or not head
+            or suffix_format in READABLE
+            or (suffix_format not in _UNMARKED and not _is_binary(head))
+        ):
+            return ""  # plain text; a browser may have decompressed it and kept the name
+        kind = suffix_format
+        evidence = "by its name"
     if kind not in READABLE or _has_tar_name(shown_name(path)):
-        raise _refused(path, kind, how)
+        raise _refused(path, kind, evidence)
     window = window_of(kind, head)
     return f"{kind}:{-(-window >> 20)}" if window > WINDOWS.get(kind, 0) else kind
 
 
 def compression_of(path: bytes, head: bytes) -> str:
-    """Like :func:`packing_of`, for input of arbitrary bytes: empty unless it is clearly compressed and readable."""
+    """Returns the compression of a binary input, or empty unless it is clearly compressed in a supported format.
+
+    This is a conservative :func:`packing_of` for input that may contain arbitrary bytes.
+    """
     try:
         packing = packing_of(path, head)
     except InputError:
@@ -142,33 +152,34 @@ def compression_of(path: bytes, head: bytes) -> str:
 
 
 def is_unmarked(head: bytes) -> bool:
-    """A quick test that most plain files pass: whether no format's mark and no byte order mark begins so."""
+    """Whether ``head`` starts with neither compression magic nor a byte order mark. A fast test for plain files."""
     return not head.startswith(_FIRST_BYTES) and head[1:4] != _SKIPPABLE
 
 
 def lacks_mark(path: bytes, head: bytes) -> bool:
-    """Whether a file has the name of a format that mrcore reads, but begins neither as that does nor as text."""
+    """Whether a file has the suffix of a supported compression, but starts with neither magic bytes nor text."""
     if head.startswith((_GZIP, _ZSTD)):
         return False
     return _named(path) in READABLE and _is_binary(head) and not packing_of(path, head)
 
 
 def _is_binary(head: bytes) -> bool:
+    """Whether the first bytes of a file contain control bytes that text would not. False for very short files."""
     return len(head) >= _MARK_BYTES and re.search(_CONTROL, head) is not None
 
 
 def kind_of(packing: str) -> str:
-    """Returns a packing without its window."""
+    """Returns a codec name without its window size, for example ``zstd`` for ``zstd:2048``."""
     return packing.partition(":")[0]
 
 
 def large_window(packing: str) -> int:
-    """Returns the bytes of the window that a packing names; 0 if it is a usual one."""
+    """Returns the window size in bytes from a codec name such as ``zstd:2048``, or 0 if the name has none."""
     return int(packing.partition(":")[2] or 0) << 20
 
 
 def window_of(kind: str, head: bytes) -> int:
-    """Returns how many bytes of earlier text a frame that begins so may refer to; 0 if that is little or not known.
+    """Returns the window size in bytes that a frame header declares, or 0 if the window is small or unknown.
 
     The sources are RFC 8878, section 3.1.1.1, and sections 3.1 and 5.3.1 of The .xz File Format.
     """
@@ -180,7 +191,7 @@ def window_of(kind: str, head: bytes) -> int:
         start = 5 + (0, 1, 2, 4)[head[4] & 3]  # a single segment: the window is all of the text
         return int.from_bytes(head[start : start + (1 << (head[4] >> 6))], "little")
     if kind == "xz" and len(head) > 12 and head[12]:
-        header = head[14 : 12 + 4 * head[12]].rstrip(b"\0")  # of the first block; its last filter is LZMA2
+        header = head[14 : 12 + 4 * head[12]].rstrip(b"\0")  # the first block's header; its last filter is LZMA2
         return (2 + (header[-1] & 1)) << header[-1] // 2 + 11 if header[-3:-1] == b"\x21\x01" else 0
     return int.from_bytes(head[1:5], "little") if kind == "lzma" else 0
 
@@ -188,7 +199,7 @@ def window_of(kind: str, head: bytes) -> int:
 def unicode_of(head: bytes) -> str:
     """Returns ``utf-16`` or ``utf-32`` for text that begins with such a byte order mark; else an empty string.
 
-    Text may be any bytes, so the mark alone is not enough: what follows must look like text in that encoding.
+    Input may contain arbitrary bytes, so the mark alone is not enough: the rest must look like text in that encoding.
     """
     if not head.startswith(_BOMS):
         return ""
@@ -199,16 +210,19 @@ def unicode_of(head: bytes) -> str:
         return ""
     if re.search(_CONTROL, text.encode()):
         return ""
-    if re.search(r"[\t\n\r ]|[!-~]{2}", text):  # other bytes rarely have their zeros in these places
+    if re.search(r"[\t\n\r ]|[!-~]{2}", text):  # other data rarely has zero bytes in exactly these positions
         return encoding
-    is_doubtful = len(head) < 16 or head[2:].isascii()  # as Chinese without a line end, it has too little to show
-    is_of_bytes = head.endswith(b"\n") or (is_doubtful and (b" " in head or b"\n" in head))
-    return encoding if text.replace("\u3000", "").isprintable() and not is_of_bytes else ""
+    is_doubtful = len(head) < 16 or head[2:].isascii()  # too little evidence for, say, Chinese text without a newline
+    is_single_byte_text = head.endswith(b"\n") or (is_doubtful and (b" " in head or b"\n" in head))
+    return encoding if text.replace("\u3000", "").isprintable() and not is_single_byte_text else ""
 
 
-def _of_hadoop(head: bytes, name: str | None) -> str:
-    """Returns the codec of Hadoop's that wrote these bytes. They have no mark, so only Snappy shows without a name."""
-    if head.startswith(_ZLIB) and name == "deflate":
+def _of_hadoop(head: bytes, suffix_format: str | None) -> str:
+    """Returns the Hadoop codec that wrote these bytes, or an empty string.
+
+    These codecs have no magic bytes, so only Snappy can be recognized without the file's suffix.
+    """
+    if head.startswith(_ZLIB) and suffix_format == "deflate":
         return "deflate" if not head.isascii() or re.search(_CONTROL, head) else ""
     if not head.startswith(b"\0"):
         return ""
@@ -216,34 +230,35 @@ def _of_hadoop(head: bytes, name: str | None) -> str:
 
     block = int.from_bytes(head[:4], "big")
     chunk = int.from_bytes(head[4:8], "big")
-    if name in ("snappy", "lz4") and chunk <= CHUNK_MAX:
-        return f"hadoop-{name}"
+    if suffix_format in ("snappy", "lz4") and chunk <= CHUNK_MAX:
+        return f"hadoop-{suffix_format}"
     is_snappy = 0 < chunk <= 32 + block * 7 // 6 and block == snappy_size(head[8:])
-    return "hadoop-snappy" if is_snappy and block >= 128 else ""  # a smaller size is one byte, which proves too little
+    return "hadoop-snappy" if is_snappy and block >= 128 else ""  # a smaller size is one byte, too little evidence
 
 
 def check_head(path: bytes, head: bytes) -> None:
-    """Refuses data whose first bytes say that it is compressed; ``head`` is that of :func:`packing_of`.
+    """Raises an error if ``head``, the first bytes of a file, shows that the file is compressed.
 
     Raises:
         CompressedError: it is compressed in a format that mrcore reads.
         InputError: it is compressed in another format.
     """
-    if not is_unmarked(head):  # rarely; there may be a hundred thousand files
+    if not is_unmarked(head):  # a cheap test first: there may be a hundred thousand files
         packing = packing_of(path, head)
         if packing:
             raise CompressedError(
-                f"{packing} data: {shown(shown_name(path))}: a small file that was split: raise --split, or give the "
-                "file its format's extension",
+                f"unexpected {packing} data: {shown(shown_name(path))}: this small file was split as if it were "
+                "plain text: raise --split, or give the file its format's extension",
                 packing,
             )
 
 
 def _marked(head: bytes) -> str:
+    """Returns the compression format whose magic bytes start ``head``, or an empty string."""
     if is_unmarked(head):
         return ""
-    for kind, first, *behind in _MAGIC:
-        if head.startswith(first) and (not behind or head[len(first) + 1 : _MARK_BYTES] == behind[0]):
+    for kind, first, *rest in _MAGIC:
+        if head.startswith(first) and (not rest or head[len(first) + 1 : _MARK_BYTES] == rest[0]):
             return kind
     return "zstd" if head[1:4] == _SKIPPABLE and 0x50 <= head[0] <= 0x5F else ""
 
@@ -253,22 +268,26 @@ def _has_tar_name(path: bytes) -> bool:
 
 
 def _named(path: bytes) -> str | None:
-    at = path.rfind(b".")  # os.path.splitext takes ten times as long, for each file of a folder
-    suffix = path[at:] if at > 0 and path[at - 1 : at] != b"/" else b""
+    """Returns the compression format that a file's suffix implies, or None."""
+    dot = path.rfind(b".")  # runs for every file, and os.path.splitext takes ten times as long
+    suffix = path[dot:] if dot > 0 and path[dot - 1 : dot] != b"/" else b""
     return _SUFFIXES.get(suffix if suffix == b".Z" else suffix.lower())
 
 
-def _refused(path: bytes, kind: str, how: str) -> InputError:
+def _refused(path: bytes, kind: str, evidence: str) -> InputError:
+    """Returns the error for an archive or an unsupported compression, naming a command that extracts the data."""
     import shlex
 
     name = shown_name(path)
-    is_archive = _has_tar_name(name)  # the other programs would only make a tar file of it
-    unpack = _KINDS["tar" if is_archive else kind][1]
+    is_archive = _has_tar_name(name)  # a decompressor would only produce a tar file
+    command = _KINDS["tar" if is_archive else kind][1]
     if name == b"-":
         where = "standard input"
-        remedy = f"pipe it through {unpack}"
+        remedy = f"pipe it through {command}"
     else:
         file = os.fsdecode(name)
         where = shown(name)
-        remedy = f"decompress it: {unpack} {shown(shlex.quote(file))} | mrcore ..."
-    return InputError(f"{kind} data, {how}: {where}: {remedy}; or read its raw bytes: {AS_BYTES}")
+        remedy = f"decompress it: {command} {shown(shlex.quote(file))} | mrcore ..."
+    return InputError(
+        f"cannot read {kind} data, detected {evidence}: {where}: {remedy}; or read its raw bytes: {AS_BYTES}"
+    )

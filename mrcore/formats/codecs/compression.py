@@ -1,7 +1,7 @@
-"""Compresses output in blocks of a fixed size, each of which is a gzip member or a frame of its own.
+"""Compresses output in fixed-size blocks, each an independent gzip member or frame.
 
-So the bytes depend on the text alone, and not on the pieces in which it arrives, and tasks can compress different
-ranges of one text. The readers of all these formats take members that follow each other as one text.
+The compressed bytes therefore depend only on the text, not on the pieces in which it arrives, and tasks can compress
+different ranges of one text. Decompressors for all these formats read concatenated members as one text.
 
 gzip is written as BGZF (SAM/BAM Format Specification, section 4.1), and zstd frames state their size, so that all
 workers can read such a file (:mod:`mrcore.formats.codecs.packed_blocks`). gzip always comes from libdeflate, which
@@ -23,11 +23,11 @@ if TYPE_CHECKING:
 
 ENDINGS = {"gzip": ".gz", "zstd": ".zst", "bzip2": ".bz2", "xz": ".xz", "lz4": ".lz4"}
 MEMORY = {"": 0, "gzip": 2 << 20, "zstd": 6 << 20, "bzip2": 12 << 20, "xz": 18 << 20, "lz4": 4 << 20}
-"""Bytes that a :class:`Compressor` holds, with its library."""
+"""The memory in bytes that a :class:`Compressor` uses, including its library."""
 
 BLOCK_BYTES = 1 << 20
-_BGZF_BYTES = 0xFF00  # of text, so that a member has at most 64 KiB even if nothing compresses
-_BGZF_HEAD = b"\x1f\x8b\x08\x04\0\0\0\0\0\xff\x06\0BC\x02\0"  # no time, no system; the member's size follows
+_BGZF_BYTES = 0xFF00  # uncompressed size; keeps a member within 64 KiB even for incompressible data
+_BGZF_HEAD = b"\x1f\x8b\x08\x04\0\0\0\0\0\xff\x06\0BC\x02\0"  # no mtime, unknown OS; the member's size follows
 _EMPTY_DEFLATE = b"\x03\0"  # BGZF prescribes these bytes for its last member; libdeflate would write a stored block
 _SAMPLE_BYTES = 2048
 _SHORT_ROW_BYTES = 32
@@ -47,7 +47,7 @@ class Compressor:
         self._held = bytearray()
 
     def feed(self, text: bytes | memoryview) -> Iterator[bytes]:
-        """Yields the blocks that the text completes."""
+        """Buffers text, and yields each block that becomes full, compressed."""
         view = memoryview(text)
         while len(view) >= (missing := self._size - len(self._held)):
             self._held += view[:missing]
@@ -56,29 +56,29 @@ class Compressor:
         self._held += view
 
     def flush(self) -> Iterator[bytes]:
-        """Yields the block of the text that is left."""
+        """Compresses the buffered text, if there is any, and yields it as one block."""
         if self._held:
             text = self._held
             self._held = bytearray()
             yield self._compress(text)
 
     def trailer(self, *, is_empty: bool) -> bytes:
-        """Returns what ends a file: an empty member if it has no other, and always in BGZF, to show it complete."""
+        """Returns the bytes that end a file: an empty member for an empty file and as BGZF's EOF marker, else none."""
         return self._compress(b"") if is_empty or self._compression == "gzip" else b""
 
 
 def compression_in(name: str) -> str:
-    """Returns the compression that the name of a part file says; empty: none."""
+    """Returns the compression that the suffix of a part file implies, or an empty string."""
     return next((compression for compression, ending in ENDINGS.items() if name.endswith(ending)), "")
 
 
 def block_bytes(compression: str) -> int:
-    """Returns how many bytes of text each block but the last one has."""
+    """Returns the uncompressed size of every block except the last."""
     return _BGZF_BYTES if compression == "gzip" else BLOCK_BYTES
 
 
 def compressed(pieces: Iterable[bytes], compression: str) -> Iterator[bytes]:
-    """Yields a whole file with this text; without a compression, the text itself."""
+    """Yields the bytes of a complete compressed file, or the pieces unchanged if ``compression`` is empty."""
     if not compression:
         yield from pieces
         return
@@ -92,6 +92,7 @@ def compressed(pieces: Iterable[bytes], compression: str) -> Iterator[bytes]:
 
 
 def _function_of(compression: str) -> Callable[[bytes | bytearray], bytes]:
+    """Returns a function that compresses one block into an independent member or frame."""
     match compression:
         case "gzip":
             return _bgzf_member
@@ -115,11 +116,12 @@ def _function_of(compression: str) -> Callable[[bytes | bytearray], bytes]:
             from backports import zstd
     except ImportError:
         raise UsageError(f"zstd output needs a library: {install_advice('fast')}, or write gzip (.gz)") from None
-    made = zstd.ZstdCompressor(options={int(zstd.CompressionParameter.checksum_flag): 1})
-    return functools.partial(made.compress, mode=made.FLUSH_FRAME)
+    compressor = zstd.ZstdCompressor(options={int(zstd.CompressionParameter.checksum_flag): 1})
+    return functools.partial(compressor.compress, mode=compressor.FLUSH_FRAME)
 
 
 def _bgzf_member(text: bytes | bytearray) -> bytes:
+    """Compresses one block into a BGZF member: a gzip member whose header records its compressed size."""
     import deflate
 
     data = deflate.deflate_compress(text, _gzip_level(text)) if text else _EMPTY_DEFLATE
@@ -128,10 +130,11 @@ def _bgzf_member(text: bytes | bytearray) -> bytes:
 
 
 def _gzip_level(text: bytes | bytearray) -> int:
-    """Returns the fastest level of libdeflate that should keep such text within 5 % of the size of zlib's level 4.
+    """Returns the fastest libdeflate level that should compress this text to within 5 % of zlib's level 4.
 
-    No single level does. Level 1 tries two earlier places for each match. That is enough for Latin prose, but Greek in
-    JSON escapes grows by a third. The better a sample compresses, the more places there are to choose from.
+    No single level suits all text. Level 1 tries two earlier positions for each match. That is enough for Latin prose,
+    but the output for Greek in JSON escapes grows by a third. The better a sample compresses, the more candidate
+    positions there are.
     """
     import deflate
 
@@ -140,7 +143,7 @@ def _gzip_level(text: bytes | bytearray) -> int:
     spread = text[::61]  # the documents of a block may be in different scripts
     escaped_share = 6 * spread.count(b"\\") / len(spread)
     if escaped_share > 0.3 and 16 * spread.count(b"0") > len(spread) * (1 + escaped_share):
-        # The escapes of an alphabet, below U+1000, all begin with the four bytes by which matches are found.
+        # The escapes of an alphabet below U+1000 share their first four bytes, which the match finder uses as its key.
         return 4 if escaped_share > 0.97 else 3
     is_latin = len(spread.decode("ascii", "ignore")) / len(spread) - escaped_share > 0.7
     sample = text[len(text) // 2 : len(text) // 2 + _SAMPLE_BYTES]
