@@ -305,7 +305,8 @@ def common_type(data_types: Iterable[Any]) -> Any:
     if arrow.types.is_timestamp(kinds[0]):
         units = {kind.unit for kind in kinds}
         zones = {kind.tz for kind in kinds}
-        zone = kinds[0].tz if len(zones) == 1 else None if None in zones else "UTC"
+        fallback_zone = None if None in zones else "UTC"
+        zone = kinds[0].tz if len(zones) == 1 else fallback_zone
         return arrow.timestamp(kinds[0].unit if len(units) == 1 else "us", zone)  # nanoseconds end in 2262
     try:
         return arrow.unify_schemas([arrow.schema([("", kind)]) for kind in kinds], promote_options="permissive").types[
