@@ -1,8 +1,18 @@
-"""The Python implementations of the operators in :mod:`mrcore.engine.operators`: functions of one element.
+"""The Python implementations of the operators in :mod:`mrcore.engine.operators`, as functions of one element.
 
-They define what the kernels must do, and run where those cannot. The states of streams have their pickles, so their
-names and attributes are a stored format. :func:`python_step` makes the function of an operator. It imports only the
-modules that this operator needs.
+They define the semantics of the kernels, and run where no kernel applies. They are pickled into stream state, so their
+names and attributes are a stored format.
+
+Start with :func:`python_step`, which builds the function for an operator and imports only the modules that it needs.
+``builtins`` lists the functions that have no operator class of their own.
+
+- Elements and pairs: ``elements``, ``pair_functions``, ``folds``, ``sort_keys``, ``sampled``, ``ranking_notes``.
+- Rows: ``row_functions``, ``operator_functions`` (sort, top-N, join), ``function_columns``, ``exploded``,
+  ``untyped_columns``; for JSON keys outside the schema, ``known_columns`` and ``other_keys``.
+- Conversion to rows: ``row_makers``, ``implied_rows``, ``count_rows``.
+- Input and output: ``decoded``, ``native_lines``, ``document_lines``, ``cell_lines``, ``folder_rows``.
+- Event time: ``window_functions``, ``timed_functions``.
+- Plans of mrcore 0.10.0: ``stored_windows``.
 """
 
 from __future__ import annotations
@@ -83,6 +93,7 @@ def _too_late(too_late: row_spec.TooLate) -> Step:
 
 
 def _shuffle_key(key: row_shuffles.ShuffleKey) -> Step:
+    """Returns the step that converts rows to the shuffle records of a join, a top-N or a sort."""
     from mrcore.engine.functions import operator_functions as functions
     from mrcore.engine.shuffle.least_keys import LeastKeys
 
@@ -153,7 +164,7 @@ def _encode_rows(encode: row_conversions.EncodeRows) -> Step:
     from mrcore.engine.functions.row_functions import line_of
     from mrcore.kernels.values.cell_types import is_cell
 
-    if any(is_cell(column.type) for column in encode.columns):  # only column files state such types
+    if any(is_cell(column.type) for column in encode.columns):  # only column files have cell types
         from mrcore.engine.functions.cell_lines import CellLine
 
         return "map", CellLine(encode.columns)
@@ -213,4 +224,4 @@ OPERATORS: dict[str, Implementation] = {
     "sort key": Implementation("mrcore.engine.functions.sort_keys.SortKey", _own_step),
     "builtin": Implementation("mrcore.engine.functions.builtins.Builtin", _own_step),
 }
-"""The operators that tasks run one after the other, by their tags. A task imports only those that its stage has."""
+"""The operators that tasks can chain, by struct tag. A task imports only those that its stage uses."""

@@ -1,11 +1,11 @@
-"""Lets native code aggregate values whose types nobody has declared, and which may differ from row to row.
+"""Lets the kernels aggregate values of undeclared types, which may differ from row to row.
 
-Each aggregate gets hidden columns of fixed types, and a value goes into those that fit it. Native code aggregates each
-hidden column, and the result of a group is chosen from theirs. It is what
-:class:`mrcore.engine.functions.row_functions.RowOfGroup` makes of the same rows. Values that fit no column, such as
-decimals in a sum, are pickled and collected.
+Each aggregate gets several hidden columns of fixed types, and each value is stored in the columns that can hold it. The
+kernels aggregate every hidden column, and the result of a group is derived from those results. It equals the result of
+:class:`mrcore.engine.functions.row_functions.RowOfGroup` for the same rows. Values that fit no column, such as decimals
+in a sum, are pickled and collected.
 
-The columns and their encodings are in the snapshots of streams, so they are a stored format.
+The columns and their encodings appear in stream checkpoints, so they are a stored format.
 """
 
 from __future__ import annotations
@@ -43,31 +43,35 @@ _STRING = encode_key([""])
 
 
 class UntypedGroups:
-    """The hidden columns of a grouping.
+    """Translates a grouping of untyped rows to a native grouping of hidden, typed columns.
 
     Args:
-        wide: columns of numbers that may have more than 64 bits.
+        wide: the columns whose numbers may exceed 64 bits.
 
     Attributes:
-        columns: in the order of :meth:`encode`.
-        by, aggregates: of these columns.
+        columns: the hidden columns, in the order in which :meth:`encode` returns their values.
+        by, aggregates: the key and the aggregates of the native grouping.
     """
 
     def __init__(self, by: tuple[str, ...], aggregates: tuple[RowAggregate, ...], wide: tuple[str, ...]) -> None:
         self._by = by
         self._single = by[0] if len(by) == 1 else KEY
-        self._parts = [_ENCODINGS[one.definition.untyped](one, str(at), wide) for at, one in enumerate(aggregates)]
+        self._parts = [
+            _ENCODINGS[aggregate.definition.untyped](aggregate, str(index), wide)
+            for index, aggregate in enumerate(aggregates)
+        ]
         self.by = (KEY,) if by else ()
         # Keys such as 1 and True have the same bytes. A group shows the key of its first row.
         keys = [Column(KEY, "binary"), Column(f"{KEY} values", "binary")] if by else []
         self.columns = (*keys, *[column for part in self._parts for column in part.columns])
         first = [RowAggregate(_FIRST, "first", f"{KEY} values")] if by else []
-        self.aggregates = (*first, *[one for part in self._parts for one in part.aggregates])
+        self.aggregates = (*first, *[aggregate for part in self._parts for aggregate in part.aggregates])
         self._encoders = [part.encode for part in self._parts if part.columns]
 
     def encode(self, row: Row, number: int, cells: tuple[Any, ...]) -> tuple[Any, ...]:
-        """Returns the values of the hidden columns, behind some others. ``number`` rises in the order of the input."""
-        if type(text := row.get(self._single)) is str:  # the commonest key needs no pickle: its bytes have it
+        """Returns ``cells`` followed by a row's values for the hidden columns. ``number`` increases in input order."""
+        # A single string, the most common key, can be decoded from its bytes and needs no pickle.
+        if type(text := row.get(self._single)) is str:
             cells += _STRING + text.encode(), None
         elif self._by:
             key = [value_of_column(row, name) for name in self._by]
@@ -78,22 +82,22 @@ class UntypedGroups:
 
     def decode(self, group: Row) -> Row:
         """Returns the key and the results of a group, from the native results."""
-        made = {}
+        row = {}
         if pickled := group.get(_FIRST):
-            made = dict(zip(self._by, map(plain, loads(pickled)), strict=True))
+            row = dict(zip(self._by, map(plain, loads(pickled)), strict=True))
         elif self._by:
-            made = {self._single: group[KEY][len(_STRING) :].decode()}
+            row = {self._single: group[KEY][len(_STRING) :].decode()}
         for part in self._parts:
-            made[part.wanted.name] = part.result(*[group[one.name] for one in part.aggregates])
-        return made
+            row[part.wanted.name] = part.result(*[group[aggregate.name] for aggregate in part.aggregates])
+        return row
 
 
 class _Part:
-    """The hidden columns of one aggregate. This base class does ``count``.
+    """Encodes the input of one aggregate as hidden columns, and decodes its result. This base class handles ``count``.
 
     Attributes:
-        TYPES: of the columns.
-        FUNCTIONS: the native aggregates, each with the index of its column; an empty name is the wanted function.
+        TYPES: the types of the hidden columns.
+        FUNCTIONS: the native aggregates, each with the index of its column. An empty name means the user's aggregate.
     """
 
     TYPES: tuple[str, ...] = ("bool",)
@@ -104,33 +108,37 @@ class _Part:
         self._is_wide = wanted.column in wide
         self._python = RowOfGroup((), (wanted,), wide=wide)
         types = self.TYPES if wanted.column else ()
-        self.columns = [Column(f"{HIDDEN}value {name}.{at}", kind) for at, kind in enumerate(types)]
+        self.columns = [Column(f"{HIDDEN}value {name}.{index}", kind) for index, kind in enumerate(types)]
         self._nulls = (None,) * len(types)
         self._inputs = wanted.columns
         self._descends = wanted.definition.untyped == "descending"
         argument = self.columns[1].name if wanted.definition.takes_two_columns else wanted.argument
         self.aggregates = [
             RowAggregate(
-                f"{HIDDEN}result {name}.{at}",
+                f"{HIDDEN}result {name}.{index}",
                 function or wanted.function,
                 self.columns[column].name if types else "",
                 "" if function else argument,
             )
-            for at, (function, column) in enumerate(self.FUNCTIONS)
+            for index, (function, column) in enumerate(self.FUNCTIONS)
         ]
 
     def encode(self, row: Row, number: int) -> tuple[Any, ...]:
+        """Returns a row's values for the hidden columns. ``number`` increases in input order."""
         name = self.wanted.column
         value = row[name] if name in row else value_of_column(row, name)
         return self._nulls if value is None else self._cells(value, number)
 
     def _cells(self, value: Any, number: int) -> tuple[Any, ...]:
+        """Returns the hidden column values for one non-null input value."""
         return (True,)
 
     def result(self, *results: Any) -> Any:
+        """Returns the aggregate's result, given the native result of each entry of ``FUNCTIONS``."""
         return results[0]
 
     def _in_python(self, values: Iterable[Any]) -> Any:
+        """Aggregates the values with the Python implementation."""
         rows = ({self.wanted.column: value} for value in values)
         return self._python.result(self._python.fold(rows))[self.wanted.name]
 
@@ -141,7 +149,7 @@ class _Part:
 
 
 class _Pickled(_Part):
-    """``first``, ``last`` and ``collect``, which never look at a value."""
+    """The encoding for ``first``, ``last`` and ``collect``, which never inspect a value: its pickle."""
 
     TYPES = ("binary",)
 
@@ -149,22 +157,25 @@ class _Pickled(_Part):
         return (dumps_by_name(value),)
 
     def result(self, *results: Any) -> Any:
-        (found,) = results
-        return _loaded(found) if type(found) is list else found and loads(found)
+        (pickled,) = results
+        return _loaded(pickled) if type(pickled) is list else pickled and loads(pickled)
 
 
 class _Floats(_Part):
-    """``corr`` and approximate quantiles."""
+    """The encoding for ``corr`` and approximate quantiles: each input as a float."""
 
     TYPES = ("float", "float")
 
     def encode(self, row: Row, number: int) -> tuple[Any, ...]:
         values = [value_of_column(row, name) for name in self._inputs]
-        return (*[None if one is None else self._float(one) for one in values], None)[:2]
+        return (*[None if value is None else self._float(value) for value in values], None)[:2]
 
 
 class _Numbers(_Part):
-    """Sums, moments and interpolated quantiles: of the ints, of all numbers as floats, and of other numbers."""
+    """The encoding for sums, moments and interpolated quantiles.
+
+    The columns hold the ints, all numbers as floats, and pickles of the numbers that are neither int64 nor float.
+    """
 
     TYPES = ("int", "float", "binary")
     FUNCTIONS = (("", 0), ("count", 0), ("", 1), ("count", 1), ("collect", 2))
@@ -174,24 +185,28 @@ class _Numbers(_Part):
             return value, float(value), None
         if isinstance(value, float):
             return None, float(value), None
-        real = self._float(value)
-        if hasattr(value, "__index__") and abs(whole := operator.index(value)) <= INT_MAX and not self._is_wide:
-            return whole, real, None
-        return None, real, dumps_by_name(value)
+        as_float = self._float(value)
+        if hasattr(value, "__index__") and abs(as_int := operator.index(value)) <= INT_MAX and not self._is_wide:
+            return as_int, as_float, None
+        return None, as_float, dumps_by_name(value)
 
     def result(self, *results: Any) -> Any:
-        of_ints, ints, of_all, count, others = results
-        if ints == count:
-            return of_ints
-        if len(others) == count:
-            return self._in_python(_loaded(others))
-        if self.wanted.function == "sum" and ints + len(others) == count:
-            return self._in_python([*_loaded(others), of_ints])
-        return of_all
+        """Returns the exact result if the mix of input types allows one, and otherwise the result over floats."""
+        int_result, int_count, float_result, count, pickles = results
+        if int_count == count:
+            return int_result
+        if len(pickles) == count:
+            return self._in_python(_loaded(pickles))
+        if self.wanted.function == "sum" and int_count + len(pickles) == count:
+            return self._in_python([*_loaded(pickles), int_result])
+        return float_result
 
 
 class _Ordered(_Part):
-    """``min``, ``max``, ``top`` and exact quantiles: of bytes that sort as the values do, followed by their pickles."""
+    """The encoding for ``min``, ``max``, ``top`` and exact quantiles: a normalized key, followed by the pickle.
+
+    Values without a normalized key are collected in the second column, and compared in Python.
+    """
 
     TYPES = ("binary", "binary")
     FUNCTIONS = (("", 0), ("collect", 1))
@@ -201,20 +216,28 @@ class _Ordered(_Part):
         pickled = dumps_by_name(value)
         if key is None:
             return None, pickled
-        place = encode_key([-number if self._descends else number])  # 1 or 1.0: the first one
-        return key + place + pickled + len(pickled).to_bytes(_SIZE_BYTES), None
+        # Among equals such as 1 and 1.0, the first wins.
+        tie_breaker = encode_key([-number if self._descends else number])
+        return key + tie_breaker + pickled + len(pickled).to_bytes(_SIZE_BYTES), None
 
     def result(self, *results: Any) -> Any:
-        found, others = results
-        encoded = map(base64.b64decode, found) if type(found) is list else [found] if found else []
-        values = [plain(loads(one[-_SIZE_BYTES - int.from_bytes(one[-_SIZE_BYTES:]) :])) for one in encoded]
-        if others:
-            return self._in_python([*values, *_loaded(others)])
-        return values if type(found) is list else next(iter(values), None)
+        native_result, pickles = results
+        encoded = (
+            map(base64.b64decode, native_result)
+            if type(native_result) is list
+            else [native_result]
+            if native_result
+            else []
+        )
+        # Each entry ends with its pickle and the pickle's length.
+        values = [plain(loads(entry[-_SIZE_BYTES - int.from_bytes(entry[-_SIZE_BYTES:]) :])) for entry in encoded]
+        if pickles:
+            return self._in_python([*values, *_loaded(pickles)])
+        return values if type(native_result) is list else next(iter(values), None)
 
 
 class _Distinct(_Part):
-    """The exact number of different values."""
+    """The encoding for exact distinct counts: a normalized key, or else a pickle to be counted in Python."""
 
     TYPES = ("binary", "binary")
     FUNCTIONS = (("", 0), ("collect", 1))
@@ -222,16 +245,16 @@ class _Distinct(_Part):
     def _cells(self, value: Any, number: int) -> tuple[Any, ...]:
         key = _sort_key(value)
         if key is None:
-            dict.fromkeys([value])  # a list fails at its row, and not when the window closes
+            dict.fromkeys([value])  # fail on an unhashable value now, rather than when the window closes
         return key, None if key else dumps_by_name(value)
 
     def result(self, *results: Any) -> Any:
-        count, others = results
-        return count + self._in_python(_loaded(others)) if others else count
+        count, pickles = results
+        return count + self._in_python(_loaded(pickles)) if pickles else count
 
 
 class _Sketches(_Part):
-    """The approximate number: native code hashes a value with its type, so each type has a sketch."""
+    """The encoding for approximate distinct counts: one sketch per type, since native hashing depends on the type."""
 
     TYPES = ("string", "int", "float", "binary")
     FUNCTIONS = (("", 0), ("", 1), ("", 2), ("", 3))
@@ -242,8 +265,8 @@ class _Sketches(_Part):
             return (value, None, None, None) if kind is str else (None, None, value, None)
         if kind in (int, bool) and abs(value) <= INT_MAX:
             return None, int(value), None, None
-        if found := counted(value):
-            return None, found[1], None, None
+        if type_and_units := counted(value):
+            return None, type_and_units[1], None, None
         return None, None, None, value if kind is bytes else _sort_key(value) or repr(value).encode()
 
     def result(self, *results: Any) -> Any:
@@ -263,22 +286,23 @@ _ENCODINGS: dict[str, type[_Part]] = {
 
 
 def _loaded(collected: list[str]) -> list[Any]:
-    """Returns the values of collected pickles, which a list of native code has in base64."""
-    return [loads(base64.b64decode(one)) for one in collected]  # the state is ours
+    """Unpickles a list collected by the kernels, whose binary elements are base64-encoded."""
+    return [loads(base64.b64decode(text)) for text in collected]  # safe to unpickle: mrcore wrote this state
 
 
 def _sort_key(value: Any) -> bytes | None:
-    """Returns bytes that sort as the value does, and are equal for equal values; None: its type has no such bytes."""
+    """Returns a normalized key that compares as the value does, or None if its type has no such encoding."""
     if isinstance(value, str | bytes):
         return encode_key([str.__str__(value) if isinstance(value, str) else bytes(value), None])
+    # A number is its nearest float plus the integer and fractional rounding error, so that all numeric types compare.
     if isinstance(value, float) or (type(value) is int and abs(value) < 1 << 53):
         return encode_key([float(value), 0, 0.0])
     if hasattr(value, "__index__") or isinstance(value, Decimal | Fraction):
         exact = operator.index(value) if hasattr(value, "__index__") else value
         nearest = float(exact)
-        rest = Fraction(exact) - Fraction(nearest) if math.isfinite(nearest) else 0
-        return key_of([nearest, int(rest), float(rest - int(rest))])
+        rounding_error = Fraction(exact) - Fraction(nearest) if math.isfinite(nearest) else 0
+        return key_of([nearest, int(rounding_error), float(rounding_error - int(rounding_error))])
     if type(value) is datetime.datetime and value.tzinfo is not None:
         value = value.astimezone(datetime.UTC).replace(tzinfo=None)
-    found = counted(value)
-    return None if found is None else encode_key([None, *found])
+    type_and_units = counted(value)
+    return None if type_and_units is None else encode_key([None, *type_and_units])

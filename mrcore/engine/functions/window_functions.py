@@ -1,7 +1,7 @@
-"""Python functions that put rows into windows, as ``csrc/streaming/mr_windows.h`` does; and those that make sessions of
-them.
+"""Python functions that assign rows to windows, like ``csrc/streaming/mr_windows.h``, and to sessions.
 
-They follow :mod:`mrcore.windowing`. A function with a clock is called with the rows of a file in their order.
+They follow the rules of :mod:`mrcore.windowing`. A function that tracks a watermark must get the rows of a file in
+order.
 """
 
 from __future__ import annotations
@@ -41,23 +41,24 @@ _MICROSECOND = datetime.timedelta(microseconds=1)
 
 
 class ClockOfRows:
-    """Yields a row with its event time and the watermark before it, unless it has no time."""
+    """Adds to each row its event time and the watermark before it. Drops rows without a time, and duplicate events."""
 
     def __init__(self, step: Clock) -> None:
         self.step = step
-        self._input: object = None  # of the file at work
+        self._input: object = None  # identifies the file being read
         self._partition: object = None
         self._clock = PartitionClock(None)
         self._seen = SeenIds(step.within)
-        self._has_time = False  # whether the file has had one
+        self._has_time = False  # whether any row of this file had a time
 
     def __reduce__(self) -> tuple[type[ClockOfRows], tuple[Clock]]:
         return ClockOfRows, (self.step,)
 
     def __call__(self, row: Row, ctx: Context) -> tuple[Row, ...]:
+        # A new file starts a new clock, which continues the previous one if both files belong to the same partition.
         if self._input is not ctx.input:
             self._input = ctx.input
-            disorder, future = [None if one < 0 else one for one in (self.step.disorder, self.step.future)]
+            disorder, future = [None if bound < 0 else bound for bound in (self.step.disorder, self.step.future)]
             horizon, later = self.step.horizons_of(ctx.input.path)
             times = self._clock.state[:3]
             self._has_time = False
@@ -86,15 +87,15 @@ class ClockOfRows:
 
 
 def id_of(row: Row, step: Clock) -> bytes | None:
-    """Returns by what an event is known that comes again; None: a part of that is missing, or no column says it."""
-    found = [value_of_column(row, name) for name in step.ids]
-    return None if None in found or not found else encode_key(found)
+    """Returns the key by which an event is deduplicated, or None if there are no id columns or one is null."""
+    id_values = [value_of_column(row, name) for name in step.ids]
+    return None if None in id_values or not id_values else encode_key(id_values)
 
 
 def time_of(value: Any, step: Clock) -> int | None:
-    """Returns the microseconds since 1970 of a column's value; None if it is no time."""
+    """Converts a column value to microseconds since 1970, or returns None if it is not a valid event time."""
     if isinstance(value, str) and step.multiply != step.divide and value.isascii() and value.isdigit():
-        value = int(value[:30])  # of rows whose types nobody knows, in the unit that the user states
+        value = int(value[:30])  # an epoch number in an untyped row, in the unit that the user gave
     if isinstance(value, str):
         text = value
         value = OPERATIONS["to_timestamp"].compute(value)
@@ -107,8 +108,8 @@ def time_of(value: Any, step: Clock) -> int | None:
     elif isinstance(value, datetime.date):
         time = (value - _EPOCH.date()).days * DAY
     elif isinstance(value, float):
-        found = value * step.multiply / step.divide
-        time = round(found) if abs(found) < 1e18 else TIME_MAX
+        microseconds = value * step.multiply / step.divide
+        time = round(microseconds) if abs(microseconds) < 1e18 else TIME_MAX
     else:
         time = value * step.multiply // step.divide
     return time if EVENT_MIN <= time <= EVENT_MAX else None
@@ -116,30 +117,30 @@ def time_of(value: Any, step: Clock) -> int | None:
 
 @functools.lru_cache(64)
 def layout_of(step: Windows) -> Layout:
-    """Returns where windows lie."""
+    """Returns the layout of the windows: calendar-based if they have a time zone, otherwise a regular grid."""
     return days_of(step) if step.zone else Lattice(step.size, step.every, step.offset)
 
 
 class RowsInWindows:
-    """Yields a row for each window that a row is in, with the window's start and end in the place of its times."""
+    """Yields a copy of a row for each of its windows, with the window bounds in place of its hidden time columns."""
 
     def __init__(self, step: Windows) -> None:
         self.step = step
 
     def __call__(self, row: Row, ctx: Context) -> Iterator[Row]:
         time, watermark = [row[name] for name in TIMES]
-        left = {name: value for name, value in row.items() if name not in (*TIMES, *BOUNDS)}
+        columns = {name: value for name, value in row.items() if name not in (*TIMES, *BOUNDS)}
         layout = layout_of(self.step)
-        place = place_of(layout, self.step.grace, time, watermark)
-        if place is None:
+        placement = place_of(layout, self.step.grace, time, watermark)
+        if placement is None:
             ctx.count("rows_late", 1)
             return
-        end = place.kept
-        last = layout.last_end(place.pane)
-        yield {**left, **bounds_of(layout.window(end))}
+        end = placement.kept
+        last = layout.last_end(placement.pane)
+        yield {**columns, **bounds_of(layout.window(end))}
         while end < last:
             end = layout.end_after(end)
-            yield {**left, **bounds_of(layout.window(end))}
+            yield {**columns, **bounds_of(layout.window(end))}
 
 
 class IsLate:
@@ -165,9 +166,9 @@ class SessionPair:
 
 
 class RowsInSessions:
-    """Yields the rows of a key, session by session, with the start and the end of theirs in the place of their times.
+    """Yields the rows of a key, session by session, with the session bounds in place of their hidden time columns.
 
-    The rows of the key are in memory, because a session may grow until it is closed.
+    All rows of the key are held in memory, because a session can grow until it closes.
     """
 
     def __init__(self, gap: int, grace: int, close_delay: int, names: tuple[str, ...]) -> None:
@@ -178,30 +179,32 @@ class RowsInSessions:
 
     def __call__(self, group: tuple[bytes, Iterable[Any]], ctx: Context) -> Iterator[Row]:
         sessions = Sessions[None](self.gap, self.grace, self.close_delay)
-        states: dict[Window, list[tuple[int, Row]]] = {}  # with the numbers of the rows in their files' order
+        session_rows: dict[Window, list[tuple[int, Row]]] = {}  # each row with its position in the input
         rows = map(self._packed.unpack, group[1])
+        # Replay the rows in watermark order, emitting the sessions that each watermark closes.
         for number, row in sorted(enumerate(rows), key=lambda numbered: numbered[1][TIMES[1]]):
             time = row.pop(TIMES[0])
             watermark = row.pop(TIMES[1])
             sessions.advance(watermark)
-            for _, gone in sessions.forget(watermark):
-                yield from _rows_of(gone, states.pop(gone))
+            for _, closed in sessions.forget(watermark):
+                yield from _rows_of(closed, session_rows.pop(closed))
             change = sessions.take(None, time, watermark)
             if change is None:
                 ctx.count("rows_late", 1)
                 continue
-            joined = sorted([states.pop(before) for before in change.before], key=len)
-            held = joined.pop() if joined else []
-            for others in joined:
-                held += others
-            held.append((number, row))
-            states[change.session] = held
-        for _, gone in sessions.forget(TIME_MAX):
-            yield from _rows_of(gone, states.pop(gone))
+            # A row may bridge several sessions. Append the shorter row lists to the longest one.
+            merged_sessions = sorted([session_rows.pop(old_session) for old_session in change.before], key=len)
+            merged_rows = merged_sessions.pop() if merged_sessions else []
+            for other_rows in merged_sessions:
+                merged_rows += other_rows
+            merged_rows.append((number, row))
+            session_rows[change.session] = merged_rows
+        for _, closed in sessions.forget(TIME_MAX):
+            yield from _rows_of(closed, session_rows.pop(closed))
 
 
 class RowsTooLate:
-    """Yields those rows of a key that are too late for its sessions; arguments as of :class:`RowsInSessions`."""
+    """Yields the rows of a key that are too late for its sessions. Arguments are as for :class:`RowsInSessions`."""
 
     def __init__(self, gap: int, grace: int, close_delay: int, names: tuple[str, ...]) -> None:
         self.gap = gap
@@ -225,12 +228,13 @@ def visible(row: Row) -> Row:
 
 
 def _rows_of(session: Window, rows: list[tuple[int, Row]]) -> Iterator[Row]:
+    """Yields the rows of a session in input order, with the session's start and end added."""
     bounds = bounds_of(session)
     for _, row in sorted(rows, key=itemgetter(0)):
         yield {**row, **bounds}
 
 
 def bounds_of(window: Window) -> Row:
-    """Returns the start and the end of a window, which stay in the years 1 to 9999."""
+    """Returns the start and end columns of a window, clamped to the years 1 to 9999."""
     times = [min(max(time, EVENT_MIN), EVENT_MAX) for time in window]
     return {name: _EPOCH + time * _MICROSECOND for name, time in zip(BOUNDS, times, strict=True)}

@@ -1,8 +1,11 @@
-"""A priority queue of events (:mod:`mrcore.kernels.streaming.event_records`) that spills: the event-time sort buffer.
+"""The event-time sort buffer: a spilling priority queue of events (:mod:`mrcore.kernels.streaming.event_records`).
 
-Its runs are ordered by time, so a watermark releases a prefix of each, and costs nothing for the events that stay. A
-checkpoint writes only what is still in memory. It names older files as they are, because a restart skips what the
-watermark has released.
+Events are appended to unsorted buffers. A full buffer is sorted into an in-memory run, and the in-memory runs are
+merged into a file when they exceed half of the memory budget. Runs are sorted by time, so a watermark releases a prefix
+of each, at no cost for the events that remain.
+
+A checkpoint writes only the events that are still in memory. It references older files unchanged, because a restart
+skips the events that the watermark has already released.
 """
 
 from __future__ import annotations
@@ -19,16 +22,17 @@ if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import StateRun
 
 SORTED_BYTES_MAX = 1 << 20
-"""Events are sorted in pieces of this size, which stay in the cache."""
+"""The buffer size at which events are sorted, small enough to stay in the CPU cache."""
 
+# Bounds on the block size of a run, which otherwise scales with the memory budget.
 BLOCK_BYTES_MIN = 4 << 10
 BLOCK_BYTES_MAX = 64 << 10
-RUNS_MAX = 32  # in files, and as many in memory; then the smaller half is merged
-BLOCKS_A_RUN = 4  # that a run in a file may cost while it is merged
+RUNS_MAX = 32  # separately for files and for memory; above it, the smaller half of the runs is merged
+BLOCKS_A_RUN = 4  # blocks that a file run may hold in memory during a merge
 
 
 def time_key(time: int) -> bytes:
-    """Returns the bytes with which the keys of events of this time begin."""
+    """Returns the 8-byte key prefix of the events with this time."""
     return (time - TIME_MIN).to_bytes(8)
 
 
@@ -38,21 +42,21 @@ def time_of(key: bytes) -> int:
 
 
 def border_of(watermark: int) -> bytes | None:
-    """Returns the key before which all events up to a watermark lie; None: all events do."""
+    """Returns the exclusive upper key bound of the events up to a watermark, or None if there is no bound."""
     return None if watermark == TIME_MAX else time_key(watermark + 1)
 
 
 class EventQueue:
-    """The queue.
+    """A priority queue of events by time, which spills sorted runs to disk.
 
     Args:
-        store: see :data:`mrcore.engine.keyed.runs.STORES`.
-        memory: bytes that it may hold.
-        buffers: how many it has.
+        store: the number that tags its run files; see :data:`mrcore.engine.keyed.runs.STORES`.
+        memory: the memory budget in bytes.
+        buffers: the number of input buffers.
 
     Attributes:
-        buffers: take events in any order, after which :meth:`fit` must be called. Events that come nearly sorted are
-            sorted fastest, so each such series should have its own.
+        buffers: accept events in any order; call :meth:`fit` after adding some. Nearly sorted input sorts fastest, so
+            each nearly sorted sequence should have its own buffer.
     """
 
     def __init__(self, store: int, memory: int, folder: RunFolder, buffers: int = 1) -> None:
@@ -67,26 +71,26 @@ class EventQueue:
 
     @property
     def size(self) -> int:
-        """Bytes of the events."""
+        """The total size of the queued events in bytes."""
         in_runs = sum([run.size for run in (*self._in_memory, *self._in_files)])
         return in_runs + sum([buffer.size for buffer in self.buffers])
 
     @property
     def first_time(self) -> int:
-        """That of the first event; ``TIME_MAX``: there is none."""
+        """The time of the earliest event, or ``TIME_MAX`` if the queue is empty."""
         times = [buffer.least_time for buffer in self.buffers if buffer.size]
-        if firsts := [run.first for run in (*self._in_memory, *self._in_files) if run.first is not None]:
-            times.append(time_of(min(firsts)))
+        if first_keys := [run.first for run in (*self._in_memory, *self._in_files) if run.first is not None]:
+            times.append(time_of(min(first_keys)))
         return min(times, default=TIME_MAX)
 
     def fit(self) -> None:
-        """Sorts the buffers that are full, and spills if the runs hold too much."""
+        """Sorts each full buffer into a run, and spills if the in-memory runs exceed their budget."""
         for buffer in self.buffers:
             if buffer.size >= self._sorted_bytes:
                 self._sort(buffer)
 
     def add_run(self, run: Run) -> None:
-        """Takes sorted events that are read from elsewhere."""
+        """Adds a sorted run that is not held in memory. If there are too many, merges the smaller half into a file."""
         self._in_files.append(run)
         if len(self._in_files) > RUNS_MAX:
             self._in_files.sort(key=lambda run: -run.size)
@@ -95,13 +99,14 @@ class EventQueue:
             self._write(smaller)
 
     def take(self, border: bytes | None, others: Sequence[Run] = ()) -> Iterator[tuple[bytes, bytes | None]]:
-        """Yields the events before a border in order, merged with those of other runs, and forgets them.
+        """Removes the events with keys below ``border``, and yields them in order, merged with the runs ``others``.
 
-        Each block comes with its limit: all events with lesser keys have come. Events from that key on may be added to
-        the buffers between two blocks.
+        Each block is yielded with a limit: all events with smaller keys have been yielded by then. Between blocks, the
+        caller may add events at or above that limit to the buffers. A border or limit of None is unbounded.
         """
         while True:
             limit = limit_of((*others, *self._in_files, *self._in_memory), border)
+            # Sort a buffer only if it has an event that is due. The new run may lower the limit.
             for buffer in self.buffers:
                 if buffer.size and (limit is None or time_key(buffer.least_time) < limit):
                     self._sort(buffer)
@@ -116,7 +121,7 @@ class EventQueue:
                 return
 
     def checkpoint(self) -> list[StateRun]:
-        """Writes what is in memory, and returns all runs."""
+        """Spills all in-memory events, and returns the checkpoint entries of all runs."""
         for buffer in self.buffers:
             if buffer.size:
                 self._sort(buffer)
@@ -124,7 +129,7 @@ class EventQueue:
         return [run.file.name() for run in self._in_files if run.file is not None]
 
     def restore(self, file: RunFile, watermark: int) -> None:
-        """Takes back a run of a checkpoint, without the events up to a watermark."""
+        """Restores a run from a checkpoint, skipping the events up to the watermark."""
         run = Run.in_file(file)
         border = border_of(watermark)
         while take_before([run], limit_of([run], border)):
@@ -133,6 +138,7 @@ class EventQueue:
             self.add_run(run)
 
     def _sort(self, buffer: RecordBuffer) -> None:
+        """Sorts a buffer into an in-memory run. Then spills or merges the runs if they are too large or too many."""
         self._in_memory.append(Run.in_memory(buffer.take_sorted(self._block_bytes)))
         if sum([run.size for run in self._in_memory]) > self._held_max:
             self._spill()
@@ -149,6 +155,7 @@ class EventQueue:
             self._write(runs)
 
     def _write(self, runs: list[Run]) -> None:
+        """Merges runs into a new file run, and discards their files."""
         file = self._folder.write(self._store, merged(runs), self._block_bytes)
         for run in runs:
             if run.file is not None:

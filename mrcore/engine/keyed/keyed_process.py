@@ -21,7 +21,7 @@ class KeyedProcess:
     - ``ctx.state`` is the key's state: any object that can be pickled, at first None. Assign to it or change it in
       place. Assigning None frees it. Attributes of ``self`` are not checkpointed, and each worker has its own.
     - ``ctx.time`` is the event time of the row or the timer, a datetime in UTC without a zone.
-    - ``ctx.set_timer(name, time)`` has :meth:`on_timer` called at an event time, after the rows of that time. It
+    - ``ctx.set_timer(name, time)`` schedules :meth:`on_timer` for an event time, after the rows of that time. It
       replaces the key's timer of the same name. A timer in the past fires right after the current call, with the same
       ``ctx.time``.
     - ``ctx.cancel_timer(name)`` removes a timer, if there is one.

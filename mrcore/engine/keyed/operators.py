@@ -1,8 +1,8 @@
 """Runs the steps of :mod:`mrcore.engine.keyed.steps`.
 
-An operator has two halves, between which events may go to other processes. :class:`SortBuffer` takes rows in any order,
-and releases those up to a watermark as sorted events. A :class:`KeyedOperator` gets all events of some keys in that
-order. So what it makes depends on the rows alone.
+An operator has two halves, and events may be shuffled to other processes between them. :class:`SortBuffer` accepts rows
+in any order, and releases those up to a watermark as sorted events. A :class:`KeyedOperator` receives all events of its
+keys in that order, so its output depends only on the rows.
 """
 
 from __future__ import annotations
@@ -37,13 +37,14 @@ if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import StateRun
 
     Skip = Callable[[UserCodeError, str, Any], None]
-    """Gets the error of a function, its text without the place, and the row. It returns to have the row skipped."""
+    """Receives a user function's error, its message without the location, and the row. Returning skips the row."""
 
-SHARES = 16  # into which the memory is divided
+SHARES = 16  # an operator's memory budget is divided into this many shares
+# Shares for the sort buffer.
 BUFFER_SHARES = 3
-JOIN_BUFFER_SHARES = 5  # an interval join keeps rows for longer, but not their objects or timers
+JOIN_BUFFER_SHARES = 5  # an interval join buffers rows for longer, but needs no Python objects or timers
 TIMER_SHARES = 1
-CACHE_SHARES = 2  # for the states that are Python objects
+CACHE_SHARES = 2  # for the cache of keyed state as Python objects
 
 
 def buffer_shares(step: steps.KeyedStep) -> int:
@@ -52,7 +53,7 @@ def buffer_shares(step: steps.KeyedStep) -> int:
 
 
 def event_writer(step: steps.KeyedStep, number: int, columns: Sequence[Column]) -> EventWriter:
-    """Returns what makes events of the rows of an input, which have these columns."""
+    """Returns the writer that converts the rows of input ``number``, which have these columns, to events."""
     side = step.input_sides[number]
     names = [column.name for column in columns]
     check_after = step.check_after(side) if isinstance(step, steps.IntervalJoin) else None
@@ -73,11 +74,11 @@ def event_writer(step: steps.KeyedStep, number: int, columns: Sequence[Column]) 
 
 
 class SortBuffer(EventQueue):
-    """The first half.
+    """The first half of a keyed operator: buffers rows, and releases them in time order as the watermark advances.
 
     Args:
-        columns: of the rows of the inputs that it takes, by their numbers.
-        memory: bytes that it may hold.
+        columns: the columns of each input, by input number.
+        memory: the memory budget in bytes.
     """
 
     def __init__(
@@ -85,8 +86,8 @@ class SortBuffer(EventQueue):
     ) -> None:
         self._sides = step.input_sides
         super().__init__(ARRIVED, memory, folder, 2 * len(step.sides))
-        self._size_kept = 0  # by the last release
-        self._writers = {number: event_writer(step, number, of_input) for number, of_input in columns.items()}
+        self._size_kept = 0  # bytes that remained after the last release
+        self._writers = {number: event_writer(step, number, input_columns) for number, input_columns in columns.items()}
 
     @property
     def is_full(self) -> bool:
@@ -95,13 +96,13 @@ class SortBuffer(EventQueue):
         return 4 * size >= 3 * self._held_max and 4 * (size - self._size_kept) >= self._held_max
 
     def add(self, number: int, batch: Columns, position: int) -> None:
-        """Takes rows of an input; see :meth:`mrcore.kernels.streaming.event_records.EventWriter.add`."""
+        """Adds a batch from input ``number``; see :meth:`mrcore.kernels.streaming.event_records.EventWriter.add`."""
         first = 2 * self._sides[number]
         self._writers[number].add(batch, position, self.buffers[first], self.buffers[first + 1])
         self.fit()
 
     def break_ties(self, number: int) -> None:
-        """Has later rows of an input keep the order in which they come, if nothing else tells them apart."""
+        """From now on, orders the otherwise equal rows of input ``number`` by arrival."""
         self._writers[number].breaks_ties = True
 
     def take_late(self) -> int:
@@ -112,18 +113,18 @@ class SortBuffer(EventQueue):
         return late
 
     def release(self, watermark: int) -> Iterator[bytes]:
-        """Yields the events up to a watermark in sorted blocks, and forgets them."""
+        """Removes the events up to a watermark, and yields them in sorted blocks."""
         for events, _ in self.take(border_of(watermark)):
             yield events
         self._size_kept = self.size
 
 
 class KeyedOperator(ABC):
-    """The second half.
+    """The second half of a keyed operator: processes sorted events against per-key state.
 
     Attributes:
-        timers: the events that the operator has made for itself.
-        stores: by their numbers.
+        timers: the events that the operator has scheduled for itself.
+        stores: the state stores, by store number.
     """
 
     def __init__(self, memory: int, folder: RunFolder) -> None:
@@ -132,34 +133,35 @@ class KeyedOperator(ABC):
 
     @property
     def size(self) -> int:
-        """About how many bytes of state it has."""
+        """The approximate size of the state in bytes."""
         return self.timers.size + sum([store.size for store in self.stores.values()])
 
     def run(self, released: Iterable[Iterable[Buffer]], watermark: int) -> Iterator[Columns]:
-        """Yields the rows that come of all events up to a watermark. Each batch is valid until the next one.
+        """Processes all events up to a watermark, and yields output batches, each valid until the next one.
 
         Args:
-            released: what each sort buffer has released of the operator's keys.
+            released: for each sort buffer, the blocks that it released for this operator's keys.
         """
         for events, limit in self.timers.take(border_of(watermark), [Run(blocks) for blocks in released]):
             yield from self._run(events, limit)
-            self._advance(time_of(first_key(events)) - 1)  # a drain or a batch job has all its events in this loop
+            # Expire state along the way: a drain or a batch job processes all its events in this loop.
+            self._advance(time_of(first_key(events)) - 1)
         self._advance(watermark)
 
     @abstractmethod
     def _run(self, events: bytes, limit: bytes | None) -> Iterator[Columns]:
-        """Yields the rows that come of a block of events; see :meth:`EventQueue.take`."""
+        """Processes a block of events and yields output batches. For ``limit``, see :meth:`EventQueue.take`."""
 
     @abstractmethod
     def _advance(self, time: int) -> None:
-        """Lets the stores forget what no event after a time needs."""
+        """Lets the stores drop state that no event after ``time`` needs."""
 
     def checkpoint(self) -> list[Iterable[StateRun | None]]:
         """Returns the runs of the timers and of each store; see :meth:`mrcore.engine.keyed.stores.Store.checkpoint`."""
         return [self.timers.checkpoint(), *[store.checkpoint() for store in self.stores.values()]]
 
     def restore(self, file: RunFile, watermark: int) -> None:
-        """Takes back a run of a checkpoint that was made at a watermark."""
+        """Restores a run from a checkpoint that was taken at ``watermark``."""
         if file.segment.partition == TIMERS:
             self.timers.restore(file, watermark)
         else:
@@ -171,7 +173,7 @@ def _types(columns: Iterable[Column]) -> list[str]:
 
 
 class IntervalJoin(KeyedOperator):
-    """See :mod:`mrcore.kernels.streaming.time_joins`."""
+    """Runs an interval join, with one row store per side; see :mod:`mrcore.kernels.streaming.time_joins`."""
 
     def __init__(self, step: steps.IntervalJoin, memory: int, folder: RunFolder) -> None:
         super().__init__(memory, folder)
@@ -185,7 +187,7 @@ class IntervalJoin(KeyedOperator):
         )
 
     def record_sort_keys(self, keys: list[bytes]) -> None:
-        """Has a list get the sort key of each later row. A pair comes out at the later one of its rows."""
+        """Appends the sort key of each further output row to ``keys``. A pair is emitted at its later input row."""
         self._join.sort_keys = keys
 
     def _run(self, events: bytes, limit: bytes | None) -> Iterator[Columns]:
@@ -197,13 +199,13 @@ class IntervalJoin(KeyedOperator):
 
 
 class AsofJoin(KeyedOperator):
-    """An as-of join. Without a right side, it only hands the rows on in their order."""
+    """Runs an as-of join. Without a right side, it only passes the rows on in time order."""
 
     def __init__(self, step: steps.AsofJoin | steps.TimeOrder, memory: int, folder: RunFolder) -> None:
         super().__init__(memory, folder)
         tolerance = step.tolerance if isinstance(step, steps.AsofJoin) else None
         tolerance = TIME_MAX if tolerance is None else tolerance
-        # After the grace, no version that is older than a tombstone is taken any more.
+        # A tombstone is needed only for the grace period: after that, no older version of its key is accepted.
         grace = step.grace if isinstance(step, steps.AsofJoin) else 0
         self._values = KeyedValues(memory * (SHARES - BUFFER_SHARES) // SHARES, folder, tolerance, grace)
         self.stores = {VALUES_OR_LEFT_ROWS: self._values}
@@ -218,11 +220,11 @@ class AsofJoin(KeyedOperator):
 
 
 def operator_of(step: steps.AnyKeyedStep, function: Any, memory: int, folder: RunFolder, skip: Skip) -> KeyedOperator:
-    """Returns the second half of an operator.
+    """Creates the keyed operator that processes the sorted events of a step.
 
     Args:
         function: the user's :class:`mrcore.KeyedProcess`, if the step has one.
-        memory: bytes of the whole operator.
+        memory: the memory budget in bytes, including the share of the sort buffer.
     """
     if isinstance(step, steps.Process):
         return Process(step, function, memory, folder, skip)
@@ -232,10 +234,10 @@ def operator_of(step: steps.AnyKeyedStep, function: Any, memory: int, folder: Ru
 
 
 class Process(KeyedOperator):
-    """See :mod:`mrcore.kernels.streaming.keyed_process`.
+    """Runs a user's :class:`mrcore.KeyedProcess`; see :mod:`mrcore.kernels.streaming.keyed_process`.
 
     Attributes:
-        calls: the kernel, whose attributes the owner sets.
+        calls: the kernel. The owner of the operator configures it through its attributes.
     """
 
     def __init__(self, step: steps.Process, function: Any, memory: int, folder: RunFolder, skip: Skip) -> None:

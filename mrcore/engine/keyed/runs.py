@@ -1,7 +1,8 @@
 """Sorted runs of keyed operators, in memory and in files, and their merge.
 
-The merge goes in steps, between which runs may be added, because a timer may be set while the events before it are
-taken.
+The merge is incremental. :func:`limit_of` finds the key up to which the current blocks of all runs are complete, and
+:func:`take_before` merges the records below it. Runs may be added between steps, because processing an event may set a
+timer.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
 
 STORES = 4
 ARRIVED, TIMERS, VALUES_OR_LEFT_ROWS, RIGHT_ROWS = range(STORES)
-"""What a run file holds. The number is the partition of its segment, so a checkpoint needs no list of its own.
+"""The kinds of run file. The number is stored as the segment's partition, so a checkpoint need not record it.
 
 Each file has one segment of uncompressed bytes records. ARRIVED has the rows that wait for the watermark, and TIMERS
 the wake-ups of keys: both are events (:mod:`mrcore.kernels.streaming.event_records`), sorted by time. The other two are
@@ -35,11 +36,11 @@ the kept rows of an interval join (:mod:`mrcore.kernels.streaming.time_joins`).
 
 
 class RunFile:
-    """An open file with one run. It is closed when nobody needs it any more.
+    """An open file that holds one sorted run. It is closed when the last reference is dropped.
 
     Args:
-        is_named: a checkpoint names it, so it is not ours to remove.
-        release: is called when it is closed.
+        is_named: whether a checkpoint references the file, in which case the operator must not delete it.
+        release: called when the file is closed.
     """
 
     def __init__(self, path: bytes, *, is_named: bool, release: Callable[[], None] | None = None) -> None:
@@ -56,12 +57,12 @@ class RunFile:
         yield from self.reader.blocks(self.segment)
 
     def name(self) -> StateRun:
-        """Returns the entry of a checkpoint for the file, which from now on is the stream's to remove."""
+        """Returns the file's checkpoint entry. From now on, the stream is responsible for deleting the file."""
         self.is_named = True
         return StateRun(os.path.basename(self.path).decode(), 0)
 
     def discard(self) -> None:
-        """Removes the file, unless a checkpoint has named it."""
+        """Deletes the file, unless a checkpoint references it."""
         if not self.is_named:
             with contextlib.suppress(FileNotFoundError):
                 os.unlink(self.path)
@@ -72,8 +73,9 @@ class RunFolder:
 
     Args:
         next_path: returns the path of a new file.
-        is_lasting: checkpoints may name the files. Otherwise each is removed at once, and lives while it is open.
-        disk: the budget of a batch job.
+        is_lasting: whether checkpoints may reference the files. Otherwise each file is unlinked at once, and exists
+            only while it is open.
+        disk: the disk budget of a batch job.
     """
 
     def __init__(self, next_path: Callable[[], bytes], *, is_lasting: bool, disk: DiskBudget | None = None) -> None:
@@ -82,7 +84,7 @@ class RunFolder:
         self._disk = disk
 
     def write(self, store: int, records: Iterable[bytes], block_size: int) -> RunFile | None:
-        """Writes sorted records. Returns None if there are none."""
+        """Writes sorted records to a new run file and returns it, or returns None if there are no records."""
         written: list[RunFile] = []
         for _ in self.write_in_slices(store, records, block_size, written.append):
             pass
@@ -91,14 +93,17 @@ class RunFolder:
     def write_in_slices(
         self, store: int, records: Iterable[bytes], block_size: int, done: Callable[[RunFile], None]
     ) -> Iterator[None]:
-        """Does the same, and yields now and then. It gives the file to ``done`` at last, unless there is none."""
+        """Writes sorted records to a new run file, yielding after each chunk so that other work can interleave.
+
+        At the end, the file is passed to ``done``, unless there were no records.
+        """
         path = self._next_path()
         total = 0
         # Compression would make the lookup of a single key several times as slow.
         with RunWriter(path, STORES, kind="values", sync=False, disk=self._disk, compress=False) as writer:
             writer.begin()
-            for some in records:
-                blocks, count = cut_blocks(some, block_size)
+            for chunk in records:
+                blocks, count = cut_blocks(chunk, block_size)
                 for block in blocks:
                     writer.block(block)
                 total += count
@@ -112,22 +117,23 @@ class RunFolder:
                 os.unlink(path)
 
     def _release_of(self, size: int) -> Callable[[], None] | None:
+        """Returns a callback that gives ``size`` bytes back to the disk budget, or None if there is no budget."""
         disk = self._disk
         return None if disk is None else lambda: disk.give(size)
 
 
 class Run:
-    """Sorted records, of which the first ones are taken as time goes on.
+    """A cursor that consumes a sorted run from the front.
 
     Args:
-        blocks: each need only be valid until the next one is taken.
-        size: bytes of all of them, if that is known.
-        file: that has them; None: they are in memory, or come from elsewhere.
+        blocks: the records. A block only needs to stay valid until the next one is read.
+        size: the total size of the blocks in bytes, if known.
+        file: the file that holds the run, or None if it is in memory or comes from elsewhere.
 
     Attributes:
-        first: the key of the first record that was not taken; None: all were.
-        last: the last key of the block with that record; None: no block follows it.
-        size: bytes that were not taken.
+        first: the key of the next record, or None if the run is exhausted.
+        last: the last key of the current block, or None if no block follows.
+        size: the remaining bytes.
     """
 
     def __init__(self, blocks: Iterable[Buffer], size: int = 0, file: RunFile | None = None) -> None:
@@ -154,6 +160,7 @@ class Run:
         return Run(file.blocks(), file.segment.raw_bytes, file)
 
     def _begin_block(self) -> None:
+        """Advances to the next block, reading one block ahead to learn whether it is the last."""
         self._block = self._next
         if not self._block:
             self.first = None
@@ -164,7 +171,7 @@ class Run:
         self.last = self._greatest if self._next else None
 
     def take(self, limit: bytes | None) -> bytes:
-        """Returns the records of the first block whose keys are less than a limit; None: all of them."""
+        """Consumes and returns the current block's records with keys below ``limit``, or all of them for None."""
         block = self._block
         if limit is None or self._greatest < limit:
             self._begin_block()
@@ -178,21 +185,25 @@ class Run:
 
 
 def limit_of(runs: Iterable[Run], border: bytes | None) -> bytes | None:
-    """Returns the key before which the first blocks of the runs have all records, at most a border; None: they do."""
+    """Returns the exclusive key up to which the runs can be merged from their current blocks alone.
+
+    The result is at most ``border``. For both, None means unbounded.
+    """
     limit = border
     for run in runs:
         if run.last is not None and (limit is None or run.last < limit):
+            # This is the smallest key greater than run.last.
             limit = run.last + b"\0"
     return limit
 
 
 def take_before(runs: Iterable[Run], limit: bytes | None) -> bytes:
-    """Returns the merged records before a key of :func:`limit_of`. Equal keys are in the order of the runs."""
+    """Consumes and merges the records below a limit from :func:`limit_of`. Equal keys keep the order of the runs."""
     blocks = [run.take(limit) for run in runs if run.first is not None and (limit is None or run.first < limit)]
     return blocks[0] if len(blocks) == 1 else merge_blocks(blocks)
 
 
 def merged(runs: Sequence[Run]) -> Iterator[bytes]:
-    """Yields all records of some runs. Those of one key come in one piece."""
+    """Yields the merged records of the runs in chunks. Records with the same key are in the same chunk."""
     while records := take_before(runs, limit_of(runs, None)):
         yield records

@@ -1,8 +1,8 @@
-"""What a keyed operator computes, as plain data. Plans, task specs and the stored programs of streams hold it.
+"""Plain-data descriptions of keyed operators, as stored in plans, task specs and stream programs.
 
-The rows of an input have the columns of its side, :data:`~mrcore.engine.column_names.TIMES`, and, if another operator
-has made them, columns that begin with :data:`~mrcore.engine.column_names.ORDER`. Rows of equal time are taken in the
-order of their inputs, and then of these columns, or else of their files.
+An input row has the columns of its side and :data:`~mrcore.engine.column_names.TIMES`. If another operator produced it,
+it also has columns whose names start with :data:`~mrcore.engine.column_names.ORDER`. Rows with equal times are ordered
+by input, and then by those columns, or else by their position in the files.
 """
 
 from __future__ import annotations
@@ -17,20 +17,20 @@ from mrcore.windowing.times import TIME_MAX, show_duration
 LEFT, RIGHT = range(2)
 
 PICKLED = Column(f"{HIDDEN}pickled", "binary")
-"""The only result of a function that has no schema: each object that it yields, as a pickle."""
+"""The only result column of a function without a schema: the pickle of each object that it yields."""
 
 LATEST = Column("latest", "int")
-"""The only column of the further inputs that a batch job gives a function with timers: the greatest time of a clock."""
+"""The only column of the extra inputs that a batch job gives a function with timers: a clock's maximum event time."""
 
 DELETED = f"{HIDDEN}deleted"
-"""A further column of the right inputs of an as-of join: whether a row deletes its key. It is never null."""
+"""An extra, non-null column of the right inputs of an as-of join: whether the row deletes its key."""
 
 ADDED = (Column(EVENT_TIME, "int"), Column(ORDER, "binary"))
 """The last columns of every result."""
 
 
 class Side(msgspec.Struct, frozen=True, array_like=True):
-    """The columns of the rows that an operator gets from one side, and the names of those that make their key."""
+    """The columns of one side of an operator, and the names of its key columns."""
 
     columns: tuple[Column, ...]
     key: tuple[str, ...]
@@ -46,11 +46,11 @@ class Side(msgspec.Struct, frozen=True, array_like=True):
 
 
 class KeyedStep(msgspec.Struct, frozen=True, kw_only=True):
-    """The base class.
+    """Base class of the descriptions of keyed operators.
 
     Attributes:
-        sides: one, or the left and the right one of a join.
-        input_sides: the side of each input.
+        sides: a single side, or the left and right sides of a join.
+        input_sides: for each input, the index of its side.
     """
 
     sides: tuple[Side, ...]
@@ -58,7 +58,7 @@ class KeyedStep(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def method(self) -> str:
-        """The method of the API that it stands for."""
+        """The name of the API method that this step implements."""
         raise NotImplementedError
 
     @property
@@ -69,21 +69,21 @@ class KeyedStep(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def delay(self) -> int:
-        """By how many microseconds a result's time may be behind the watermark at which it is made."""
+        """The maximum microseconds by which a result's time can trail the watermark at which it is emitted."""
         return 0
 
     @property
     def reach(self) -> int:
-        """By how many microseconds the time of a row in a result may be before that of the result."""
+        """The maximum microseconds by which an input row's time can precede the time of its result."""
         return 0
 
     def describe_state(self) -> dict[str, str]:
-        """Returns what another program must have in common with this one to take over its state, by subject."""
-        described = {"its kind": f"{self.method}()", "the types of its key": self.sides[LEFT].describe_key()}
+        """Returns the labelled properties that an upgraded program must match to take over this step's state."""
+        properties = {"its kind": f"{self.method}()", "the types of its key": self.sides[LEFT].describe_key()}
         for side, name in zip(self.sides, ("left ", "right ") if len(self.sides) > 1 else ("",), strict=True):
-            described[f"its {name}key"] = ", ".join(side.key)
-            described[f"the columns of its {name}rows"] = side.describe_columns()
-        return described
+            properties[f"its {name}key"] = ", ".join(side.key)
+            properties[f"the columns of its {name}rows"] = side.describe_columns()
+        return properties
 
 
 def right_name(name: str) -> str:
@@ -95,9 +95,9 @@ class Process(KeyedStep, frozen=True, tag="process"):
     """Calls a :class:`mrcore.KeyedProcess`.
 
     Attributes:
-        shown: the name of its class.
-        schema: the columns of the rows that it yields; empty: it yields any objects.
-        ttl: microseconds; None: state never expires.
+        shown: the name of the user's class.
+        schema: the columns of the rows that it yields; empty if it yields arbitrary objects.
+        ttl: the time to live of a key's state in microseconds; None if state never expires.
     """
 
     shown: str
@@ -109,10 +109,10 @@ class Process(KeyedStep, frozen=True, tag="process"):
         return "process"
 
     def describe_state(self) -> dict[str, str]:
-        """Its rows may get other columns, because only those of the last ``disorder`` are stored."""
-        described = super().describe_state()
-        del described["the columns of its rows"]
-        return described
+        """Omits the input columns, which may change, because only the rows within ``disorder`` are stored."""
+        properties = super().describe_state()
+        del properties["the columns of its rows"]
+        return properties
 
     @property
     def results(self) -> tuple[Column, ...]:
@@ -140,13 +140,13 @@ class IntervalJoin(KeyedStep, frozen=True, tag="interval join"):
         return "join"
 
     def check_after(self, side: int) -> int | None:
-        """Returns how long after a row it is known whether it has a partner; None if no result depends on that."""
+        """Returns the microseconds after a row until it is known whether it matches, or None if that is not needed."""
         if side == LEFT:
             return max(self.after, 0) if self.how in ("left", "outer", "semi", "anti") else None
         return max(self.before, 0) if self.how in ("right", "outer") else None
 
     def keep(self, side: int) -> int:
-        """Returns for how many microseconds a row may be found by the other side; negative: never."""
+        """Returns the microseconds for which a row must be kept for the other side to probe; negative if never."""
         if side == LEFT and self.how in ("semi", "anti"):
             return -1
         return (self.after if side == LEFT else self.before) + (self.check_after(1 - side) or 0)
@@ -170,15 +170,15 @@ class IntervalJoin(KeyedStep, frozen=True, tag="interval join"):
 
 
 class AsofJoin(KeyedStep, frozen=True, tag="as-of join"):
-    """Gives each left row the latest right row of its key that is taken before it.
+    """Joins each left row with the latest right row of its key that was processed before it.
 
-    The order of the inputs therefore decides whether a right row of the same time counts.
+    The order of the inputs therefore decides whether a right row with the same time matches.
 
     Attributes:
-        tolerance: microseconds by which that row may be earlier; None: any.
-        grace: microseconds by which a right row may be late; ``TIME_MAX``: any. It is then taken just after the
-            watermark of its partition, which no left row can have passed, whatever the speed of reading. The stored
-            programs of mrcore 0.11.0 lack the field, and so go on dropping such rows.
+        tolerance: the maximum microseconds by which the right row may be earlier; None for no limit.
+        grace: the maximum microseconds by which a right row may be late; ``TIME_MAX`` for no limit. A late row is
+            processed just after the watermark of its partition, which no left row can have passed, however fast the
+            inputs are read. Stored programs of mrcore 0.11.0 lack the field, and so continue to drop late rows.
     """
 
     tolerance: int | None = None
@@ -200,7 +200,7 @@ class AsofJoin(KeyedStep, frozen=True, tag="as-of join"):
 
 
 class TimeOrder(KeyedStep, frozen=True, tag="time order"):
-    """Gives the rows of each key in the order of their times, for aggregates such as ``last`` behind an operator."""
+    """Sorts each key's rows by event time, for aggregates such as ``last`` that follow another keyed operator."""
 
     @property
     def method(self) -> str:
@@ -214,6 +214,7 @@ AnyKeyedStep = Process | IntervalJoin | AsofJoin | TimeOrder
 
 
 def _paired(sides: tuple[Side, ...]) -> str:
+    """Formats the key columns of a join, as in ``id, user=owner``."""
     pairs = zip(sides[LEFT].key, sides[RIGHT].key, strict=True)
     return ", ".join([left if left == right else f"{left}={right}" for left, right in pairs])
 
