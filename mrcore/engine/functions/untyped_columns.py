@@ -222,13 +222,13 @@ class _Ordered(_Part):
 
     def result(self, *results: Any) -> Any:
         native_result, pickles = results
-        encoded = (
-            map(base64.b64decode, native_result)
-            if type(native_result) is list
-            else [native_result]
-            if native_result
-            else []
-        )
+        encoded: Iterable[bytes]
+        if type(native_result) is list:
+            encoded = map(base64.b64decode, native_result)
+        elif native_result:
+            encoded = [native_result]
+        else:
+            encoded = []
         # Each entry ends with its pickle and the pickle's length.
         values = [plain(loads(entry[-_SIZE_BYTES - int.from_bytes(entry[-_SIZE_BYTES:]) :])) for entry in encoded]
         if pickles:
