@@ -1,13 +1,14 @@
-"""What keyed operators keep by key: a value of each, or the rows of a span of time.
+"""The state stores of keyed operators: one value per key, or each key's rows within a span of time.
 
-Both have the newest part in memory, and the rest in runs in which single keys are looked up
-(:mod:`mrcore.kernels.streaming.hashed_runs`). A spill or a checkpoint writes only what no run has yet. A run is merged
-with the older ones that are not much larger, which drops what has expired. So there are few runs, and a record is
-written again only a few times (O'Neil et al., "The log-structured merge-tree", Acta Informatica 33, 1996).
+Both are log-structured merge trees (O'Neil et al., "The log-structured merge-tree", Acta Informatica 33, 1996). The
+newest data is in memory, and the rest is in runs that support point lookups
+(:mod:`mrcore.kernels.streaming.hashed_runs`). A spill or a checkpoint writes only the data that is not yet in a run. A
+new run is merged with the older runs that are not much larger, which also drops expired records. This keeps the runs
+few, and rewrites each record only a few times.
 
-A run is also merged when half of its keys are deleted or have expired: keys that never recur cause no writes, so merges
-by size would never reach them. ``ttl`` is checked on access, or results would depend on when runs are merged. Runs are
-not compressed, because that would slow down single lookups.
+A run is also merged once half of its keys are deleted or expired: keys that never recur cause no writes, so size-based
+merges would never reach them. ``ttl`` is checked on access, because otherwise results would depend on when runs are
+merged. Runs are not compressed, because that would slow down point lookups.
 """
 
 from __future__ import annotations
@@ -33,19 +34,19 @@ if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import StateRun
 
 GROWTH = 2
-"""A run that is at most so many times larger than all newer ones is merged with them."""
+"""A run is merged with all newer runs if its size is at most this factor times their total."""
 
 BLOCK_BYTES = 4 << 10
-"""A lookup reads a block. Those of a huge run are larger, so that its index fits the memory."""
+"""The minimum block size. A lookup reads one block. A huge run gets larger blocks, so that its index fits in memory."""
 
 INDEX_ENTRY_BYTES = 16
-INDEX_SHARE = 64  # of a store's memory, for the index of one run, and again for its Bloom filter
-FILTER_BYTES_A_KEY = 2  # which let 1 of 400 absent keys pass
-WRITTEN_BYTES = 256 << 10  # at a time
-MERGED_BYTES = 64 << 10  # of each run at a time
+INDEX_SHARE = 64  # a run's index and its Bloom filter may each use the store's memory divided by this
+FILTER_BYTES_A_KEY = 2  # gives a false positive rate of 1 in 400
+WRITTEN_BYTES = 256 << 10  # bytes written per step of a spill
+MERGED_BYTES = 64 << 10  # bytes read from each run per step of a merge
 
 JOIN_RUNS_MIN = 8
-"""Fewer runs of a join are not merged. No row replaces another there, and each run expires as a whole."""
+"""A join merges only this many runs or more, because its rows never replace each other and runs expire whole."""
 
 
 class StoredRun:
@@ -55,26 +56,27 @@ class StoredRun:
         self.file = file
         self.size = file.segment.raw_bytes
         filter_bytes = min(FILTER_BYTES_A_KEY * file.segment.records, index_bytes)
-        if 4 * filter_bytes < file.segment.records:  # with less than two bits a key, nearly all would pass
+        if 4 * filter_bytes < file.segment.records:  # below two bits per key, the filter would reject almost nothing
             filter_bytes = 0
         fail = functools.partial(_fail, file)
         self.index = HashedRun(file.reader.fileno(), file.segment.offset, filter_bytes, fail)
-        self.rows = StoredRows(self.index)  # of a join
-        self.values = ValueCounts()  # of a store of values
+        self.rows = StoredRows(self.index)  # used by JoinRows
+        self.values = ValueCounts()  # used by KeyedValues
 
 
-def _fail(file: RunFile, offset: int, number: int) -> None:
-    if number:
-        raise read_error(file.path, OSError(number, os.strerror(number)))
+def _fail(file: RunFile, offset: int, error_number: int) -> None:
+    """Raises the error for a failed block read: an I/O error if ``error_number`` is set, otherwise corruption."""
+    if error_number:
+        raise read_error(file.path, OSError(error_number, os.strerror(error_number)))
     raise file.reader.corrupt(offset, "a block is cut off, or fails its checksum")
 
 
 class Store(ABC):
-    """The runs of a store, its spills and its checkpoints.
+    """Base class of state stores: manages their runs, spills, merges and checkpoints.
 
     Args:
-        number: see :data:`mrcore.engine.keyed.runs.STORES`.
-        memory: bytes that it may hold.
+        number: the number that tags its run files; see :data:`mrcore.engine.keyed.runs.STORES`.
+        memory: the memory budget in bytes.
     """
 
     def __init__(self, number: int, memory: int, folder: RunFolder) -> None:
@@ -82,34 +84,34 @@ class Store(ABC):
         self._index_bytes = max(memory // INDEX_SHARE, BLOCK_BYTES)
         self._folder = folder
         self._runs: list[StoredRun] = []  # the oldest first
-        self._merging: Iterator[None] = iter(())  # for the checkpoint that is being written
+        self._merging: Iterator[None] = iter(())  # the incremental merge of a checkpoint in progress
 
     @property
     @abstractmethod
     def size(self) -> int:
-        """About how many bytes of state it has."""
+        """The approximate size of the state in bytes."""
 
     @property
     @abstractmethod
     def expired(self) -> int:
-        """The time up to which, or before which, it needs nothing any more."""
+        """The event time up to which state has expired. The subclass decides whether the bound is inclusive."""
 
     @abstractmethod
     def _take_unsaved(self) -> tuple[Entries, int]:
-        """Returns the records in memory that no run has, and their bytes."""
+        """Returns the in-memory records that are not yet in a run, and their size in bytes."""
 
     @abstractmethod
     def _needed(self, records: bytes, expired: int, older: list[HashedRun]) -> bytes:
-        """Returns what a merge keeps of some records. Those of one key come with the newest run's first."""
+        """Returns the records that a merge must keep. Within a key, the input is ordered newest run first."""
 
     @abstractmethod
     def _use_runs(self) -> None:
-        """Tells the kernel of the runs."""
+        """Passes the current list of runs to the kernel."""
 
     def checkpoint(self) -> Iterator[StateRun | None]:
-        """Writes what has changed, merges in slices with None between them, and yields the runs, the oldest first.
+        """Writes unsaved changes, merges runs if due, and yields the checkpoint entry of each run, oldest first.
 
-        They have the state of the moment at which the first item was taken.
+        It yields None between the steps of the merge. The runs hold the state as of the generator's first step.
         """
         self._finish_merge()
         self._add(*self._take_unsaved())
@@ -122,11 +124,12 @@ class Store(ABC):
         yield from names
 
     def restore(self, file: RunFile) -> None:
-        """Takes back a run, in the order of :meth:`checkpoint`."""
+        """Adds a run file as the newest run. Restore runs in the order in which :meth:`checkpoint` yielded them."""
         self._runs.append(self._indexed(file))
         self._use_runs()
 
     def _spill(self, entries: Entries, size: int) -> None:
+        """Writes the entries as a new run, and completes any merge that is in progress or becomes due."""
         self._finish_merge()
         self._add(entries, size)
         if count := self._count_to_merge():
@@ -138,6 +141,7 @@ class Store(ABC):
             pass
 
     def _add(self, entries: Entries, size: int) -> None:
+        """Writes the live records among the entries as the newest run."""
         if size:
             blocks = entries.blocks(WRITTEN_BYTES)
             older = [run.index for run in self._runs]
@@ -146,7 +150,7 @@ class Store(ABC):
                 self.restore(file)
 
     def _count_to_merge(self) -> int:
-        """Returns how many of the newest runs are due to be written again."""
+        """Returns how many of the newest runs should be merged, or 0 if no merge is due."""
         count = 0
         size = 0
         for run in reversed(self._runs):
@@ -157,27 +161,33 @@ class Store(ABC):
         return count if count > 1 else 0
 
     def _merge(self, count: int, names: list[StateRun] | None) -> Iterator[None]:
-        """Replaces the newest runs by one, which it adds to the names of a checkpoint if there is one."""
-        old = self._runs[-count:]
+        """Merges the newest ``count`` runs into one, yielding between steps.
+
+        During a checkpoint, the new run's entry is appended to ``names``.
+        """
+        inputs = self._runs[-count:]
         older = [run.index for run in self._runs[:-count]]
         piece_bytes = min(MERGED_BYTES, self._index_bytes)
-        pieces = merged([Run(_joined(run.file.blocks(), piece_bytes)) for run in reversed(old)])
-        expired = self.expired  # of this moment, because a restart from the checkpoint needs what expires meanwhile
+        pieces = merged([Run(_joined(run.file.blocks(), piece_bytes)) for run in reversed(inputs)])
+        # Fixed now: a restart from this checkpoint needs the state that expires during the merge.
+        expired = self.expired
         records = (self._needed(piece, expired, older) for piece in pieces)
-        block_bytes = self._block_bytes(sum([run.size for run in old]))
+        block_bytes = self._block_bytes(sum([run.size for run in inputs]))
         files: list[RunFile] = []
         yield from self._folder.write_in_slices(self._number, records, block_bytes, files.append)
-        self._runs = [*[run for run in self._runs if run not in old], *map(self._indexed, files)]
+        self._runs = [*[run for run in self._runs if run not in inputs], *map(self._indexed, files)]
         self._use_runs()
-        for run in old:
+        for run in inputs:
             run.file.discard()
         if names is not None:
             names += [file.name() for file in files]
 
     def _block_bytes(self, size: int) -> int:
+        """Returns the block size at which the index of a run of ``size`` bytes fits its memory share."""
         return max(BLOCK_BYTES, size * INDEX_ENTRY_BYTES // self._index_bytes)
 
     def _indexed(self, file: RunFile) -> StoredRun:
+        """Scans a run file to build its index and statistics."""
         run = StoredRun(file, self._index_bytes)
         for block in file.blocks():
             run.index.add_block(block)
@@ -186,22 +196,25 @@ class Store(ABC):
 
     @abstractmethod
     def _note_block(self, run: StoredRun, block: bytes | memoryview) -> None:
-        """Looks at a block of a run that is opened."""
+        """Adds a block to the statistics of a run that is being indexed."""
 
 
-def _joined(blocks: Iterator[bytes | memoryview], least_bytes: int) -> Iterator[bytes]:
-    """Yields small blocks as larger ones, because each step of a merge takes as long as hundreds of records."""
+def _joined(blocks: Iterator[bytes | memoryview], min_bytes: int) -> Iterator[bytes]:
+    """Concatenates small blocks, because the overhead of a merge step equals that of hundreds of records."""
     joined = bytearray()
     for block in blocks:
         joined += block
-        if len(joined) >= least_bytes:
+        if len(joined) >= min_bytes:
             yield bytes(joined)
             joined.clear()
     yield bytes(joined)
 
 
 def _unless_finished(merging: Iterator[None]) -> Iterator[None]:
-    """Yields the slices of a merge that a spill may finish meanwhile. It stays open if this generator is dropped."""
+    """Yields the steps of a merge, which a spill may finish in the meantime.
+
+    Unlike with ``yield from``, dropping this generator does not close the merge.
+    """
     for _ in merging:
         yield None
 
@@ -235,6 +248,7 @@ class KeyedValues(Store):
         return max(self.table.size, sum([run.size for run in self._runs]))
 
     def _empty_table(self) -> None:
+        """Spills the changed values and clears the in-memory table. The kernel calls this when the table is full."""
         self._spill(*self.table.take_changes())
         self.table.clear()
 
@@ -242,8 +256,9 @@ class KeyedValues(Store):
         return self.table.take_changes()
 
     def _count_to_merge(self) -> int:
-        """Also merges a run of which half is deleted or has expired, however little has been written since."""
+        """Returns how many of the newest runs to merge, extending to any run that is half deleted or expired."""
         due = super()._count_to_merge()
+        # Estimate the dead records of each run by charging the deletions in newer runs to the newest runs before them.
         deletions = 0
         for count, run in enumerate(reversed(self._runs), 1):
             stored = run.file.segment.records - run.values.deletions
@@ -301,6 +316,7 @@ class JoinRows(Store):
         return count if count >= JOIN_RUNS_MIN else 0
 
     def _drop_slice(self) -> None:
+        """Spills the oldest in-memory slice of rows and frees it. The kernel calls this when its memory is full."""
         self._spill(*self.rows.take_unsaved(of_oldest=True))
         self.rows.drop_oldest()
 
@@ -318,4 +334,4 @@ class JoinRows(Store):
 
 
 def _gone() -> None:
-    raise AssertionError("a kernel has outlived its store")
+    raise AssertionError("a kernel requested a spill after its state store was freed")

@@ -1,4 +1,4 @@
-"""What lies between a :class:`mrcore.KeyedProcess` and its kernel: the encoding of rows and state, and errors."""
+"""The glue between a :class:`mrcore.KeyedProcess` and its kernel: encoding of rows and state, and error handling."""
 
 from __future__ import annotations
 
@@ -26,16 +26,18 @@ if TYPE_CHECKING:
 
 
 class _Declared(Named):
+    """Checks yielded values against the declared ``schema=``."""
+
     remedy = "yield a value of that type, or change schema="
 
 
 def state_codec() -> ValueCodec:
-    """Returns what encodes the state of a key."""
+    """Returns the codec for a key's state."""
     return ValueCodec(dumps, loads)
 
 
 def row_encoder(schema: Sequence[Column]) -> RowEncoder:
-    """Returns what encodes the rows that a function yields; without a schema, its objects."""
+    """Returns the encoder for the rows that a user function yields. Without a schema, it pickles each object."""
     if not schema:
         return RowEncoder((), (PICKLED.type,), lambda index, element: _pickled(element))
     converters = [functools.partial(_converted, _Declared((column,)), column) for column in schema]
@@ -46,11 +48,12 @@ def row_encoder(schema: Sequence[Column]) -> RowEncoder:
 def _pickled(element: object) -> bytes:
     try:
         return dumps(element)
-    except SerializationError as error:  # which is the fault of this row, and may be skipped
+    except SerializationError as error:  # report it as an error of this row, which may be skipped
         raise TypeError(f"a yielded object cannot be pickled: {error}") from None
 
 
 def _converted(declared: Named, column: Column, value: Any) -> Any:
+    """Converts a yielded value to the representation that the kernel expects for its column."""
     if column.type == "json":
         return msgspec.json.encode(value)
     value = declared({column.name: value})[column.name]
@@ -68,20 +71,22 @@ def function_in(plan: TaskPlan) -> Any:
 
 
 def guard(shown: str) -> UserCode:
-    """Returns the context in which the kernel calls the functions of a class of this name."""
+    """Returns the context manager that wraps calls into the user's class, whose name is ``shown``."""
     return UserCode(lambda: shown)
 
 
 def handle_error(shown: str, skip: Skip, error: BaseException, key: Any, argument: Any) -> None:
-    """Raises the error of a function with its key and its row or timer, or returns if the call is to be skipped."""
+    """Raises a user function's error with the key and the row or timer added, unless ``skip`` accepts it."""
     is_timer = isinstance(argument, str)
     call = f"on_timer() of key {shown_value(key)}, timer" if is_timer else f"on_row() of key {shown_value(key)}, row"
     place = f"{shown}.{call} {shown_value(argument)}"
     try:
         with UserErrors(lambda: place):
             if isinstance(error, AttributeError) and isinstance(error.obj, ProcessContext):
-                has = "it has state, time, set_timer() and cancel_timer()"
-                raise AttributeError(f"ctx has no {error.name!r}: {has}").with_traceback(error.__traceback__) from None
+                available = "it has state, time, set_timer() and cancel_timer()"
+                raise AttributeError(f"ctx has no {error.name!r}: {available}").with_traceback(
+                    error.__traceback__
+                ) from None
             raise error
     except UserCodeError as wrapped:
         reason = str(wrapped).partition(f": {place}")[0]
@@ -92,25 +97,26 @@ def handle_error(shown: str, skip: Skip, error: BaseException, key: Any, argumen
 def refuse_state(shown: str, key: Any, error: Exception, is_loading: bool) -> None:
     """Raises the error for a state that cannot be pickled, or unpickled."""
     state = f"the state of key {shown_value(key)} in {shown}"
-    said = str(error) if isinstance(error, MrcoreError) else f"{type(error).__name__}: {error}"
-    said = said.removeprefix("cannot be pickled: ").partition(": create it inside")[0]  # which is the remedy for jobs
+    reason = str(error) if isinstance(error, MrcoreError) else f"{type(error).__name__}: {error}"
+    # That advice applies only to jobs.
+    reason = reason.removeprefix("cannot be pickled: ").partition(": create it inside")[0]
     if is_loading:
         raise SerializationError(
-            f"{state} cannot be unpickled: {said}: keep the classes of stored objects importable under their names, "
+            f"{state} cannot be unpickled: {reason}: keep the classes of stored objects importable under their names, "
             "or discard the operator's state with drop_state="
         ) from error
     raise SerializationError(
-        f"{state} cannot be pickled: {said}: keep only data in ctx.state, and open files and connections in "
+        f"{state} cannot be pickled: {reason}: keep only data in ctx.state, and open files and connections in "
         "attributes of self when they are first needed"
     ) from error
 
 
 class WithPickledColumns:
-    """A user's function in a batch job, whose files have pickles in place of nested values.
+    """Wraps a user's ``KeyedProcess`` for a batch job, whose intermediate files store nested values as pickles.
 
     Args:
-        given, made: the names of such columns in the rows that it gets, and in those that it yields.
-        key: the names of the columns of the key.
+        given, made: the names of the pickled columns in the input rows and in the output rows.
+        key: the names of the key columns.
     """
 
     def __init__(self, function: Any, given: tuple[str, ...], made: tuple[str, ...], key: tuple[str, ...]) -> None:
@@ -120,7 +126,7 @@ class WithPickledColumns:
         self.made = made
 
     def on_row(self, key: Any, row: dict[str, Any], ctx: Any) -> Iterator[Any]:
-        """See :class:`mrcore.KeyedProcess`, as for the other method."""
+        """Calls the user's ``on_row`` with unpickled values, and pickles the nested values of its results."""
         for name in self.given:
             row[name] = None if row[name] is None else loads(row[name])
         return self._encoded(self.function.on_row(self._decoded(key), row, ctx))
@@ -129,6 +135,7 @@ class WithPickledColumns:
         return self._encoded(self.function.on_timer(self._decoded(key), name, ctx))
 
     def _decoded(self, key: Any) -> Any:
+        """Returns the key with its pickled columns unpickled."""
         if not any(self.is_pickled_key):
             return key
         is_compound = len(self.is_pickled_key) > 1
@@ -137,8 +144,9 @@ class WithPickledColumns:
         return tuple(parts) if is_compound else parts[0]
 
     def _encoded(self, results: Any) -> Iterator[Any]:
+        """Yields the rows that the user function returned, with their nested values pickled."""
         for row in () if results is None else (results,) if isinstance(results, dict) else results:
             if isinstance(row, dict) and (names := [name for name in self.made if row.get(name) is not None]):
-                # Through JSON, so that the values are those that a stream gives.
+                # The round trip through JSON gives the same values as in a stream.
                 row = row | {name: dumps(msgspec.json.decode(msgspec.json.encode(row[name]))) for name in names}
             yield row

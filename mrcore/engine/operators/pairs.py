@@ -12,9 +12,9 @@ class KeyOrder(msgspec.Struct, frozen=True, array_like=True):
     """How the keys of a secondary sort, which are tuples, are grouped and sorted.
 
     Attributes:
-        grouping_fields: keys that agree in so many first fields share a partition and a call of ``reduce``; 0: equal
-            keys do.
-        descending: for the first fields, whether their order is reversed.
+        grouping_fields: keys that agree in this many leading fields share a partition and a call of ``reduce``. With 0,
+            the whole key must be equal.
+        descending: for each leading field, whether it sorts in descending order.
     """
 
     grouping_fields: int = 0
@@ -28,14 +28,14 @@ class KeyOrder(msgspec.Struct, frozen=True, array_like=True):
 
 
 class GroupPairs(Operator, msgspec.Struct, frozen=True, array_like=True):
-    """Gives each key with its values, sorted by key. Without ``aggregate`` and ``combine``, a key keeps all values.
+    """Emits each key with its values, sorted by key. Without ``aggregate`` and ``combine``, all values are kept.
 
     Attributes:
-        aggregate: a ``Builtin`` or a ``PythonFunction`` whose object is as in :mod:`mrcore.engine.aggregates`.
-        combine, reduce, setup, teardown: methods of a job's class; see :class:`mrcore.plan.nodes.Group`.
-        is_ungrouped: it makes no groups, but gives all pairs, sorted by key.
-        combines: map tasks aggregate their own values, too.
-        order: of the keys, if a job's class states one.
+        aggregate: a ``Builtin`` or ``PythonFunction`` that wraps an aggregate (:mod:`mrcore.engine.aggregates`).
+        combine, reduce, setup, teardown: methods of a job class; see :class:`mrcore.plan.nodes.Group`.
+        is_ungrouped: whether to emit the individual pairs, sorted by key, instead of groups.
+        combines: whether map tasks also aggregate, as a combiner.
+        order: the key order, if the job class declares one.
     """
 
     aggregate: Operator | None = None
@@ -57,7 +57,7 @@ class GroupPairs(Operator, msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def shuffles_all_values(self) -> bool:
-        """Whether map tasks fold nothing, so that the ones which they have counted reach the reduce tasks."""
+        """Whether there is no combiner, so that every value counted by the map tasks reaches the reduce tasks."""
         return self.aggregate is None and self.combine is None
 
     @property

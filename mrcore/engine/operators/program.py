@@ -1,7 +1,7 @@
-"""A task's operators in the forms in which it runs them: Python functions, and the arguments of the row kernels.
+"""The compiled form of a task's operators: Python functions, and the arguments of the row kernels.
 
-:meth:`mrcore.engine.task_plan.TaskPlan.compile` makes a :class:`Program`. Streams pickle programs into their
-state, and jobs compare their fingerprints when they resume, so the names and fields here are a stored format.
+:meth:`mrcore.engine.task_plan.TaskPlan.compile` builds a :class:`Program`. Streams pickle programs into their state,
+and jobs compare their fingerprints when they resume, so the names and fields here are a stored format.
 """
 
 from __future__ import annotations
@@ -24,23 +24,22 @@ if TYPE_CHECKING:
 
 
 class Shuffle(NamedTuple):
-    """How pairs are brought together by key."""
+    """The functions that partition, combine and reduce the pairs of a shuffle."""
 
     aggregate: Aggregation | None = None
     combine: Callable[..., Any] | None = None  # combine(key, values, ctx): yields pairs of the same key
     reduce: Callable[..., Any] | None = None  # reduce(key, values, ctx): yields elements
-    each: bool = False  # no groups: the chain gets every pair by itself, sorted by key
+    each: bool = False  # do not group: pass on each pair, sorted by key
     place: Callable[[Any, int], int] | None = None  # place(key, partitions): the partition, modulo their number
 
 
 class RowShuffle(NamedTuple):
-    """The shuffle of a sort, top-N or join that gets rows from native code: see
-    :mod:`mrcore.kernels.shuffle.flat_rows`.
+    """The shuffle of a sort, top-N or join on native rows; see :mod:`mrcore.kernels.shuffle.flat_rows`.
 
     Attributes:
-        layouts: the arguments of each different ``RowLayout`` of the sources, the right ones first.
-        own: the index of that of the program's source; -1: functions write all its rows.
-        best: of a top-N, how many rows of each group are wanted; else 0.
+        layouts: the arguments of each distinct ``RowLayout`` among the sources, right join inputs first.
+        own: the index of the layout of this program's source, or -1 if Python functions write all its rows.
+        best: for a top-N, the number of rows to keep per group; otherwise 0.
     """
 
     layouts: tuple[tuple[tuple[str, ...], str, tuple[tuple[int, bool, bool], ...], int], ...]
@@ -49,13 +48,13 @@ class RowShuffle(NamedTuple):
 
 
 class BatchFunction(NamedTuple):
-    """A user's function that gets rows in record batches of pyarrow, and returns such.
+    """A user function that takes and returns pyarrow record batches.
 
     Attributes:
-        rows: most rows of a batch.
-        given, made: the columns that it gets, and those that it returns.
-        as_stored: it gets columns of type ``json`` as files of Parquet or Arrow have them, and not as text.
-        kept: the columns that it leaves alone, as far as they are nested or have a logical type.
+        rows: the maximum number of rows per batch.
+        given, made: its input columns and its output columns.
+        as_stored: whether ``json`` columns are passed in their Parquet or Arrow representation rather than as text.
+        kept: the pass-through columns that are nested or have a logical type.
     """
 
     function: Callable[[Any], Any]
@@ -67,12 +66,12 @@ class BatchFunction(NamedTuple):
 
 
 class RowWriting(NamedTuple):
-    """How native code writes rows, in place of the steps of a program.
+    """The native replacement for the steps of a program that writes rows.
 
     Attributes:
-        columns: of the rows before the steps.
-        form: ``csv`` or ``jsonl``; of Parquet, ``csv``.
-        leaves_keys: keys that no column has are left out, once a function has noted the first one.
+        columns: the input columns of the steps.
+        form: ``csv`` or ``jsonl``. Parquet output uses ``csv``.
+        leaves_keys: whether JSON keys outside the schema are dropped, once a Python step has reported the first one.
     """
 
     columns: tuple[Column, ...]
@@ -82,11 +81,13 @@ class RowWriting(NamedTuple):
 
 
 class RowPairing(NamedTuple):
-    """How native code makes pairs of rows, in place of the steps of a program; see ``kernels.shuffle.flat_rows``.
+    """The native replacement for steps that turn rows into shuffle records; see ``kernels.shuffle.flat_rows``.
 
     Attributes:
-        order: as ``keys``, of the key by which rows are sorted in their groups.
-        first: of sorted rows, or of the rows of each group, how many are wanted, which are the first ones; 0: all.
+        use: the ``role`` of the shuffle key.
+        keys: ``(column index, as_float, descends)`` for each key column.
+        order: the sort order within a group, in the same form as ``keys``.
+        first: the number of leading rows needed from the sort or from each group; 0 for all.
     """
 
     columns: tuple[Column, ...]
@@ -98,11 +99,11 @@ class RowPairing(NamedTuple):
 
 
 class RowFeeding(NamedTuple):
-    """How native code takes the first steps of a program. The others get the rows that come out, one by one.
+    """The native replacement for the leading steps of a program. The remaining steps get its rows one by one.
 
     Attributes:
-        steps: one for each step of the program that native code takes.
-        inner: columns inside the values of others, which only these steps look at.
+        steps: one row step for each replaced step.
+        inner: nested fields that only these steps read.
     """
 
     steps: tuple[RowStep, ...]
@@ -110,12 +111,12 @@ class RowFeeding(NamedTuple):
 
     @property
     def hidden(self) -> list[Column]:
-        """The inner columns with names that no key of a file has, so that they can be read beside the others."""
-        return [msgspec.structs.replace(one, name=f"\0{one.name}") for one in self.inner]
+        """The nested fields, renamed so that they cannot collide with a key in the file."""
+        return [msgspec.structs.replace(column, name=f"\0{column.name}") for column in self.inner]
 
 
 class RowMerging(NamedTuple):
-    """How native code makes rows of such pairs: see :class:`mrcore.kernels.shuffle.flat_rows.ShuffledRows`."""
+    """The arguments of :class:`mrcore.kernels.shuffle.flat_rows.ShuffledRows`, which turns records back into rows."""
 
     left: tuple[str, ...]
     right: tuple[str, ...] = ()
@@ -136,5 +137,5 @@ class Program(NamedTuple):
     encoding: str | None = None  # encoding of the text; None: records are bytes
     verify: bool = False
     columns: int = 2  # number of columns in text output
-    rows: RowWriting | RowPairing | RowFeeding | None = None  # what native code can do of the steps; None: nothing
-    merging: tuple[RowMerging, RowWriting] | None = None  # the same of what follows the shuffle
+    rows: RowWriting | RowPairing | RowFeeding | None = None  # the native replacement for ``steps``, if any
+    merging: tuple[RowMerging, RowWriting] | None = None  # the native replacement for ``after``, if any

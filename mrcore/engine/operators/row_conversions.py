@@ -1,7 +1,7 @@
-"""Operators that change the form of rows: at the end of a stage, and around the keys of JSON that no column has.
+"""Operators that convert rows at the end of a stage, or that handle extra JSON keys outside the schema.
 
-The kernels know only columns. So the native step of an operator on other keys is what it does to a row without any,
-and a task gives the batches that have some to its Python step.
+The kernels handle only columns. The native step of an extra-key operator therefore covers only rows without extra keys,
+and a task passes batches that have any to the Python step.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class ColumnValues(Operator, msgspec.Struct, frozen=True, array_like=True, tag="
 
 
 class DropOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag="drop other keys"):
-    """Keeps only the known columns. The task notes the first key that it leaves out."""
+    """Keeps only the known columns. The task reports the first key that it drops."""
 
     columns: tuple[Column, ...]
 
@@ -56,11 +56,11 @@ class DropOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag=
 
 
 class PackOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag="pack other keys"):
-    """Puts the other keys of a row into the last of ``columns``, as JSON text; that is null if there are none.
+    """Stores a row's extra keys as JSON text in the last of ``columns``, which is null if there are none.
 
     Attributes:
-        is_reversible: the text keeps nulls and the order of the keys, for :class:`RestoreOtherKeys`. Otherwise equal
-            rows have equal texts.
+        is_reversible: whether the text preserves nulls and key order, for :class:`RestoreOtherKeys`. Otherwise it is
+            canonical, so that equal rows have equal text.
     """
 
     columns: tuple[Column, ...]
@@ -70,12 +70,12 @@ class PackOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag=
         return "other keys as text"
 
     def native_step(self, columns: Mapping[str, Column]) -> Select:
-        *known, packed = self.columns
-        return Select((*selection_of(known).columns, (packed.name, Lit(None, "string"))))
+        *schema_columns, packed_column = self.columns
+        return Select((*selection_of(schema_columns).columns, (packed_column.name, Lit(None, "string"))))
 
 
 class RestoreOtherKeys(Operator, msgspec.Struct, frozen=True, array_like=True, tag="restore other keys"):
-    """Undoes a reversible :class:`PackOtherKeys`. ``columns`` are the known ones."""
+    """Undoes a reversible :class:`PackOtherKeys`. ``columns`` is the schema without the packed column."""
 
     columns: tuple[Column, ...]
 
@@ -101,7 +101,7 @@ class DivideIntoFolders(Operator, msgspec.Struct, frozen=True, array_like=True, 
 
 
 class EncodeRows(Operator, msgspec.Struct, frozen=True, array_like=True, tag="encode rows"):
-    """Makes the bytes that a writer of a format takes. It is the last operator of a stage that writes rows.
+    """Encodes rows as the bytes that a format's writer expects. It is the last operator of a stage that writes rows.
 
     The kernels write whole batches in its place, so it has no native step of its own.
 

@@ -5,9 +5,10 @@ Each has two halves, with a shuffle between them::
     input ▸ ShuffleKey ─┐
     input ▸ ShuffleKey ─┴▶ shuffle ▸ RowSort, GroupTopN or SortMergeJoin ▸ rows
 
-The Python functions and the kernels (:mod:`mrcore.kernels.shuffle.flat_rows`) make the same shuffle records, so a task
-can switch between them from one batch to the next. A key does not refer to the operator behind it, so that joins can
-share the shuffle of a common input. A broadcast hash join has no shuffle; see :meth:`SortMergeJoin.broadcast`.
+The Python functions and the kernels (:mod:`mrcore.kernels.shuffle.flat_rows`) produce the same shuffle records, so a
+task can switch between them from one batch to the next. A key does not refer to the operator after the shuffle, so that
+joins can share the shuffle of a common input. A broadcast hash join has no shuffle; see
+:meth:`SortMergeJoin.broadcast`.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
 Columns = tuple[Column, ...]
 
 JOIN_INPUTS = ("right", "left")
-"""In the order in which a reduce task gets the rows of a key: it holds the right ones, and streams the left ones."""
+"""The order in which a reduce task gets a key's rows: it buffers the right rows, then streams the left rows."""
 RIGHT, LEFT = range(2)
 
 
@@ -38,7 +39,7 @@ class KeyColumn(msgspec.Struct, frozen=True, array_like=True):
 
     name: str
     descends: bool = False
-    as_float: bool = False  # its ints are compared with floats: its own, or those of the other join input
+    as_float: bool = False  # convert ints to floats, because this column or the other join input has floats
 
 
 class ShuffleKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="shuffle key"):
@@ -47,11 +48,11 @@ class ShuffleKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sh
     Attributes:
         role: ``sorted``, ``grouped``, or one of :data:`JOIN_INPUTS`.
         by: the columns by which records are partitioned and sorted.
-        names: the known columns of the rows.
-        columns: the same with types; empty if rows may have further columns, as JSON may.
+        names: the names of the known columns.
+        columns: those columns with their types; empty if rows may have extra keys, as JSON rows may.
         order: the sort order within a group.
-        limit: only so many first rows are needed, of the sort or of each group; None: all.
-        cells: the names and types of the columns that have cells.
+        limit: the number of leading rows needed from the sort or from each group; None for all.
+        cells: the names and types of the binary-encoded (cell) columns.
     """
 
     role: str
@@ -71,7 +72,7 @@ class ShuffleKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sh
 
     @property
     def side(self) -> int:
-        """Of an input of a join, :data:`RIGHT` or :data:`LEFT`. Its records have this number."""
+        """For a join input, :data:`RIGHT` or :data:`LEFT`. Its shuffle records are tagged with this number."""
         return JOIN_INPUTS.index(self.role)
 
     @property
@@ -79,12 +80,12 @@ class ShuffleKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sh
         return {"sorted": "sort", "grouped": "top"}.get(self.role, "join")
 
     def pairing(self, scanned: Columns, steps: tuple[RowStep, ...], keyed: Columns) -> RowPairing | None:
-        """Returns how the kernels make its records; None if they cannot.
+        """Returns the arguments with which the kernels build the shuffle records, or None if they cannot.
 
         Args:
             scanned: the columns that the task reads.
             steps: the native steps before this operator.
-            keyed: the columns behind these.
+            keyed: the output columns of those steps.
         """
         positions = _positions(keyed)
         if self.names != tuple(positions) or any(column.name not in positions for column in (*self.by, *self.order)):
@@ -99,12 +100,12 @@ class ShuffleKey(Operator, msgspec.Struct, frozen=True, array_like=True, tag="sh
 
 
 class RowMerge(Operator):
-    """Makes rows of the shuffled records of each key. It is the first operator behind the shuffle."""
+    """Converts the shuffled records of each key back to rows. It is the first operator after the shuffle."""
 
     __slots__ = ()
 
     def merging(self, inputs: Sequence[Columns]) -> tuple[RowMerging, Columns] | None:
-        """Returns how the kernels do that, and the columns that come out; None if they cannot.
+        """Returns the arguments of the native merge and its output columns, or None if it must run in Python.
 
         Args:
             inputs: the columns that each source of the stage shuffles.
@@ -160,9 +161,10 @@ class SortMergeJoin(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag=
     Attributes:
         how: one of :data:`mrcore.plan.joins.HOWS`.
         taken: new and old names of the right columns that follow the left columns in the output.
-        suffix: renames further keys of right JSON rows whose names are in use.
+        suffix: appended to the extra JSON keys of a right row whose names are already in use.
         build: the input whose keys filter the other one, if any; see :mod:`mrcore.plan.rewrite.build_sides`.
-        is_unordered: no result shows the order of its rows, so it may become a broadcast hash join at run time.
+        is_unordered: whether no result depends on its row order, so that it may become a broadcast hash join at run
+            time.
     """
 
     how: str
@@ -209,7 +211,7 @@ class SortMergeJoin(RowMerge, msgspec.Struct, frozen=True, array_like=True, tag=
 
 
 def cells_among(columns: Iterable[Column]) -> tuple[tuple[str, str], ...]:
-    """Returns ``cells`` of a :class:`ShuffleKey` for rows of these columns."""
+    """Returns the names and types of the binary-encoded (cell) columns, for a :class:`ShuffleKey`."""
     return tuple([(column.name, column.type) for column in columns if is_cell(column.type)])
 
 

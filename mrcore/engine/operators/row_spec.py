@@ -36,11 +36,11 @@ class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
     """An aggregate of a column.
 
     Attributes:
-        name: of the column that it makes.
+        name: the name of the result column.
         function: a key of :data:`mrcore.engine.aggregates.registry.AGGREGATES`.
-        column: the column that it reads; empty for ``count``, which then counts rows instead of values.
-        argument: of a quantile its place, as ``0.95``; of ``top`` how many values; of ``corr`` the other column.
-        as_cells: its lists are cells, and not JSON; see :mod:`mrcore.plan.rewrite.cells`.
+        column: the input column; empty for a ``count`` of rows.
+        argument: the fraction of a quantile, such as ``0.95``; the count of ``top``; or the second column of ``corr``.
+        as_cells: whether list results are binary cells rather than JSON; see :mod:`mrcore.plan.rewrite.cells`.
     """
 
     name: str
@@ -51,7 +51,7 @@ class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def definition(self) -> Definition:
-        """Its entry in the table of aggregates, which jobs on text do not import."""
+        """The aggregate's registry entry. The registry is imported lazily, because text jobs do not need it."""
         from mrcore.engine.aggregates.registry import AGGREGATES
 
         return AGGREGATES[self.function]
@@ -65,38 +65,39 @@ class RowAggregate(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def is_long_top(self) -> bool:
-        """Whether so many of the largest values are wanted that a state cannot have them."""
+        """Whether this is a ``top`` of more values than a native aggregate state can hold."""
         from mrcore.kernels.groupby.grouping import TOP_MAX
 
         return self.definition.native.result == "top" and int(self.argument) > TOP_MAX
 
     @property
     def needs_series(self) -> bool:
-        """Whether it needs the values of each group in an order (``csrc/aggregates/mr_series.h``)."""
+        """Whether it needs each group's values as an ordered series (``csrc/aggregates/mr_series.h``)."""
         return bool(self.definition.native.series) or self.is_long_top
 
     @property
     def buckets(self) -> str:
-        """The column that native code reads instead if it only counts buckets of numbers; else an empty text."""
+        """For an approximate quantile, the hidden column of buckets that the kernels read instead; otherwise ""."""
         return f"{HIDDEN}bucket {self.column}" if self.function == "approx_quantile" else ""
 
     def __str__(self) -> str:
-        shown = [one.rpartition(HIDDEN)[2] for one in (self.column, self.argument) if one]  # see plan.text_numbers
-        return f"{self.name}={self.function}({', '.join(shown)})"
+        # See plan.text_numbers.
+        arguments = [argument.rpartition(HIDDEN)[2] for argument in (self.column, self.argument) if argument]
+        return f"{self.name}={self.function}({', '.join(arguments)})"
 
 
 def columns_used(by: tuple[str, ...], aggregates: tuple[RowAggregate, ...]) -> dict[str, None]:
-    """Returns the names of the columns that groups read."""
-    return dict.fromkeys([*by, *[name for one in aggregates for name in one.columns]])
+    """Returns the names of the columns that a grouping reads: its keys and the inputs of its aggregates."""
+    return dict.fromkeys([*by, *[name for aggregate in aggregates for name in aggregate.columns]])
 
 
 class Grouping(msgspec.Struct, frozen=True, array_like=True, dict=True):
-    """Groups of rows: the columns that make their key, and their aggregates.
+    """A group-by: its key columns and its aggregates.
 
     Attributes:
-        columns: of the rows.
-        by: names of the columns in the key, by which groups are sorted.
-        shown: the same in their order in the result, where they come first; empty: it is that of ``by``.
+        columns: the input columns.
+        by: the names of the key columns, in the order by which groups are sorted.
+        shown: the key columns in the order in which they start the result; empty for the order of ``by``.
     """
 
     columns: tuple[Column, ...]
@@ -106,11 +107,11 @@ class Grouping(msgspec.Struct, frozen=True, array_like=True, dict=True):
 
     @property
     def is_of_pieces(self) -> bool:
-        """Whether the groups are pieces of sessions. All pieces of a key are in one partition."""
+        """Whether the groups are partial sessions ("pieces"). All pieces of a key are in one partition."""
         return self.by[-len(PIECE_KEY) :] == PIECE_KEY
 
     def index_of(self, name: str) -> int:
-        """Returns the index of a column of the rows."""
+        """Returns the index of an input column."""
         return self._indices[name]
 
     @functools.cached_property
@@ -118,7 +119,7 @@ class Grouping(msgspec.Struct, frozen=True, array_like=True, dict=True):
         return {column.name: index for index, column in reversed(list(enumerate(self.columns)))}
 
     def type_of(self, name: str) -> str:
-        """Returns the type of a column of the rows."""
+        """Returns the type of an input column."""
         return self.columns[self.index_of(name)].type
 
     @property
@@ -128,26 +129,26 @@ class Grouping(msgspec.Struct, frozen=True, array_like=True, dict=True):
         return (*keys, *map(self._result_of, self.aggregates))
 
     def _result_of(self, aggregate: RowAggregate) -> Column:
-        """Returns the column of a result; if the function does not decide its type, that of the values."""
+        """Returns an aggregate's result column. It has the input's type unless the function fixes another."""
         definition = aggregate.definition
         if aggregate.as_cells:
             return Column(aggregate.name, nested_type(list_layout(self.type_of(aggregate.column))))
-        if fixed := {"int": "int", "float": "float", "list": "json"}.get(definition.returns):
-            return Column(aggregate.name, fixed)
+        if fixed_type := {"int": "int", "float": "float", "list": "json"}.get(definition.returns):
+            return Column(aggregate.name, fixed_type)
         column = self.columns[self.index_of(aggregate.column)]
         return _copy_of(column, aggregate.name) if definition.takes == "any" else Column(aggregate.name, column.type)
 
 
 def _copy_of(column: Column, name: str) -> Column:
-    """Returns a column with the values of another: what is known of these holds, but not how a file has them."""
+    """Returns a renamed column that keeps the facts about its values, but not those about its storage in a file."""
     return Column(name, column.type, numbers=column.numbers, markers=column.markers, separators=column.separators)
 
 
 class Sampling(msgspec.Struct, frozen=True, array_like=True):
-    """Some of the records of files, chosen by their places.
+    """A sample of the records of files, chosen by a hash of their positions.
 
     Attributes:
-        fraction: how many, about.
+        fraction: the approximate fraction of records to keep.
         seed: from 0 to 2**64 - 1.
     """
 
@@ -155,7 +156,7 @@ class Sampling(msgspec.Struct, frozen=True, array_like=True):
     seed: int
 
     def salt(self, path: bytes) -> int:
-        """Returns what :func:`mrcore.kernels.base.hash.draw` needs for the records of a file."""
+        """Returns the per-file salt for :func:`mrcore.kernels.base.hash.draw`."""
         return xxh3_64_intdigest(path.rpartition(HELD)[2].removeprefix(INTERMEDIATE), self.seed)
 
 
@@ -183,11 +184,11 @@ class Where(Operator, msgspec.Struct, frozen=True, array_like=True, tag="where")
 class Select(
     Operator, msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, repr_omit_defaults=True, tag="select"
 ):
-    """Makes a row of new columns: pairs of a name and an expression of the columns before.
+    """A projection: computes each output column from an expression on the input columns.
 
-    With ``keeps``, the other columns stay without being named, so that a chain of such steps is no larger than what it
-    computes. The last step of a chain names them all the same (:func:`with_last_named`), because that says in which
-    order they stand when :func:`prune` has left some out.
+    With ``keeps``, the other columns pass through without being listed, so that the size of a chain of projections is
+    proportional to what it computes. The last step of a chain still lists all columns (:func:`with_last_named`), which
+    fixes their order after :func:`prune` has removed some.
     """
 
     columns: tuple[tuple[str, Expression], ...]
@@ -213,8 +214,8 @@ class Select(
         changed = [(name, value) for name, value in self.columns if value != Col(name)]
         if not changed:
             return ""
-        shown = ", ".join([f"{name.rpartition(HIDDEN)[2]}={_show_expression(value)}" for name, value in changed])
-        return f"{'with_columns' if self.keeps or len(changed) < len(self.columns) else 'select'}({shown})"
+        assignments = ", ".join([f"{name.rpartition(HIDDEN)[2]}={_show_expression(value)}" for name, value in changed])
+        return f"{'with_columns' if self.keeps or len(changed) < len(self.columns) else 'select'}({assignments})"
 
     def native_step(self, columns: Mapping[str, Column]) -> Select | None:
         return self if is_native_step(self) else None
@@ -232,11 +233,12 @@ def _show_expression(expression: Expression) -> str:
 
 
 class Explode(Operator, msgspec.Struct, frozen=True, array_like=True, tag="explode"):
-    """Makes a row of each element of the lists in some columns, which must have equal lengths in each row.
+    """Emits one row per element of the lists in some columns. The lists of one row must have equal lengths.
 
     Attributes:
-        columns: that have the lists, with the types of their elements.
-        empty_as_null, keep_nulls: a row whose first list is empty, or null, gives a row with nulls; else none.
+        columns: the list columns, each with its element type.
+        empty_as_null: whether a row whose first list is empty gives a row with nulls, rather than no row.
+        keep_nulls: the same choice for a row whose first list is null.
     """
 
     columns: tuple[Column, ...]
@@ -245,7 +247,7 @@ class Explode(Operator, msgspec.Struct, frozen=True, array_like=True, tag="explo
 
     @property
     def names(self) -> tuple[str, ...]:
-        """Of the columns."""
+        """The names of the list columns."""
         return tuple([column.name for column in self.columns])
 
     def __str__(self) -> str:
@@ -274,12 +276,12 @@ class Lookup(Operator, msgspec.Struct, frozen=True, array_like=True, tag="lookup
     """Joins each row with the rows of a table in memory: a broadcast hash join, or a runtime filter.
 
     Attributes:
-        side: where these rows come from: an index of :attr:`mrcore.engine.spec.RowSource.sides`.
-        columns: theirs.
-        on: for each column of the key, its names here and there.
+        side: the source of the build side, as an index into :attr:`mrcore.engine.spec.RowSource.sides`.
+        columns: the columns of the build side.
+        on: the probe-side and the build-side name of each key column.
         how: one of :data:`mrcore.kernels.join.lookup.HOWS`, or :data:`mrcore.kernels.join.lookup.FILTER`; or ``cross``,
             which has no key and needs no table (:mod:`mrcore.engine.rows.cross_sides`).
-        taken: new and old names of the columns that come from them.
+        taken: ``(output name, input name)`` for each build-side column in the output.
     """
 
     side: int
@@ -327,19 +329,21 @@ MAX_AHEAD = 15 * UNITS["h"]
 
 
 class Clock(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="clock"):
-    """Adds the event time of each row, and how far time had come in its file before it; leaves out rows without a time.
+    """Adds to each row its event time and its file's watermark before it. Drops rows without a time.
 
     Attributes:
-        time: the column that has it.
-        multiply, divide: microseconds are the column's value * multiply / divide.
-        disorder, future: as of :class:`mrcore.windowing.watermarks.PartitionClock`; -1: any.
-        idle: microseconds after which a followed file that does not grow holds the others up no more; -1: never.
-        ids: columns by which an event is known that comes again, and is left out; empty: each row counts.
-        within: for so many microseconds; see :mod:`mrcore.windowing.seen_ids`.
-        max_ahead: in a stream, a row that is further ahead of the wall clock does not move time; -1: each row may.
-        horizon: in a batch job up to a cut, a row with a later time does not move time.
-        horizons: of files for which the stream had earlier horizons: the inode, and pairs of a number of future-dated
-            rows and the horizon behind them.
+        time: the event-time column.
+        multiply, divide: the time in microseconds is ``value * multiply / divide``.
+        disorder, future: see :class:`mrcore.windowing.watermarks.PartitionClock`; -1 for no limit.
+        idle: the microseconds after which a followed file that does not grow stops holding back the watermark; -1 for
+            never.
+        ids: the columns that identify duplicate events, which are dropped; empty for no deduplication.
+        within: the deduplication period in microseconds; see :mod:`mrcore.windowing.seen_ids`.
+        max_ahead: in a stream, a row further than this ahead of the wall clock does not advance the watermark; -1 for
+            no limit.
+        horizon: in a batch job up to a stream's source offsets, a row later than this does not advance the watermark.
+        horizons: for each file that the stream read under earlier horizons, its inode and pairs of a count of
+            future-dated rows and the horizon after them.
     """
 
     time: str
@@ -362,8 +366,8 @@ class Clock(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="cl
     def horizons_of(self, path: bytes | str | None) -> tuple[int, tuple[tuple[int, int], ...]]:
         """Returns ``horizon`` and ``later`` of a file; see :class:`mrcore.windowing.watermarks.PartitionClock`."""
         if self.horizons and path and (horizons := dict(self.horizons).get(xxh3_64_intdigest(os.fsencode(path)))):
-            return horizons[0][1], horizons[1:]  # a partition of messages has the hash of its URL for an inode
-        with contextlib.suppress(OSError):  # whoever reads the file reports that
+            return horizons[0][1], horizons[1:]  # a topic partition uses the hash of its URL as its inode
+        with contextlib.suppress(OSError):  # the file's reader reports this error
             if self.horizons and path and (horizons := dict(self.horizons).get(os.stat(path).st_ino)):
                 return horizons[0][1], horizons[1:]
         return self.horizon, ()
@@ -379,17 +383,17 @@ class Clock(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="cl
 class ExcludingClock(Clock, frozen=True, array_like=True, tag="excluding clock"):
     """The clock of ``exclude_idle=``: ``idle`` excludes silent partitions, but time never follows the wall clock.
 
-    It is a class and not a field, because stored programs and the identities of jobs have the fields of a clock.
+    This is a subclass rather than a new field, because stored programs and job identities include a clock's fields.
     """
 
 
 class Windows(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="windows"):
-    """Puts rows that a :class:`Clock` gives into their windows, of which each gets a row with its start and end.
+    """Assigns the rows from a :class:`Clock` to windows, emitting one row per window with its start and end.
 
     Attributes:
-        size, every, offset, grace: microseconds; see :mod:`mrcore.windowing`.
-        zone: of calendar days; empty: UTC.
-        early: of a stream, how often open windows that have changed give rows; 0: never.
+        size, every, offset, grace: in microseconds; see :mod:`mrcore.windowing`.
+        zone: the time zone of calendar days; empty for UTC.
+        early: in a stream, the interval of early firings for open windows that have changed; 0 for none.
     """
 
     size: int
@@ -409,7 +413,7 @@ class MonthWindows(Windows, frozen=True, array_like=True, tag="months"):
     """Windows whose ``size`` and ``every`` count months. They always have a ``zone``, which may be ``UTC``.
 
     Attributes:
-        month: in which one of them begins, counted from January 1970. The ``offset`` is from the month's start.
+        month: a month in which a window starts, counted from January 1970. ``offset`` is relative to its start.
     """
 
     month: int = 0
@@ -420,7 +424,7 @@ class MonthWindows(Windows, frozen=True, array_like=True, tag="months"):
 
 
 class TooLate(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="late"):
-    """Keeps those rows that a :class:`Clock` gives which come too late for their windows of calendar days."""
+    """Keeps the rows from a :class:`Clock` that are too late for their calendar windows."""
 
     windows: Windows | MonthWindows
 
@@ -429,9 +433,9 @@ class TooLate(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="
 
 
 class Sessions(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="sessions"):
-    """Puts rows that a :class:`Clock` gives into the sessions of their key. Only groups by these and the key follow.
+    """Assigns the rows from a :class:`Clock` to per-key sessions. Only a group-by on session and key may follow.
 
-    A stage of its own finds them; see :mod:`mrcore.stages.aggregate.session_stages`.
+    A separate stage computes the sessions; see :mod:`mrcore.stages.aggregate.session_stages`.
 
     Attributes:
         by: the columns of the key.
@@ -445,10 +449,10 @@ class Sessions(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag=
 
 
 class Pieces(EventTimeStep, msgspec.Struct, frozen=True, array_like=True, tag="pieces"):
-    """Adds columns to rows that a :class:`Clock` gives, by which they are grouped into pieces of sessions.
+    """Adds the columns by which the rows from a :class:`Clock` are grouped into partial sessions ("pieces").
 
     Attributes:
-        gap, grace, close_delay: as of :class:`Sessions`. The stored programs of releases up to 0.10.0 lack the last.
+        gap, grace, close_delay: see :class:`Sessions`. Stored programs of releases up to 0.10.0 lack ``close_delay``.
     """
 
     gap: int
@@ -462,11 +466,11 @@ RowStep = (
 
 
 def is_native_step(step: RowStep) -> bool:
-    """Whether native code can take a step."""
+    """Whether the kernels can run a step."""
     if isinstance(step, Where):
         return is_native(step.condition)
     if isinstance(step, Select):
-        return all(is_native(one) for _, one in step.columns)
+        return all(is_native(expression) for _, expression in step.columns)
     return True
 
 
@@ -493,52 +497,54 @@ def columns_after(columns: tuple[Column, ...], steps: Sequence[RowStep]) -> tupl
     """Returns the columns that rows have after some steps.
 
     Raises:
-        UsageError: as of :func:`mrcore.engine.expr.expression_types.type_of`.
+        UsageError: a column does not exist or has the wrong type; see
+            :func:`mrcore.engine.expr.expression_types.type_of`.
     """
-    known = {column.name: column for column in columns}
+    schema = {column.name: column for column in columns}
     for step in steps:
-        take_step(known, step)
-    return columns if all(isinstance(step, Where | TooLate) for step in steps) else tuple(known.values())
+        take_step(schema, step)
+    return columns if all(isinstance(step, Where | TooLate) for step in steps) else tuple(schema.values())
 
 
-def take_step(known: dict[str, Column], step: RowStep) -> None:
-    """Changes the columns of rows, by name, as a step does. Errors are those of :func:`columns_after`."""
-    made: Iterable[Column] = ()
+def take_step(schema: dict[str, Column], step: RowStep) -> None:
+    """Updates ``schema`` in place to the output schema of a step. Errors are as for :func:`columns_after`."""
+    new_columns: Iterable[Column] = ()
     if isinstance(step, Where):
-        check_condition(step.condition, TypesOf(known))
+        check_condition(step.condition, TypesOf(schema))
     elif isinstance(step, Lookup):
-        held = {column.name: column for column in step.columns}
-        made = [_copy_of(held[old], new) for new, old in step.taken]
+        build_columns = {column.name: column for column in step.columns}
+        new_columns = [_copy_of(build_columns[old], new) for new, old in step.taken]
     elif isinstance(step, Explode):
-        made = step.columns
+        new_columns = step.columns
     elif isinstance(step, Clock):
-        made = [Column(name, "int") for name in TIMES]
+        new_columns = [Column(name, "int") for name in TIMES]
     elif isinstance(step, Windows | Sessions | Pieces):
         for name in (*TIMES, *BOUNDS):
-            known.pop(name, None)
+            schema.pop(name, None)
         names, kind = (PIECES, "int") if isinstance(step, Pieces) else (BOUNDS, "timestamp")
-        made = [Column(name, kind) for name in names]
+        new_columns = [Column(name, kind) for name in names]
     elif isinstance(step, Select):
-        made = columns_made(known, step.columns)
+        new_columns = columns_made(schema, step.columns)
         if not step.keeps:
-            known.clear()
-    known.update([(column.name, column) for column in made])
+            schema.clear()
+    schema.update([(column.name, column) for column in new_columns])
 
 
-def columns_made(known: Mapping[str, Column], made: Iterable[tuple[str, Expression]]) -> list[Column]:
-    """Returns the columns that named expressions make of others. Errors are those of :func:`columns_after`."""
+def columns_made(schema: Mapping[str, Column], assignments: Iterable[tuple[str, Expression]]) -> list[Column]:
+    """Returns the output column of each ``(name, expression)``. Errors are as for :func:`columns_after`."""
     from mrcore.engine.expr.expression_types import type_of
 
-    types = TypesOf(known)
+    types = TypesOf(schema)
     return [
         msgspec.structs.replace(old, name=name, path=old.path or (old.name,))
-        if isinstance(one, Col) and (old := known.get(one.name)) is not None
+        if isinstance(one, Col) and (old := schema.get(one.name)) is not None
         else _computed(name, one, type_of(one, types))
-        for name, one in made
+        for name, one in assignments
     ]
 
 
 def _computed(name: str, expression: Expression, kind: str) -> Column:
+    """Returns the column for a computed expression of logical type ``kind``, with its physical or element type."""
     if isinstance(expression, Call) and expression.operation.startswith("cells."):  # its last option is its type
         return Column(name, str(cast("Lit", expression.arguments[-1]).value))
     if kind != "json" or not is_native(expression):
@@ -546,48 +552,50 @@ def _computed(name: str, expression: Expression, kind: str) -> Column:
     from mrcore.engine.expr.list_operations import type_of_elements
     from mrcore.formats.arrow.arrow_types import LIST_OF
 
-    elements = type_of_elements(expression)
-    return Column(name, kind, arrow=LIST_OF + elements if elements in PLAIN_TYPES else "")
+    element_type = type_of_elements(expression)
+    return Column(name, kind, arrow=LIST_OF + element_type if element_type in PLAIN_TYPES else "")
 
 
 def with_last_named(columns: Iterable[Column], steps: Sequence[RowStep]) -> tuple[RowStep, ...]:
-    """Returns the same steps on these columns, in which the last :class:`Select` of each chain names all it keeps."""
-    made = list(steps)
-    known = {column.name: column for column in columns}
+    """Rewrites the last :class:`Select` of each chain to list all its output columns, instead of using ``keeps``."""
+    rewritten = list(steps)
+    schema = {column.name: column for column in columns}
     if not any(isinstance(step, Select) and step.keeps for step in steps):
         return tuple(steps)
-    others = [at for at, step in enumerate(steps) if not isinstance(step, Where)]
-    followed = {at for at, after in itertools.pairwise(others) if isinstance(steps[after], Select)}
-    for at in others:
-        step = steps[at]
-        if isinstance(step, Select) and step.keeps and at not in followed:
-            made[at] = Select(tuple({**{name: Col(name) for name in known}, **dict(step.columns)}.items()))
-        take_step(known, step)
-    return tuple(made)
+    non_filters = [index for index, step in enumerate(steps) if not isinstance(step, Where)]
+    followed_by_select = {
+        index for index, next_index in itertools.pairwise(non_filters) if isinstance(steps[next_index], Select)
+    }
+    for index in non_filters:
+        step = steps[index]
+        if isinstance(step, Select) and step.keeps and index not in followed_by_select:
+            rewritten[index] = Select(tuple({**{name: Col(name) for name in schema}, **dict(step.columns)}.items()))
+        take_step(schema, step)
+    return tuple(rewritten)
 
 
 def check_condition(condition: Expression, types: Mapping[str, str]) -> None:
-    """Refuses a condition that is no truth value.
+    """Checks that a filter condition is boolean.
 
     Raises:
-        UsageError: it is none.
+        UsageError: it has another type.
     """
     from mrcore.engine.expr.expression_types import type_of
 
-    if (found := type_of(condition, types)) not in ("bool", "null"):
-        raise type_error(f"where({show(condition)})", f"the condition is {found}, not bool: use a comparison")
+    if (condition_type := type_of(condition, types)) not in ("bool", "null"):
+        raise type_error(f"where({show(condition)})", f"the condition is {condition_type}, not bool: use a comparison")
 
 
 def prune(steps: tuple[RowStep, ...], wanted: Collection[str]) -> tuple[tuple[RowStep, ...], dict[str, None]]:
-    """Leaves out what nobody reads.
+    """Removes unused columns from projections and joins, walking the steps backward.
 
     Args:
-        wanted: names of the columns that are read after the steps.
+        wanted: the names of the columns that are read after the steps.
 
     Returns:
-        The steps, and the names of the columns that they read.
+        The pruned steps, and the names of the input columns that they need.
     """
-    made: list[RowStep] = []
+    pruned: list[RowStep] = []
     needed = dict.fromkeys(wanted)
     for step in reversed(steps):
         if isinstance(step, Where):
@@ -606,9 +614,11 @@ def prune(steps: tuple[RowStep, ...], wanted: Collection[str]) -> tuple[tuple[Ro
             key = step.by if isinstance(step, Sessions) else ()
             needed = dict.fromkeys([*[name for name in needed if name not in (*BOUNDS, *PIECES)], *key, *TIMES])
         else:
-            step = Select(tuple([(name, one) for name, one in step.columns if name in needed]), step.keeps)
+            step = Select(
+                tuple([(name, expression) for name, expression in step.columns if name in needed]), step.keeps
+            )
             for name in dict(step.columns) if step.keeps else tuple(needed):
                 del needed[name]
-            needed |= {name: None for _, one in step.columns for name in columns_in(one)}
-        made.append(step)
-    return tuple(reversed(made)), needed
+            needed |= {name: None for _, expression in step.columns for name in columns_in(expression)}
+        pruned.append(step)
+    return tuple(reversed(pruned)), needed
