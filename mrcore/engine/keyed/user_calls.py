@@ -145,7 +145,10 @@ class WithPickledColumns:
 
     def _encoded(self, results: Any) -> Iterator[Any]:
         """Yields the rows that the user function returned, with their nested values pickled."""
-        for row in () if results is None else (results,) if isinstance(results, dict) else results:
+        if results is None:
+            return
+        rows = (results,) if isinstance(results, dict) else results
+        for row in rows:
             if isinstance(row, dict) and (names := [name for name in self.made if row.get(name) is not None]):
                 # The round trip through JSON gives the same values as in a stream.
                 row = row | {name: dumps(msgspec.json.decode(msgspec.json.encode(row[name]))) for name in names}

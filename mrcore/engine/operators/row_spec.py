@@ -535,12 +535,13 @@ def columns_made(schema: Mapping[str, Column], assignments: Iterable[tuple[str, 
     from mrcore.engine.expr.expression_types import type_of
 
     types = TypesOf(schema)
-    return [
-        msgspec.structs.replace(old, name=name, path=old.path or (old.name,))
-        if isinstance(one, Col) and (old := schema.get(one.name)) is not None
-        else _computed(name, one, type_of(one, types))
-        for name, one in assignments
-    ]
+    columns = []
+    for name, expression in assignments:
+        if isinstance(expression, Col) and (source := schema.get(expression.name)) is not None:
+            columns.append(msgspec.structs.replace(source, name=name, path=source.path or (source.name,)))
+        else:
+            columns.append(_computed(name, expression, type_of(expression, types)))
+    return columns
 
 
 def _computed(name: str, expression: Expression, kind: str) -> Column:
