@@ -1,4 +1,4 @@
-"""A chain of corpus steps, as the driver and all tasks of its stage know it; see :mod:`mrcore.stages.corpus`."""
+"""Describes a chain of corpus steps to the driver and the tasks of its stage; see :mod:`mrcore.stages.corpus`."""
 
 from __future__ import annotations
 
@@ -25,22 +25,28 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.formats.discovery.inputs import Input
 
-FRAME = MIB  # compressed frames end before the first record from each multiple of this offset of the input on
-TASKS_MAX = 1 << 16  # each has a partition of the verdicts
+# The input is divided into frames of this size; each one's first record starts a new compressed output frame.
+FRAME = MIB
+TASKS_MAX = 1 << 16  # each task needs its own partition for the verdicts on its documents
+# The minimum memory of a task.
 TASK_LEAST = 16 * MIB
-EXTRACTION_BYTES = {"warc": 48 * MIB}  # the HTML parser, and the tree of an ordinary page
-READERS = {"warc": "read_warc", "files": "read_documents"}  # by the kind of extraction
+EXTRACTION_BYTES = {"warc": 48 * MIB}  # memory for the HTML parser and the tree of a typical page
+READERS = {"warc": "read_warc", "files": "read_documents"}  # the reader's API name, by kind of extraction
 
 
 class CorpusJob(msgspec.Struct, frozen=True):
-    """The steps of a stage. Its ``repr`` is a part of the digest by which the job resumes.
+    """The steps that one corpus stage runs.
 
-    The first source of its stage is the corpus, which has ``form``; a mix has several. The others are the reference
-    documents of the steps that have some.
+    The ``repr`` is part of the digest that identifies the job when it resumes.
+
+    The stage's first source is the corpus, in the format ``form``; a mix has several such sources. The remaining
+    sources are the reference documents of the steps that use them.
 
     Attributes:
-        extracts: the kind of :class:`Extract` by which its tasks make JSON lines of their input; empty: they do not.
-        extraction: that step, if it keeps HTML or headers. A stage that extracts for the next one has no filters.
+        extracts: the kind of :class:`Extract` with which the tasks convert their input to JSON lines; empty if the
+            input needs no extraction.
+        extraction: the extraction step, if it keeps HTML or headers. A stage that only extracts for the next stage has
+            no filters.
     """
 
     form: RowForm
@@ -51,17 +57,17 @@ class CorpusJob(msgspec.Struct, frozen=True):
     extraction: Extract | None = None
 
     def __repr__(self) -> str:
-        # A job of a release that lacked this field must still resume.
+        # Omit the default, so that jobs started by a release without this field can still resume.
         return super().__repr__().replace(", extraction=None)", ")")
 
     @property
     def mark(self) -> str:
-        """The key for verdicts, if nothing is removed."""
+        """The column that receives each document's verdict if the job marks instead of removing; else empty."""
         return self.end.mark if isinstance(self.end, Write) else ""
 
     @property
     def html(self) -> bool:
-        """Whether the reports include a page."""
+        """Whether the reports include the HTML page."""
         return isinstance(self.end, Write) and self.end.html
 
     @property
@@ -71,34 +77,37 @@ class CorpusJob(msgspec.Struct, frozen=True):
 
     @property
     def partition_by(self) -> str:
-        """The column by which the output is divided among folders, if any."""
+        """The column by which the output is partitioned into directories, or an empty string."""
         return self.end.partition_by if isinstance(self.end, Write) else ""
 
     @property
     def extracted(self) -> str:
-        """The kind of files of which the documents were made, by this stage or by the one before; else empty."""
+        """The kind of files from which this stage or the previous one extracted the documents; else empty."""
         first = self.steps[0]
         return first.kind if isinstance(first, Extract) else self.extracts
 
     @property
     def is_verbatim(self) -> bool:
-        """Whether it reads whole files as they are; see :class:`Extract`."""
+        """Whether the job reads whole files without decoding them; see :class:`Extract`."""
         return any(isinstance(step, Extract) and step.is_verbatim for step in self.filters)
 
     @property
     def tokenizer(self) -> str:
-        """The name of the tokenizer of its shards, its mix or its page; else empty."""
+        """The name of the tokenizer for the token shards, the mix or the HTML report; empty if there is none."""
         if isinstance(self.shuffle, Mix):
             return self.shuffle.tokenizer
         return self.end.tokenizer if isinstance(self.end, Write) else ""
 
     @property
     def repeats_all(self) -> bool:
-        """Whether each pass applies all filters again, because marks and the page need more than their reasons."""
+        """Whether every pass reapplies all filters.
+
+        Marks and the HTML report need more detail than the logged removal reasons.
+        """
         return bool(self.mark) or self.html
 
     def repeats(self, number: int) -> bool:
-        """Whether each later pass applies a filter again. Otherwise they read the reasons that the first one logs."""
+        """Returns whether later passes reapply a filter, instead of reading the removal reasons that it logged."""
         step = self.filters[number]
         adds_columns = isinstance(step, Classify | Score) and bool(step.column)
         return self.repeats_all or step.rewrites or adds_columns
@@ -110,29 +119,29 @@ class CorpusJob(msgspec.Struct, frozen=True):
 
     @property
     def shown_steps(self) -> tuple[Step, ...]:
-        """The steps without a plain write, which has nothing to tell."""
+        """The steps to display: all except a plain final write."""
         return self.steps[:-1] if type(self.end) is Write else self.steps
 
     def manifest(self) -> dict[str, object]:
-        """Returns the verb and its options; of a chain, those of each step."""
-        ending: dict[str, object] = {"mark": self.mark or None, "by": self.end.by or None}
+        """Returns the job's manifest entry: its verb and options, or for a chain, the verb and options of each step."""
+        output_options: dict[str, object] = {"mark": self.mark or None, "by": self.end.by or None}
         if isinstance(self.end, Write) and self.end.has_report_folder:
-            ending["report"] = True
+            output_options["report"] = True
         if self.html:
-            ending["html"] = True
+            output_options["html"] = True
         if self.partition_by:
-            ending["partition"] = self.partition_by
-        *others, last = self.shown_steps or self.steps
-        if not others:
+            output_options["partition"] = self.partition_by
+        *earlier_steps, last = self.shown_steps or self.steps
+        if not earlier_steps:
             verb = "tokenize" if isinstance(last, Tokenize) else last.name
-            return {"verb": verb, **({} if type(last) is Write else last.options), **ending}
-        steps = [{"verb": step.name, **step.options} for step in (*others, last)]
+            return {"verb": verb, **({} if type(last) is Write else last.options), **output_options}
+        steps = [{"verb": step.name, **step.options} for step in (*earlier_steps, last)]
         reader = READERS.get(self.extracted) or f"read_{file_format(self.form).method}"
         name = ".".join([reader, *[step.name for step in self.steps]])
-        return {"verb": "run", "name": name, "steps": steps, **ending}
+        return {"verb": "run", "name": name, "steps": steps, **output_options}
 
     def compression_of(self, source: Input) -> str:
-        """Returns that of the output for an input."""
+        """Returns the codec for an input's output file, or an empty string for no compression."""
         if isinstance(self.form, Columnar) or type(self.end) is not Write:
             return ""
         if self.end.compression is not None:

@@ -1,7 +1,8 @@
-"""The tasks that join what the last pass has written: the pieces of an output file, and the lists of removals.
+"""Tasks that join the output of the last pass: the pieces of an output file, and the lists of removed documents.
 
-A plain concatenation (:mod:`mrcore.runtime.stages.joined_parts`) would not do: pieces also carry removals, and those
-of a table are rows that have to be encoded. A join leaves the files that a task for the whole input would have left.
+Plain concatenation (:mod:`mrcore.runtime.stages.joined_parts`) is not enough: pieces also contain removals, and the
+pieces of a table contain rows that still have to be encoded. A join produces the same files as a single task that had
+read the whole input.
 """
 
 from __future__ import annotations
@@ -34,11 +35,11 @@ if TYPE_CHECKING:
 
     Write = Callable[[bytes | memoryview], None]
 
-_REMOVALS_BYTES = 128 << 10  # read at a time; file names make them several times longer
+_REMOVALS_BYTES = 128 << 10  # bytes read at a time; adding the file names makes a block several times longer
 
 
 def join_pieces(task: Task) -> None:
-    """Runs a task that writes one output file. Its spans are the pieces."""
+    """Runs a task that joins pieces into one output file. The task's spans name the pieces."""
     paths = [task.env.file(span.path) for span in task.spec.spans]
     with task.removals() as write_removals:
         reader = _PieceReader(task, write_removals)
@@ -55,6 +56,7 @@ def _join_lines(task: Task, pieces: Iterable[Iterator[bytes | memoryview]], writ
 
 
 def _join_rows(task: Task, pieces: Iterable[Iterator[bytes | memoryview]], write: Write) -> None:
+    """Writes one table from pieces, each of which yields an encoded layout followed by an Arrow stream."""
     from mrcore.corpus.tables import Layout, TableWriter
 
     with contextlib.ExitStack() as stack:
@@ -65,12 +67,12 @@ def _join_rows(task: Task, pieces: Iterable[Iterator[bytes | memoryview]], write
                 stack.callback(writer.abandon)
             stream = io.BufferedReader(_BlockStream(blocks))
             writer.append(stream)
-            stream.read()  # Arrow stops at the end of its rows, which other frames follow
+            stream.read()  # consume the frames that follow the end of the Arrow stream
         writer.close()
 
 
 class _PieceReader:
-    """Demultiplexes pieces. ``records`` counts those of the pieces that were read to their end."""
+    """Demultiplexes the frames of pieces. ``records`` counts the records of all fully read pieces."""
 
     def __init__(self, task: Task, write_removals: Write) -> None:
         self._task = task
@@ -80,7 +82,10 @@ class _PieceReader:
         self.records = 0
 
     def blocks(self, path: bytes) -> Iterator[bytes | memoryview]:
-        """Yields the layout, if any, and the bytes of the records, each valid until the next. Passes on the rest."""
+        """Yields a piece's table layout, if any, and then its record bytes.
+
+        Each block is valid until the next is requested. Removals and summaries are written to their own files.
+        """
         for kind, payload in read_frames(path):
             match kind:
                 case Kind.RANGES:
@@ -97,6 +102,7 @@ class _PieceReader:
             self._task.env.progress(0)
 
     def _gather(self, path: bytes, payload: bytes) -> memoryview:
+        """Returns the input lines that the payload of a RANGES frame refers to."""
         from mrcore.kernels.corpus.line_ranges import compact
 
         if len(payload) < 16 or len(payload) % 8 or not self._descriptors:
@@ -118,7 +124,7 @@ class _PieceReader:
 
 
 class _BlockStream(io.RawIOBase):
-    """A readable file with the bytes of some blocks, none of which is empty."""
+    """A readable file over an iterator of non-empty blocks."""
 
     def __init__(self, blocks: Iterator[bytes | memoryview]) -> None:
         self._blocks = blocks
@@ -136,7 +142,10 @@ class _BlockStream(io.RawIOBase):
 
 
 def join_removals(task: Task) -> None:
-    """Runs the task that writes ``_removed.jsonl``. The lists are all in the job's folder, or all in a store."""
+    """Runs the task that joins the tasks' removal lists into ``_removed.jsonl``.
+
+    The lists are either all in the job's directory or all in an object store.
+    """
     lists = msgspec.msgpack.decode(task.sealed("removals"), type=list[tuple[bytes, int]])
     if is_url(lists[0][0]):
         blocks = _staged_blocks(lists, read_ahead_bytes(task.memory))
@@ -150,7 +159,11 @@ def join_removals(task: Task) -> None:
 
 
 def removed_lines(blocks: Iterable[bytes], places: Places) -> Iterator[tuple[bytes, int]]:
-    """Yields lines of ``_removed.jsonl`` and their number, given the lists in which tasks name only positions."""
+    """Yields blocks of ``_removed.jsonl``, each with its line count.
+
+    ``blocks`` are the tasks' removal lists, which identify documents only by position. ``places`` translates positions
+    to files and rows.
+    """
     rest = b""
     for block in blocks:
         lines, count, rest = places.complete(rest + block)
@@ -158,12 +171,13 @@ def removed_lines(blocks: Iterable[bytes], places: Places) -> Iterator[tuple[byt
 
 
 def local_blocks(paths: Iterable[bytes]) -> Iterator[bytes]:
-    """Yields the bytes of some lists of removals."""
+    """Yields the contents of local removal lists in blocks."""
     for path in paths:
         yield from pieces_of_part(path, piece_bytes=_REMOVALS_BYTES)
 
 
 def _staged_blocks(lists: Sequence[tuple[bytes, int]], window: int) -> Iterator[bytes]:
+    """Yields the contents of uploaded removal lists, given as (URL, size), reading up to ``window`` bytes ahead."""
     from mrcore.storage.stores import access
     from mrcore.storage.stores.object_reader import open_file
     from mrcore.storage.stores.read_ahead import expecting
@@ -174,7 +188,7 @@ def _staged_blocks(lists: Sequence[tuple[bytes, int]], window: int) -> Iterator[
         if staged is None or staged.size != size:
             raise InputError(f"an uploaded list of removals is missing or has changed: {shown(url)}: run the job again")
         objects.append(staged)
-        yield b""  # so that the task reports that it is alive
+        yield b""  # lets the task report progress
     with expecting([[(staged, 0, staged.size)] for staged in objects], window):
         for staged in objects:
             with open_file(staged) as file:

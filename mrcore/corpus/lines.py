@@ -1,4 +1,4 @@
-"""Reads and writes documents that are lines: objects of JSON, or plain text."""
+"""Reads and writes documents stored one per line, as JSON objects or plain text."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ WINDOW = 256 << 10
 LINE_MAX = 1 << 30
 NOT_UTF8 = 4
 NO_TEXT = 6
-FAULTS = {  # by mr_document_fault, with remedies
+FAULTS = {  # (problem, remedy) by mr_document_fault code
     1: ("a line that is not a JSON object", "fix the line"),
     2: ("objects and arrays nested more than 1,000 deep", "fix the line"),
     3: ("an invalid escape or an unescaped control character", "fix the line"),
@@ -39,11 +39,11 @@ FAULTS = {  # by mr_document_fault, with remedies
 
 
 class LineReader:
-    """Reads the lines that begin in a span of a plain file.
+    """Reads the lines that start within a span of an uncompressed file.
 
     Attributes:
-        frame: the number of the frame in which all lines of the batch begin.
-        lacks_newline: the batch is the last line of the file, which may be truncated.
+        frame: the number of the input frame (see ``FRAME``) in which all lines of the current batch start.
+        lacks_newline: the batch is the file's last line, which has no newline and may be truncated.
     """
 
     unit = "line"
@@ -57,56 +57,63 @@ class LineReader:
         self.lacks_newline = False
 
     def batches(self, progress: Callable[[int], None]) -> Iterator[None]:
-        """Fills the batch again and again. Of a file that ends too early, the incomplete line is left out."""
+        """Refills the batch and yields, until the span ends.
+
+        The incomplete last line of a truncated file is dropped.
+        """
         span = self._span
         raw = self._batch.raw
-        held = 0
+        buffered = 0
         with reading(span.path):
             head = b"" if span.start > len(BOM) else read_at(self._fd, WARC_HEAD_BYTES, 0)
             check_not_warc(span.path, head)
             begin = len(BOM) if head.startswith(BOM) else 0
             base = next_line(self._fd, span.start, span.stop) if span.start > begin else begin
+        # The buffer holds ``buffered`` bytes, starting at file offset ``base``.
         while base < span.stop:
-            if held >= LINE_MAX:
+            if buffered >= LINE_MAX:
                 raise InputError(f"a document of 1 GiB or more: {shown(span.path)}, byte {base}: divide or remove it")
-            wanted = min(held + max(WINDOW, held // 2), span.size - base, LINE_MAX)
-            raw.reserve(wanted + 1, held)
-            if wanted > held:
+            target_size = min(buffered + max(WINDOW, buffered // 2), span.size - base, LINE_MAX)
+            raw.reserve(target_size + 1, buffered)
+            if target_size > buffered:
                 with reading(span.path):
-                    count = read_into(self._fd, raw.view[held:wanted], base + held)
-                if not count and base + held < span.size:  # a read may find out the size of decompressed text
+                    count = read_into(self._fd, raw.view[buffered:target_size], base + buffered)
+                if not count and base + buffered < span.size:  # the read may have updated the size of decompressed text
                     raise changed(span.path, span.state)
             elif span.cut:
                 return
             else:
-                raw.view[held] = ord("\n")
+                raw.view[buffered] = ord("\n")
                 count = 1
                 self.lacks_newline = True
-            held = held + count
-            at = 0
+            buffered = buffered + count
+            # Yield the complete lines in batches that never cross a frame boundary.
+            batch_start = 0
             while True:
-                self.frame = (base + at) // FRAME
-                behind = self._batch.split(at, min(span.stop, (self.frame + 1) * FRAME) - base, held, base)
-                if behind == at:
+                self.frame = (base + batch_start) // FRAME
+                batch_end = self._batch.split(
+                    batch_start, min(span.stop, (self.frame + 1) * FRAME) - base, buffered, base
+                )
+                if batch_end == batch_start:
                     break
                 yield
-                at = behind
-            progress(min(at, span.stop - base))
-            if at:
-                raw.view[: held - at] = raw.view[at:held]
-            base = base + at
-            held = held - at
+                batch_start = batch_end
+            progress(min(batch_start, span.stop - base))
+            if batch_start:
+                raw.view[: buffered - batch_start] = raw.view[batch_start:buffered]
+            base = base + batch_start
+            buffered = buffered - batch_start
 
     def decode(self, field: int) -> list[tuple[int, int]]:
-        """Makes the values of a field the texts of the batch; returns the index and fault of each bad record."""
+        """Loads a field as the batch's texts. Returns the index and fault code of each malformed record."""
         return self._batch.parse(field)
 
     def place(self, index: int) -> str:
-        """Returns the file and the line of a record, for an error."""
+        """Returns the file and line of a record, for an error message."""
         return line_at(self._fd, self._span, self._batch.record(index)[1], bool(self._form.encoding))
 
     def keys(self, index: int) -> list[str]:
-        """Returns the names of the strings in a record."""
+        """Returns the dotted names of a record's string fields."""
         try:
             return list(_strings_in(json.loads(self._batch.record(index)[2], strict=False), ""))
         except (ValueError, RecursionError):
@@ -114,20 +121,21 @@ class LineReader:
 
 
 def _strings_in(value: Any, name: str) -> Iterator[str]:
+    """Yields the dotted path of each string in a JSON value. ``name`` is the value's own path, with a leading dot."""
     if isinstance(value, str):
         yield name[1:]
     for key, inner in value.items() if isinstance(value, dict) else ():
         yield from _strings_in(inner, f"{name}.{key}")
 
 
-def other_field(name: str, known: Sequence[str], option: str) -> str:
-    """Returns the end of the message about a field that a record lacks."""
-    listed = f": it has {shown(', '.join(known[:12]))}" if known else ""
-    return did_you_mean(name, known, f"name the text with --{option} ({option.replace('-', '_')}=){listed}")
+def other_field(name: str, available: Sequence[str], option: str) -> str:
+    """Returns the advice that ends an error message about a missing text field."""
+    available_text = f": it has {shown(', '.join(available[:12]))}" if available else ""
+    return did_you_mean(name, available, f"name the text with --{option} ({option.replace('-', '_')}=){available_text}")
 
 
 class LineWriter:
-    """Writes a file or a piece of one, whose compressed frames end where the frames of its input do."""
+    """Writes lines to a file or a piece of one, ending a compressed frame at each frame boundary of the input."""
 
     def __init__(self, write: Callable[[Any], object], compression: str, *, is_piece: bool = False) -> None:
         self._write = write
@@ -137,7 +145,7 @@ class LineWriter:
         self._is_empty = True
 
     def add(self, batch: Documents, reader: LineReader, key: str, marks: list[bytes | None] | None) -> int:
-        """Writes the records of a batch, and returns how many."""
+        """Writes the records of a batch and returns their count. ``marks``, if given, are added under ``key``."""
         if reader.frame != self._frame:
             self._frame = reader.frame
             self._flush()
@@ -145,13 +153,13 @@ class LineWriter:
         return batch.write(self.write, marks and [mark and head + mark for mark in marks])
 
     def write(self, text: bytes | memoryview) -> None:
-        """Writes some lines."""
+        """Writes lines, compressing them if the output is compressed."""
         self._is_empty = False
         for data in (text,) if self._compressor is None else self._compressor.feed(text):
             self._write(data)
 
     def append(self, blocks: Iterable[bytes | memoryview]) -> None:
-        """Copies a piece that a task has written, and compressed."""
+        """Copies a piece that a task has already encoded and compressed."""
         for data in blocks:
             self._is_empty = False
             self._write(data)
@@ -161,10 +169,10 @@ class LineWriter:
             self._write(data)
 
     def close(self) -> None:
-        """Writes the rest."""
+        """Flushes the compressor and, unless this is a piece, writes the codec's trailer."""
         self._flush()
         if self._compressor is not None and not self._is_piece:
             self._write(self._compressor.trailer(is_empty=self._is_empty))
 
     def abandon(self) -> None:
-        """Does nothing, because nothing is held but memory."""
+        """Does nothing: a line writer has no resources to release after an error."""

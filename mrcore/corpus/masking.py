@@ -1,4 +1,4 @@
-"""``mask``: replaces e-mail addresses and public IPv4 addresses. Reports have their numbers, and never their values."""
+"""``mask``: replaces e-mail addresses and public IPv4 addresses. Reports count the addresses but never show them."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from mrcore.corpus.scan import Scan
     from mrcore.kernels.corpus.documents import Documents
 
-REPLACEMENT_MAX = 100  # bytes, which limits how much a text can grow
+REPLACEMENT_MAX = 100  # in bytes; limits how much a text can grow
 _EDITS = {"email": b',"rule":"email","value":', "ip": b',"rule":"ip","value":'}
 
 
@@ -24,13 +24,14 @@ def mask_step(field: object, email: object, ip: object) -> Mask:
     return Mask(field_of(field), _replacement("email", email), _replacement("ip", ip))
 
 
-def _replacement(what: str, given: object) -> str | None:
-    if given is None:
+def _replacement(option: str, replacement: object) -> str | None:
+    """Validates and returns the replacement text for one kind of address."""
+    if replacement is None:
         return None
-    if not isinstance(given, str) or not given.isprintable() or len(given.encode()) > REPLACEMENT_MAX:
-        how = f"write a printable string of up to {REPLACEMENT_MAX} bytes, or None to keep these addresses"
-        raise UsageError(f"{what} cannot be replaced by {given!r}: {how}")
-    return given
+    if not isinstance(replacement, str) or not replacement.isprintable() or len(replacement.encode()) > REPLACEMENT_MAX:
+        remedy = f"write a printable string of up to {REPLACEMENT_MAX} bytes, or None to keep these addresses"
+        raise UsageError(f"{option} cannot be replaced by {replacement!r}: {remedy}")
+    return replacement
 
 
 def _replacements(step: Mask) -> list[tuple[str, bytes]]:
@@ -38,7 +39,7 @@ def _replacements(step: Mask) -> list[tuple[str, bytes]]:
 
 
 def masking(scan: Scan, step: Mask) -> Callable[[], None]:
-    """Returns the filter."""
+    """Returns the filter that masks the addresses in the scan's current batch."""
     batch = scan.batch
     replacements = _replacements(step)
 
@@ -52,7 +53,7 @@ def masking(scan: Scan, step: Mask) -> Callable[[], None]:
 
 
 def masked(step: Mask, text: str) -> str:
-    """Returns a text as the step leaves it."""
+    """Returns the text with its addresses replaced."""
     encoded = text.encode(errors="replace")
     for rule, replacement in _replacements(step):
         encoded = mask_text(encoded, rule == "email", replacement)
@@ -60,7 +61,7 @@ def masked(step: Mask, text: str) -> str:
 
 
 def count_masked(batch: Documents, counts: dict[str, int]) -> None:
-    """Adds the addresses that were replaced in the documents that are kept, by rule."""
+    """Adds the number of addresses replaced in the batch's kept documents to ``counts``, by rule."""
     for rule in _EDITS:
         counts.setdefault(rule, 0)
     for index, edits in batch.edits.items():

@@ -1,7 +1,8 @@
-"""``mix``: takes a share of a token budget from each of several sources, and shuffles all that it takes.
+"""``mix``: fills a token budget from several weighted sources and shuffles the selected documents.
 
-A pass counts the tokens of each document. A source is then repeated for as many whole epochs as fit into its share. The
-rest is filled with its documents in the order of a seeded hash, so a task only needs the hash at which that rest ends.
+One pass counts the tokens of each document. Each source is then repeated for as many whole epochs as fit into its share
+of the budget. The remainder is a partial epoch, filled with the source's documents in the order of a seeded hash. To
+select them, a task needs only the cutoff hash at which the partial epoch ends.
 """
 
 from __future__ import annotations
@@ -69,11 +70,16 @@ def _is_positive(number: object) -> bool:
 
 
 def planned_mix(step: Mix, end: Write | Stats, forms: Sequence[RowForm]) -> Mix:
-    """Returns the step with the tokenizer of the shards, if it has none; raises ``UsageError`` if it cannot run."""
+    """Validates a mix and returns it, with the tokenizer of ``write_tokens()`` if the job ends in that step.
+
+    Raises:
+        UsageError: the sources differ in format, there is no tokenizer, or the two steps disagree on tokenizer or
+            field.
+    """
     formats = sorted({file_format(form).title for form in forms})
     if len(formats) > 1:
-        how = "convert them to one format with mrcore convert"
-        raise UsageError(f"the sources of a mix are {' and '.join(formats)}: {how}")
+        remedy = "convert them to one format with mrcore convert"
+        raise UsageError(f"the sources of a mix are {' and '.join(formats)}: {remedy}")
     if not isinstance(end, Tokenize):
         if not step.tokenizer:
             raise UsageError("a mix counts tokens: name a tokenizer with --tokenizer (tokenizer=)")
@@ -84,13 +90,16 @@ def planned_mix(step: Mix, end: Write | Stats, forms: Sequence[RowForm]) -> Mix:
 
 
 def _hashes(scan: Scan, step: Mix) -> list[int]:
-    """Returns the numbers by which the documents of the batch fill the rest. One more than each still has 64 bits."""
+    """Returns the hash that orders each document of the batch for the partial epoch.
+
+    The hashes have 63 bits, so that an exclusive upper bound still fits into 64.
+    """
     salt = xxh3_64_intdigest(b"mix %d %d" % (step.seed, scan.span.document))
     return [key >> 1 for key in scan.batch.shuffle_keys(salt)]
 
 
 def count_tokens(scan: Scan) -> None:
-    """Runs a task of the counting pass. It sends the length of each document, under its hash, to its source."""
+    """Runs a task of the counting pass: sends each document's token count, keyed by hash, to its source's partition."""
     task = scan.task
     step: Mix = task.step
     encoder = BatchEncoder(scan)
@@ -108,57 +117,63 @@ def count_tokens(scan: Scan) -> None:
 
 
 def fill_rest(task: Task) -> None:
-    """Runs the task of a source. Its sizes are the hash at which the rest ends, its documents and its tokens."""
-    wanted = task.arguments.numbers[task.spec.task]
-    end = 0
+    """Runs the task that selects the documents of one source's partial epoch.
+
+    The result's ``sizes`` are the exclusive cutoff hash and the numbers of selected documents and tokens.
+    """
+    tokens_needed = task.arguments.numbers[task.spec.task]
+    cutoff_hash = 0
     documents = 0
     tokens = 0
     for key, length in task.records("runs"):
-        if tokens >= wanted and int.from_bytes(key) >= end:  # documents with equal hashes are taken together
+        # Documents with equal hashes are taken together.
+        if tokens >= tokens_needed and int.from_bytes(key) >= cutoff_hash:
             break
-        end = int.from_bytes(key) + 1
+        cutoff_hash = int.from_bytes(key) + 1
         documents += 1
         tokens += COUNT.unpack(length)[0]
-    task.found["sizes"] = (end, documents, tokens)
+    task.found["sizes"] = (cutoff_hash, documents, tokens)
 
 
 def _plan_of_source(scan: Scan) -> tuple[int, int]:
+    """Returns the number of whole epochs of the scan's source, and the cutoff hash of its partial epoch."""
     arguments = scan.task.arguments
     return arguments.epochs[2 * arguments.source], arguments.epochs[2 * arguments.source + 1]
 
 
 def by_epochs(scan: Scan, step: Mix) -> Callable[[], None]:
-    """Returns the filter that receives the counts of the documents, and removes those that are in no epoch."""
+    """Returns the filter that receives the documents' token counts and removes the documents that are in no epoch."""
     receive_counts = by_counts(scan)
-    whole_epochs, end = _plan_of_source(scan)
+    whole_epochs, cutoff_hash = _plan_of_source(scan)
 
     def apply() -> None:
         receive_counts()
         if not whole_epochs:
-            _remove_from(scan, step, end)
+            _remove_from(scan, step, cutoff_hash)
 
     return apply
 
 
-def _remove_from(scan: Scan, step: Mix, end: int) -> None:
+def _remove_from(scan: Scan, step: Mix, cutoff_hash: int) -> None:
+    """Removes the documents of the batch whose hash is at or above the cutoff."""
     reasons = scan.batch.reasons
     for index, key in enumerate(_hashes(scan, step)):
-        if key >= end and reasons[index] is None:
+        if key >= cutoff_hash and reasons[index] is None:
             reasons[index] = NOT_TAKEN
 
 
 def scatter_epochs(scan: Scan) -> None:
-    """Runs a task of the pass that sends each document, or its ids, once for each of its epochs."""
+    """Runs a task that sends each document, or its token ids, to the shuffle once per epoch that includes it."""
     step: Mix = scan.task.step
-    whole_epochs, end = _plan_of_source(scan)
+    whole_epochs, cutoff_hash = _plan_of_source(scan)
     for _ in scan.batches():
-        reasons_of_batch = list(scan.batch.reasons)
+        saved_reasons = list(scan.batch.reasons)
         encoded = [record and record[COUNT.size :] for record in scan.counted]
         for epoch in range(whole_epochs + 1):
             if epoch == whole_epochs:
-                _remove_from(scan, step, end)
+                _remove_from(scan, step, cutoff_hash)
             if isinstance(scan.task.job.end, Tokenize):
                 scatter_ids(scan, encoded, epoch)
             else:
                 scan.scatter(epoch)
-        scan.batch.reasons[:] = reasons_of_batch
+        scan.batch.reasons[:] = saved_reasons

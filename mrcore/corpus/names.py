@@ -1,4 +1,4 @@
-"""Names the files of a corpus, and their outputs, by their paths below what the user has typed."""
+"""Names the input and output files of a corpus by their paths relative to the user's arguments."""
 
 from __future__ import annotations
 
@@ -24,27 +24,33 @@ if TYPE_CHECKING:
 
 
 def part_name(number: int, form: RowForm, compression: str) -> str:
-    """Returns the name of a file that has no name of the user's."""
+    """Returns a numbered name, such as ``part-00000.jsonl.gz``, for a file that has no input name to reuse."""
     suffix = "txt" if isinstance(form, TextLines) else file_format(form).name
     return f"part-{number:05d}.{suffix}{ENDINGS.get(compression, '')}"
 
 
 def relative_names(paths: Iterable[str | bytes], inputs: Sequence[Input], form: RowForm) -> list[str]:
-    """Returns the path of each input below its folder, or below the fixed folders of its pattern; else its name."""
-    given = [os.fsencode(path) for path in paths]
-    roots = {path.rstrip(b"/") + b"/" for path in given}
+    """Returns each input's path relative to the directory, or the pattern's fixed directories, that the user gave.
+
+    Other inputs get their base name, and unnamed inputs such as pipes get a numbered name.
+    """
+    arguments = [os.fsencode(path) for path in paths]
+    roots = {path.rstrip(b"/") + b"/" for path in arguments}
     patterns = filter(
-        None, [re.match(rb"([^*?\[]*/|)[^/]*[*?\[]", path) for path in sorted({*given} - {s.path for s in inputs})]
+        None, [re.match(rb"([^*?\[]*/|)[^/]*[*?\[]", path) for path in sorted({*arguments} - {s.path for s in inputs})]
     )
-    roots |= {found[1] for found in patterns}
+    roots |= {match[1] for match in patterns}
     names = []
     for number, source in enumerate(inputs):
         path = (
             source.path.partition(b"?")[0] if source.path.startswith(b"http") and is_url(source.path) else source.path
         )
-        below = [path[end:] for end in (0, *[found.end() for found in re.finditer(b"/", path)]) if path[:end] in roots]
+        relative_paths = [
+            path[end:] for end in (0, *[match.end() for match in re.finditer(b"/", path)]) if path[:end] in roots
+        ]
         name = next(
-            filter(is_relative, map(os.path.normpath, map(os.fsdecode, below))), os.fsdecode(os.path.basename(path))
+            filter(is_relative, map(os.path.normpath, map(os.fsdecode, relative_paths))),
+            os.fsdecode(os.path.basename(path)),
         )
         is_unnamed = shown_name(path) == STDIN or path.endswith(PIPE_COPY) or not is_relative(name)
         names.append(part_name(number, form, kind_of(source.packing)) if is_unnamed else name)
@@ -52,27 +58,27 @@ def relative_names(paths: Iterable[str | bytes], inputs: Sequence[Input], form: 
 
 
 def with_compression(name: str, source: Input, compression: str) -> str:
-    """Returns the name of an input for an output with this compression."""
+    """Returns an input's name with its compression suffix changed to match the output's codec."""
     if compression == (kind if (kind := kind_of(source.packing)) in READABLE else ""):
         return name
     return (os.path.splitext(name)[0] if has_packed_name(os.fsencode(name)) else name) + ENDINGS.get(compression, "")
 
 
 def extracted_name(name: str, compression: str) -> str:
-    """Returns the name of the JSON lines that are made of a file: ``a.jsonl.gz`` for ``a.warc.wet.gz``."""
+    """Returns the name of the JSON lines file extracted from a file, such as ``a.jsonl.gz`` for ``a.warc.wet.gz``."""
     stem = os.path.splitext(name)[0] if has_packed_name(os.fsencode(name)) else name
     stem = re.sub(r"(?i)(?<=[^/])(\.warc|\.wet|\.warc\.wet|\.jsonl)$", "", stem)
     return f"{stem}.jsonl{ENDINGS.get(compression, '')}"
 
 
 def stored_name(number: int, source: Input, form: RowForm) -> str:
-    """Returns a name that sorts by number, and has the Hive partitions of an input."""
+    """Returns an intermediate file's name, which sorts by number and keeps the input's Hive partitions."""
     folders = [folder for folder in os.fsdecode(source.path).split("/")[:-1] if "=" in folder]
     return "/".join([f"{number:09d}", *folders, part_name(number, form, "")])
 
 
 def check_distinct(names: Sequence[str], inputs: Sequence[Input]) -> None:
-    """Raises ``OutputExistsError`` if two outputs would have one name, or one a name of mrcore's own."""
+    """Raises ``OutputExistsError`` if two output names collide, or a name is reserved for mrcore's own files."""
     owners = dict(zip(names, inputs, strict=True))
     for name, source in zip(names, inputs, strict=True):
         if os.fsencode(name.partition("/")[0]) in OUTPUT_EXTRAS:

@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import RowForm
 
 TYPES = {"string": "string", "large_string": "string", "int64": "int"}
-"""By type of Arrow, that of the native scan."""
-_PAGES_BYTES = 32 << 20  # of the memory that is reserved for pyarrow's buffers
+"""Maps each supported Arrow type to its type in the native scan."""
+_PAGES_BYTES = 32 << 20  # taken from the memory reserved for pyarrow's buffers
 _BATCH_BYTES = 1 << 20
 
 
@@ -29,7 +29,7 @@ class NativeBatches:
     """Reads top-level columns of :data:`TYPES` from a local file that pyarrow has open.
 
     Args:
-        folder: for pages that exceed the memory.
+        folder: the spill directory for pages that do not fit in memory.
     """
 
     def __init__(
@@ -43,20 +43,20 @@ class NativeBatches:
         self._reader = ParquetReader(RowSource((), form, self._columns), _PAGES_BYTES, folder=folder)
 
     def batches(self, group: RowGroup) -> Iterator[Any]:
-        """Yields the rows of a row group."""
-        done = 0
+        """Yields a row group as record batches, falling back to pyarrow for rows that the native scan cannot read."""
+        rows_read = 0
         try:
             for batch in self._native_batches(group):
-                done += batch.num_rows
+                rows_read += batch.num_rows
                 yield batch
         except (InputError, OverflowError):
-            pass  # pyarrow reports damage in turn, but passes on text that is not UTF-8, which a job may skip
-        if done == group.rows:
+            pass  # pyarrow also reports corruption, but lets invalid UTF-8 through, so that the job can skip those rows
+        if rows_read == group.rows:
             return
         for batch in self._file.batches(group, [(name,) for name in self._names]):
-            if done < batch.num_rows:
-                yield batch.slice(done)
-            done = max(0, done - batch.num_rows)
+            if rows_read < batch.num_rows:
+                yield batch.slice(rows_read)
+            rows_read = max(0, rows_read - batch.num_rows)
 
     def _native_batches(self, group: RowGroup) -> Iterator[Any]:
         segment = self._reader.native_segment(self._fd, self._path, group) if group.rows else None
@@ -73,6 +73,7 @@ class NativeBatches:
             yield self._take(builder)
 
     def _take(self, builder: ArrowBuilder) -> Any:
+        """Empties the builder and returns its rows as a record batch."""
         arrow = import_pyarrow()
         rows = builder.rows
         arrays = []

@@ -1,4 +1,4 @@
-"""Gives the sink of a corpus job its files under their names, and notes what tasks still have to join."""
+"""Passes the files of a corpus job to its sink under their final names, and collects the pieces left to join."""
 
 from __future__ import annotations
 
@@ -43,25 +43,26 @@ if TYPE_CHECKING:
     from mrcore.runtime.stages.stage_steps import StageSteps
 
 _REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED, _PAGE, _ = REPORTS
-FILES_MAX = 400_000  # that a manifest can list
-COPYING_SLOTS_MIN = 4  # with fewer, appending to a single file during the pass costs less than a step that copies
+FILES_MAX = 400_000  # the most files that a manifest can list
+# With fewer slots, appending to a single file during the pass is cheaper than a separate copy step.
+COPYING_SLOTS_MIN = 4
 
 
 class Output:
-    """Takes the results of the tasks that write, in their order.
+    """Receives the results of the writing tasks, in task order, and publishes their files.
 
     Args:
-        layout_of: returns the layout of an input that is a table, by its number.
-        stack: closes its files after an error.
+        layout_of: returns the layout of a Parquet or Arrow input, given its number.
+        stack: closes the open files after an error.
 
     Attributes:
-        parts: the number of a shuffle's files.
-        compressions: of each output.
-        names: of the outputs. Partitions and shards have their own, which tasks tell.
-        job: the driver replaces it when it learns the types of a model's columns.
-        report_sink: takes the reports.
-        pieces: by output, the results of the tasks that have written a piece of it.
-        removals: the tasks' lists, each as the number of its task, its path or URL, and its size.
+        parts: the number of files that a shuffle writes.
+        compressions: the codec of each output file.
+        names: the names of the output files. Partitions and token shards are named by the tasks instead.
+        job: the job, which the driver replaces once it knows the types of a model's columns.
+        report_sink: the sink for the reports.
+        pieces: for each output file, the results of the tasks that wrote a piece of it.
+        removals: the tasks' removal lists, each as (task number, path or URL, size).
     """
 
     def __init__(
@@ -95,39 +96,48 @@ class Output:
         self.pieces: dict[int, list[TaskResult]] = {}
         self.removals: list[tuple[int, bytes, int]] = []
         self._stack = stack
-        self._examples: dict[str, list[bytes]] = {}  # the files of each report of decontamination
-        self._records: dict[str, int] = {}  # by file
-        self._single_bytes = 0  # of the pieces of a single file
+        self._examples: dict[str, list[bytes]] = {}  # the files that make up each decontamination report
+        self._records: dict[str, int] = {}  # record counts by file name
+        self._single_bytes = 0  # the total size of a single output's pieces
         self._index = index
         self._numbers = itertools.count()
 
     def _choose_names(self, end: Write, relative: Sequence[str]) -> list[str]:
+        """Checks that the output can be written and returns its file names, given the inputs' relative names."""
         inputs = self._inputs
         form = self.job.form
-        changed = [
-            file for file, new in zip(inputs, self.compressions, strict=True) if new and new != kind_of(file.packing)
+        recompressed = [
+            file
+            for file, codec in zip(inputs, self.compressions, strict=True)
+            if codec and codec != kind_of(file.packing)
         ]
-        if changed and end.compression is None and not self.job.extracted:
+        if recompressed and end.compression is None and not self.job.extracted:
             note(
-                f"mrcore cannot write {kind_of(changed[0].packing)}, so the output of {shown(changed[0].path)} is zstd"
+                f"mrcore cannot write {kind_of(recompressed[0].packing)}, so the output of "
+                f"{shown(recompressed[0].path)} is zstd"
             )
         for compression in dict.fromkeys(filter(None, self.compressions)):
-            Compressor(compression)  # its library may be missing
-        folders = columns_in([folder for name in relative for folder in os.fsencode(name).split(b"/")[:-1]])
-        if folders and self._sink is not None and (end.single or self.job.shuffle) and not isinstance(end, Tokenize):
-            how = "to keep it, put it into the records with mrcore convert first"
-            note(f"the output lacks the Hive partition column {next(iter(folders))!r}: {how}")
+            Compressor(compression)  # fail early if the codec's library is missing
+        partition_columns = columns_in([folder for name in relative for folder in os.fsencode(name).split(b"/")[:-1]])
+        if (
+            partition_columns
+            and self._sink is not None
+            and (end.single or self.job.shuffle)
+            and not isinstance(end, Tokenize)
+        ):
+            remedy = "to keep it, put it into the records with mrcore convert first"
+            note(f"the output lacks the Hive partition column {next(iter(partition_columns))!r}: {remedy}")
         if end.writes_reports and isinstance(self.report_sink, DirectorySink):
             reports = [_REMOVED, _REPORT, _CONTAMINATED, _UNCHECKED]
             self.report_sink.check_free([*reports, _PAGE] if end.html else reports)
         if end.single:
             if end.by and not end.writes_reports:
-                how = "write to a directory, or add --report DIR (report=)"
-                note(f"the totals by {end.by!r} are in _report.json, which only an output directory has: {how}")
+                remedy = "write to a directory, or add --report DIR (report=)"
+                note(f"the totals by {end.by!r} are in _report.json, which only an output directory has: {remedy}")
             return [""]
         if not self._sink.is_resumable:
             raise UsageError(
-                f"corpus jobs write no cluster dataset: {shown(self._sink.path)}: name a directory or a URL"
+                f"a corpus job cannot write a cluster dataset: {shown(self._sink.path)}: name a directory or a URL"
             )
         if isinstance(end, Tokenize):
             return []
@@ -145,7 +155,7 @@ class Output:
         return file_names
 
     def take(self, result: TaskResult, piece_of: int | None = None) -> None:
-        """Takes the files of a task. ``piece_of`` is the output of which it has written only a piece, if any."""
+        """Accepts a task's files. If the task wrote only a piece, ``piece_of`` is the number of its output file."""
         self._report.add(summary_of(result))
         if piece_of is not None and not self.is_single:
             self.pieces.setdefault(piece_of, []).append(result)
@@ -164,18 +174,18 @@ class Output:
                 self._publish(self._name_of(part), path, part, result.uploaded)
 
     def _name_of(self, part: FolderPart) -> str:
-        """Returns the name of an output file. Tasks choose those of partitions and shards, which are checked here."""
+        """Returns the name of an output file, validating it if a task chose it (for partitions and token shards)."""
         if not part.folder.startswith(NAMED):
             return self.names[int(part.folder)]
         name = part.folder.removeprefix(NAMED)
         if len(self._records) >= FILES_MAX:
-            raise UsageError(f"an output of more than {FILES_MAX:,} files: partition by a column with fewer values")
+            raise UsageError(f"the output has more than {FILES_MAX:,} files: partition by a column with fewer values")
         if isinstance(self._sink, DirectorySink):
             self._sink.check_free([name])
         return name
 
     def _take_single(self, path: bytes, part: FolderPart) -> None:
-        """Takes a piece of the only output. Beside a single file of token ids, their map is a report."""
+        """Appends a piece to the single output file. The document map of a token file is written as a report."""
         self._records[""] = self._records.get("", 0) + part.records
         if part.folder.startswith(NAMED) and not part.records:
             if self._has_reports:
@@ -197,7 +207,7 @@ class Output:
 
     @functools.cached_property
     def _single_table(self) -> TableWriter:
-        """Encodes rows as they arrive, as for the single table of any job, since the sink may be a pipe."""
+        """The writer of a single table. As in other jobs, it encodes rows on arrival, since the sink may be a pipe."""
         return self._table_writer(0, lambda data: self._single_file.write([bytes(data)]))
 
     def _table_writer(self, number: int, write: Callable[[memoryview], None]) -> TableWriter:
@@ -208,7 +218,7 @@ class Output:
         return writer
 
     def take_removed(self, result: TaskResult) -> None:
-        """Takes the result of the task that has joined :attr:`removals`."""
+        """Publishes ``_removed.jsonl`` from the result of the task that joined :attr:`removals`."""
         path = result.output
         part = FolderPart(b"", "", result.records_out, result.bytes_out, result.check)
         if result.uploaded is not None:
@@ -216,11 +226,11 @@ class Output:
         self._publish(_REMOVED, path, part, result.uploaded)
 
     def write_removed(self, lines: Iterable[bytes]) -> None:
-        """Writes the list of removed documents in this process instead."""
+        """Writes ``_removed.jsonl`` in the driver, without a join task."""
         self._write_report(_REMOVED, lines)
 
     def list_examples(self, contaminated: TaskResult, unchecked: TaskResult) -> None:
-        """Takes the lists of a decontamination."""
+        """Records a decontamination step's lists of contaminated and unchecked examples."""
         self._examples.setdefault(_CONTAMINATED, []).append(contaminated.output)
         self._examples.setdefault(_UNCHECKED, []).append(unchecked.output)
 
@@ -229,6 +239,7 @@ class Output:
             self._write_file(name, blocks, counts_lines=True)
 
     def _write_file(self, name: str, blocks: Iterable[bytes], *, counts_lines: bool = False) -> None:
+        """Writes blocks to a temporary file and publishes it under ``name``."""
         path = self._steps.fresh_file(f"merged-{next(self._numbers)}")
         lines = 0
         with open_part(path, PartWrite(is_result=True), sync=True, disk=None) as file:
@@ -238,6 +249,7 @@ class Output:
         self._publish(name, path, FolderPart(b"", "", lines, file.size, file.check))
 
     def _publish(self, name: str, path: bytes, part: FolderPart, uploaded: int | None = None) -> None:
+        """Passes a finished file to the report sink or the data sink, and counts its records and bytes."""
         is_report = self.is_single or name in REPORTS
         sink = self.report_sink if is_report and name != DATASET_CONFIG else self._sink
         sink.take(TaskResult(0, path, 0, part.size, 0, part.records, part.check, folder=name, uploaded=uploaded))
@@ -245,7 +257,7 @@ class Output:
         self._delivery.bytes += 0 if is_report else part.size
 
     def finish(self) -> int:
-        """Writes the outputs of empty inputs and the report; returns the number of outputs."""
+        """Writes the reports and the output files of empty inputs. Returns the number of output files."""
         if self.is_single:
             self._finish_single()
         elif self._are_named_by_tasks:
@@ -285,6 +297,6 @@ class Output:
         if isinstance(self._sink, DirectorySink):
             try:
                 self._sink.check_free([DATASET_CONFIG])
-            except OutputExistsError:  # the user has written one, which stays
+            except OutputExistsError:  # keep the user's own file
                 return
         self._write_file(DATASET_CONFIG, [dataset_config({name: self._records[name] for name in self.names})])

@@ -1,4 +1,4 @@
-"""Lays out ``_report.html``: what each step of a chain has removed. The page has no scripts, and fetches nothing."""
+"""Renders ``_report.html``, which shows what each step removed. The page has no scripts or external resources."""
 
 from __future__ import annotations
 
@@ -33,10 +33,10 @@ _TOKENS = 2
 
 
 def page_of(job: CorpusJob, attribution: Attribution, sections: Mapping[str, Any]) -> str:
-    """Returns the page.
+    """Returns the HTML of the report.
 
     Args:
-        sections: the further members of ``_report.json``.
+        sections: the additional top-level entries of ``_report.json``.
     """
     return _Page(job, attribution).html(sections)
 
@@ -71,7 +71,10 @@ class _Page:
         self._colours = colours_of(["kept", *self._names.values()])
 
     def _name_of(self, number: int) -> str:
-        """Returns the name of a step. The removals of the tokenizer count for the place behind the filters."""
+        """Returns a step's display name.
+
+        The tokenizer's removals are attributed to the first step after the filters.
+        """
         name = self._job.steps[number].name
         return "tokenize" if name in ("shuffle", "write_tokens") else name
 
@@ -102,6 +105,7 @@ class _Page:
         return "\n".join([*parts, "</html>\n"])
 
     def _plots(self, groups: Mapping[str, Mapping[int, Counts]]) -> str:
+        """Returns two stacked bar charts, of documents and of tokens or bytes, with one bar per group."""
         figures = []
         order = [KEPT, *[step for step in self._names if step != KEPT]]
         for column, unit in (_DOCUMENTS, "documents"), (_TOKENS, self._unit):
@@ -134,6 +138,7 @@ class _Page:
         return _table(("step", "rule", "documents", "of input", "only changed", self._unit, "of input"), rows)
 
     def _groups(self, dimension: str) -> Iterator[str]:
+        """Yields the HTML section that breaks the removals down by source or language, if any values are known."""
         values = self._attribution.groups.get(dimension, {})
         if not values.keys() - {UNKNOWN}:
             return
@@ -155,6 +160,7 @@ class _Page:
             yield _table((f"{unit} by {dimension}", "input", *self._names.values()), rows)
 
     def _examples(self) -> Iterator[str]:
+        """Yields the HTML section with example documents for each step and rule."""
         if self._attribution.examples:
             yield "<h2>Examples</h2>"
         for step, rules in sorted(self._attribution.examples.items()):

@@ -1,7 +1,7 @@
-"""Divides the kept records among Hive partitions, each of which has a file for each input file with such records.
+"""Writes the kept records to Hive partitions, with one file per partition and contributing input file.
 
-A task of a pass could not keep a compressed file open for each of hundreds of languages. So records are shuffled, with
-a stable sort by ``number of the input file:u64 folder``, and a reduce task writes one file after the other.
+A scan task cannot keep a compressed file open for each of hundreds of languages. The records are therefore shuffled,
+with a stable sort by the key ``input file number:u64 directory``, and each reduce task writes one file at a time.
 """
 
 from __future__ import annotations
@@ -30,27 +30,27 @@ if TYPE_CHECKING:
 
 
 def divide(scan: Scan) -> None:
-    """Runs a task of the pass that sends the records to their files."""
+    """Runs a task that sends each kept record to the shuffle, keyed by its input file and Hive partition."""
     task = scan.task
     batch = scan.batch
     column = task.job.partition_by
     partitions = task.arguments.partitions
 
     @functools.cache
-    def folder_for(written: bytes) -> bytes:
+    def folder_for(raw_value: bytes) -> bytes:
         check_groups(folder_for.cache_info().currsize + 1, column)
-        value = value_of(canonical(written))
+        value = value_of(canonical(raw_value))
         if isinstance(value, list | dict):
-            how = "partition by a column of strings or numbers"
-            raise InputError(f"{column!r} is {shown(written[:60])}: {shown(scan.span.path)}: {how}")
+            remedy = "partition by a column of strings or numbers"
+            raise InputError(f"{column!r} is {shown(raw_value[:60])}: {shown(scan.span.path)}: {remedy}")
         return os.fsencode(folder_of([column], [value]))
 
     for _ in scan.batches():
         record_of = scan.reader.serializer() if task.arguments.layout else None
-        for index, written in enumerate(scan.column(column)):
+        for index, raw_value in enumerate(scan.column(column)):
             if batch.reasons[index] is not None:
                 continue
-            key = scan.span.document.to_bytes(8) + folder_for(written)
+            key = scan.span.document.to_bytes(8) + folder_for(raw_value)
             partition = FIRST + xxh3_64_intdigest(key) % partitions
             if record_of is None:
                 batch.write(functools.partial(_send_view, task, partition, key), None, index, index + 1)
@@ -63,7 +63,10 @@ def _send_view(task: Task, partition: int, key: bytes, view: memoryview) -> None
 
 
 def write_partitions(task: Task) -> None:
-    """Runs a reduce task. Its arguments have the name and the compression of the output for each input file."""
+    """Runs a reduce task that writes the files of Hive partitions.
+
+    The task's arguments give the output name and codec for each input file.
+    """
     arguments = task.arguments
     for key, records in itertools.groupby(task.records("runs"), lambda record: record[0]):
         number = int.from_bytes(key[:8])

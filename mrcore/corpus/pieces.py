@@ -1,6 +1,6 @@
-"""The output of a task that writes only a piece of an output file, for :mod:`mrcore.corpus.joining`.
+"""The file format of a task that writes only a piece of an output file; see :mod:`mrcore.corpus.joining`.
 
-Only a task's one output file can travel between workers, so all that the task writes is multiplexed into it::
+Only one output file per task can be transferred between workers, so all of the task's output is multiplexed into it::
 
     piece := frame*                        the last one is an END
     frame := kind:u8 size:u32 payload      little-endian
@@ -24,9 +24,9 @@ if TYPE_CHECKING:
 
     from mrcore.kernels.corpus.documents import Documents
 
-BLOCK_BYTES = 1 << 20  # the most output that one frame stands for
+BLOCK_BYTES = 1 << 20  # the maximum output bytes per frame
 _HEADER = struct.Struct("<BI")
-_KEPT_SHARE = 4  # the join reads removed lines, too, so ranges are used only if a quarter of the bytes is kept
+_KEPT_SHARE = 4  # the join also reads removed lines, so use ranges only if at least a quarter of the bytes are kept
 
 
 class Kind(enum.IntEnum):
@@ -41,7 +41,7 @@ class Kind(enum.IntEnum):
 
 
 class PieceWriter:
-    """Writes frames. ``records`` is for the caller to set before :meth:`close`."""
+    """Writes the frames of a piece. The caller must set ``records`` before :meth:`close`."""
 
     def __init__(self, write: Callable[[bytes | memoryview], None]) -> None:
         self._write = write
@@ -58,7 +58,10 @@ class PieceWriter:
             self.write_frame(kind, data[start : start + BLOCK_BYTES])
 
     def write_ranges(self, batch: Documents) -> int:
-        """Refers to the kept lines instead of copying them. Returns their number, or 0 if it has written nothing."""
+        """Writes the input byte ranges of the kept lines instead of copying the lines.
+
+        Returns the number of lines, or 0 if ranges do not suit this batch and nothing was written.
+        """
         from mrcore.kernels.corpus.line_ranges import kept_ranges
 
         if batch.edits or batch.added is not None:
@@ -90,5 +93,5 @@ def read_frames(path: bytes) -> Iterator[tuple[int, bytes]]:
 
 
 def corrupt_piece(path: bytes) -> CorruptionError:
-    """Returns the error for a piece that breaks the grammar."""
+    """Returns the error for a malformed piece."""
     return CorruptionError(f"corrupt intermediate file: {shown(path)}: run the job again")
