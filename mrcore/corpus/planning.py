@@ -1,7 +1,7 @@
-"""Plans corpus steps: each chain of them becomes one stage, whose reducer has a :class:`CorpusJob`.
+"""Plans corpus steps: each chain of steps becomes one stage, whose reducer holds a :class:`CorpusJob`.
 
-Such a stage reads files and writes files. Other steps before it leave their elements in an intermediate file, and
-steps behind it scan the files that it leaves; see :mod:`mrcore.plan.physical.subplans`.
+A corpus stage reads and writes files. Other steps before it materialize their elements in an intermediate file, and
+steps after it scan its output files; see :mod:`mrcore.plan.physical.subplans`.
 """
 
 from __future__ import annotations
@@ -34,13 +34,13 @@ if TYPE_CHECKING:
 
     Files = nodes.Table | nodes.Scan
     Link = nodes.Curate | nodes.Where | nodes.Sample
-    """A node that can be a part of a chain."""
+    """A plan node that can be part of a chain of corpus steps."""
 
 _EXACT_IN_JSON = ("string", "int", "bool")
 
 
 def curated(documents: nodes.Node, step: steps.Verb, against: nodes.Node | None) -> nodes.Curate:
-    """Returns the node of a step."""
+    """Returns the plan node that applies a corpus step to ``documents``, with optional reference documents."""
     return nodes.Curate(documents, step, cut_at_corpus_steps, against)
 
 
@@ -50,29 +50,29 @@ def ended(documents: nodes.Node, step: steps.Write | steps.Stats) -> nodes.Corpu
 
 
 def cut_at_corpus_steps(plan: nodes.Node) -> Subplans:
-    """Returns the subplans of a plan with corpus steps.
+    """Splits a plan into subplans, so that each chain of corpus steps reads and writes files.
 
     Raises:
         UsageError: the steps cannot follow each other, or do not fit the format.
     """
-    cutter = _Cutter()
+    builder = _Cutter()
     if not isinstance(plan, nodes.CorpusEnd):
-        return Subplans(cutter.without_corpus_steps(plan), cutter.writers)
+        return Subplans(builder.without_corpus_steps(plan), builder.writers)
     chain, sources = _chain_of(plan.input, plan.step)
     if type(plan.step) is steps.Write and not _passes_through(sources[0]) and not _is_mix(chain):
         _check_stored(chain, sources[0])
-    return Subplans(cutter.stage(plan.step, chain, list(map(cutter.files_of, sources))), cutter.writers)
+    return Subplans(builder.stage(plan.step, chain, list(map(builder.files_of, sources))), builder.writers)
 
 
 corpus_graph = cut_at_corpus_steps  # its name in the pickled plans of mrcore 0.10.0
 
 
 class _Cutter:
-    """Replaces nodes by scans of intermediate files, and collects the subplans that write these."""
+    """Replaces plan nodes with scans of intermediate files, and collects the subplans that write those files."""
 
     def __init__(self) -> None:
         self.writers: dict[bytes, nodes.Node | Stage] = {}
-        self._scans: dict[bytes, Files] = {}  # by the digest of the node whose elements the files hold
+        self._scans: dict[bytes, Files] = {}  # keyed by the digest of the materialized node
         self._count = 0
 
     def without_corpus_steps(self, plan: nodes.Node) -> nodes.Node:
@@ -81,7 +81,7 @@ class _Cutter:
         needed = {plan.digest}
         for node in reversed(ordered):
             if node.digest in needed and not _ends_chain(node):
-                needed.update([below.digest for below in node.inputs])
+                needed.update([child.digest for child in node.inputs])
         replaced: dict[bytes, nodes.Node] = {}
         for node in ordered:
             if node.digest not in needed:
@@ -89,10 +89,11 @@ class _Cutter:
             if _ends_chain(node):
                 replaced[node.digest] = self._elements_of(node)
             else:
-                replaced[node.digest] = node.reading(tuple([replaced[below.digest] for below in node.inputs]))
+                replaced[node.digest] = node.reading(tuple([replaced[child.digest] for child in node.inputs]))
         return replaced[plan.digest]
 
     def _elements_of(self, node: nodes.Node) -> nodes.Node:
+        """Returns a plan that reads the elements of a chain's last node from the chain's output files."""
         files = self.files_of(node)
         if isinstance(files, nodes.Scan) or columns_of(node) is not None:
             return files
@@ -103,7 +104,7 @@ class _Cutter:
         return nodes.Apply(nodes.Scan(files.paths, raw=True), "map", element_of)
 
     def files_of(self, node: nodes.Node) -> Files:
-        """Returns the scan of files whose records are the elements of a node."""
+        """Returns a scan of files that hold a node's elements, materializing the node if necessary."""
         if isinstance(node, nodes.Table | nodes.Scan) and _passes_through(node):
             return node
         if node.digest not in self._scans:
@@ -111,14 +112,14 @@ class _Cutter:
         return self._scans[node.digest]
 
     def _output_of(self, last: nodes.Node) -> Files:
-        """Adds the stage of a chain that ends in a node."""
+        """Adds the stage for the chain that ends at ``last``, and returns a scan of its output."""
         end = steps.Write(compression="", is_stored=True)
         chain, sources = _chain_of(last, end)
         is_shuffle = isinstance(last, nodes.Curate) and isinstance(last.step, steps.Shuffle)
         corpora = nodes.walk(last) if _is_mix(chain) else sources[:1]  # the sources of a mix may be chains
         tables = [corpus for corpus in corpora if isinstance(corpus, nodes.Table)]
         if is_shuffle and any(column.in_path for table in tables for column in table.columns):
-            # A shuffle mixes the files of all folders, so the values of Hive partitions have to go into the rows.
+            # A shuffle mixes files from all directories, so Hive partition values must be stored in the rows.
             files = list(map(self._stored, sources if _is_mix(chain) else last.inputs))
             chain = chain[-1:]
         else:
@@ -134,7 +135,7 @@ class _Cutter:
         return replace(output, paths=like(files[0].paths, [path], all_files=True))
 
     def stage(self, end: steps.Write | steps.Stats, chain: Sequence[Link], files: Sequence[Files]) -> Stage:
-        """Returns the stage of a chain. If that may read the input more than once, another one extracts it first."""
+        """Returns the stage for a chain. If it may read its input more than once, extraction gets its own stage."""
         extraction = _extraction_of(chain)
         if extraction is None or (len(chain) == 1 and type(end) is steps.Write and not end.partition_by):
             return _stage(end, chain, files, extraction)
@@ -144,7 +145,10 @@ class _Cutter:
         return _stage(end, chain, [extracted, *files[1:]])
 
     def _stored(self, elements: nodes.Node) -> Files:
-        """Adds the subplan that writes elements: lines as text, and rows as JSON lines unless that loses types."""
+        """Adds a subplan that writes a node's elements to a file, and returns a scan of that file.
+
+        Lines are stored as text. Rows are stored as JSON lines, or as Parquet if JSON would lose their types.
+        """
         path = self._new_path()
         paths = table_paths([path])
         schema = schema_of(elements)
@@ -161,7 +165,7 @@ class _Cutter:
             from mrcore.formats.arrow.arrow_library import import_pyarrow
             from mrcore.plan.rewrite import keep_types
 
-            import_pyarrow()  # so that its lack is an error before the job starts
+            import_pyarrow()  # fail before the job starts if pyarrow is missing
             end = nodes.Store(elements, "parquet", single=True, columns=schema.columns)
             typed = keep_types(end)
             assert isinstance(typed, nodes.Write)
@@ -175,16 +179,16 @@ class _Cutter:
         return scan
 
     def _new_path(self) -> bytes:
-        """Returns the folder of the next intermediate files. ``sample()`` of their rows is seeded by its number."""
+        """Returns a new directory for intermediate files. Its number seeds any ``sample()`` of their rows."""
         self._count += 1
         return b"%b%d/" % (INTERMEDIATE, self._count - 1)
 
 
 def _as_read(column: Column, written: Column) -> Column:
-    """Returns a column as the reader of a Parquet file has it, given how its writer takes it."""
+    """Returns a column as it is read back from Parquet, given the column ``written`` that the writer received."""
     from mrcore.formats.arrow.arrow_types import has_own_type, name_of, output_type
 
-    # The writer may take lists as bytes and nanoseconds as ints, so only its type of Arrow is that of the file.
+    # The writer may receive lists as bytes and nanoseconds as ints, so only its Arrow type describes the file.
     arrow = name_of(output_type(written), column.type) if has_own_type(written) else ""
     return Column(column.name, column.type, arrow=arrow)
 
@@ -196,7 +200,7 @@ def _needs_parquet(field: Field) -> bool:
 
 
 def _fields(inner: Sequence[Column], columns: Sequence[Column]) -> tuple[Column, ...]:
-    """Returns the fields inside the values of some columns, as a file that mrcore has written holds them."""
+    """Returns the nested fields that belong to ``columns``, as stored in a file written by mrcore."""
     names = {column.name for column in columns}
     return tuple([Column(field.name, field.type, path=field.path) for field in inner if field.path[0] in names])
 
@@ -205,7 +209,7 @@ def _fields(inner: Sequence[Column], columns: Sequence[Column]) -> tuple[Column,
 
 
 def _passes_through(node: nodes.Node) -> bool:
-    """Whether a node scans files whose records a corpus stage can copy as they are."""
+    """Whether a node scans files whose records a corpus stage can copy unchanged."""
     if isinstance(node, nodes.Table) and messages_of(node.paths) is not None:
         return False
     if type(node) is nodes.Scan:
@@ -214,7 +218,7 @@ def _passes_through(node: nodes.Node) -> bool:
 
 
 def _ends_chain(node: nodes.Node) -> bool:
-    """Whether a node is a corpus step, or a sample of one, which has to choose by the places in the input."""
+    """Whether a node is a corpus step, or a sample of one, which must select rows by their position in the input."""
     if isinstance(node, nodes.Sample):
         while isinstance(node, nodes.Sample | nodes.Where):
             node = node.input
@@ -232,7 +236,7 @@ def _extraction_of(chain: Sequence[Link]) -> steps.Extract | None:
 
 
 def _with_new_columns(files: Files, chain: Sequence[Link]) -> Files:
-    """Returns the scan of records to which some steps have added their columns."""
+    """Returns the scan ``files``, extended with the columns that the chain's steps add."""
     added = [column for node in chain if isinstance(node, nodes.Curate) for column in node.step.new_columns]
     if isinstance(files, nodes.Scan) or not added or not (files.columns or _extraction_of(chain)):
         return files
@@ -243,7 +247,7 @@ def _with_new_columns(files: Files, chain: Sequence[Link]) -> Files:
 
 
 def _chain_of(last: nodes.Node, end: steps.Write | steps.Stats) -> tuple[list[Link], list[nodes.Node]]:
-    """Returns the nodes that one stage runs, in order, and what they read: the corpus, then reference documents."""
+    """Returns the nodes that one stage runs, in order, and their inputs: the corpus, then any reference documents."""
     chain: list[Link] = []
     corpus = last
     while isinstance(corpus, nodes.Curate | nodes.Where | nodes.Sample):
@@ -254,7 +258,7 @@ def _chain_of(last: nodes.Node, end: steps.Write | steps.Stats) -> tuple[list[Li
         corpus = corpus.input
     if isinstance(corpus, nodes.Mixture):
         return chain, list(corpus.branches)
-    # If the elements have to be stored first, the stage that stores them runs the first filters, too.
+    # If the input must be materialized first, that stage also runs the leading filters.
     while chain and not isinstance(chain[0], nodes.Curate):
         if _passes_through(corpus) or isinstance(corpus, nodes.Curate):
             break
@@ -269,6 +273,7 @@ def _stage(
     files: Sequence[Files],
     extraction: steps.Extract | None = None,
 ) -> Stage:
+    """Converts a chain of plan nodes to a validated corpus job, and returns the stage that runs it over ``files``."""
     filters: list[steps.Filter] = []
     shuffle: steps.Shuffle | None = None
     for number, node in enumerate(chain):
@@ -300,26 +305,27 @@ def _stage(
         from mrcore.corpus.tokens.layouts import emit_of
 
         return Stage(sources, reducer=CorpusStage(job), emit=emit_of(end))
-    # Its readers look at the files again when a job resumes, to sample them.
+    # Keep intermediate files: when a job resumes, later stages sample them again.
     return Stage(sources, reducer=CorpusStage(job), emit=Records(job.form), kept=end.is_stored)
 
 
 def _where(node: nodes.Where, files: Files) -> steps.Where:
+    """Returns the corpus step for a ``where()`` node, with the columns that its condition reads."""
     from mrcore.plan.rewrite.row_columns import type_expressions
 
     assert isinstance(files, nodes.Table)
-    if columns_of(node.input) is None:  # rows of a function, whose values may have any type
+    if columns_of(node.input) is None:  # rows from a user function, whose values may have any type
         paths = columns_in(node.condition)
         return steps.Where(node.condition, tuple([Column(name, "json", path=(*name.split("."),)) for name in paths]))
     typed = type_expressions(node.reading((files,)))
     assert isinstance(typed, nodes.Where)
-    read = columns_in(typed.condition)
-    columns = tuple([column for column in (*files.columns, *files.inner) if column.name in read])
+    used_columns = columns_in(typed.condition)
+    columns = tuple([column for column in (*files.columns, *files.inner) if column.name in used_columns])
     return steps.Where(typed.condition, columns)
 
 
 def _check_stored(chain: Sequence[nodes.Node], source: nodes.Node) -> None:
-    """Refuses a ``write_like()`` of records that are no longer the input's, or says what that means."""
+    """Checks a ``write_like()`` whose input must be materialized first: raises ``UsageError`` or prints a note."""
     if isinstance(source, nodes.Curate):
         raise UsageError("after shuffle(), write_like() cannot tell which input a removal is from: call shuffle() last")
     if not any(isinstance(node, nodes.Curate) for node in chain):

@@ -14,7 +14,7 @@ from mrcore.kernels.corpus.quality import QualityJudge
 if TYPE_CHECKING:
     from typing_extensions import Buffer
 
-# Rules in the order in which they apply. The type of a limit says what may replace it: a count, a ratio or a switch.
+# Rules in the order in which they apply. A default's type determines the valid settings: a count, a ratio or a switch.
 GOPHER: dict[str, int | float] = {
     "min_characters": 1,
     "repeated_paragraphs": 0.3, "repeated_paragraph_chars": 0.2, "repeated_lines": 0.3, "repeated_line_chars": 0.2,
@@ -31,11 +31,12 @@ LINE_RULES = {
 }  # fmt: skip
 C4 = {**LINE_RULES, "lorem_ipsum": 0, "curly_brackets": 0, "min_sentences": 3}
 FINEWEB = {"punctuated_lines": 0.12, "short_lines": 0.67, "repeated_kept_chars": 0.01, "breaks_per_word": 0.3}
-# The code that built C4 has the limits above. The first versions of its paper swap the two, and FineWeb followed those.
+# The code that built C4 uses the limits above. Early versions of its paper swap these two, and FineWeb followed them.
 FINEWEB_C4_LIMITS = {"line_min_words": 3, "min_sentences": 5}
 LIMITS = {**GOPHER, **C4, **FINEWEB}
 PRESETS = {"gopher": [*GOPHER], "c4": [*C4], "fineweb": [name for name in LIMITS if name != "line_punctuation"]}
-LOWER_LIMITS = ("min_", "alphabetic_words", "stop_words", "punctuated_lines")  # prefixes of names
+# Name prefixes of rules that set a minimum.
+LOWER_LIMITS = ("min_", "alphabetic_words", "stop_words", "punctuated_lines")
 UNBOUNDED_RATIOS = ("min_word_length", "max_word_length", "hashes", "ellipses")
 COUNT_MAX = 2**32 - 1
 STOP_WORDS = ("the", "be", "to", "of", "and", "that", "have", "with")
@@ -88,13 +89,14 @@ def quality_rules(
     )
 
 
-def _check_name(what: str, name: object, known: Sequence[str]) -> None:
-    if name not in known:
-        remedy = did_you_mean(str(name), known) or f": choose from {', '.join(known)}"
-        raise UsageError(f"{name!r} is not a {what}{remedy}")
+def _check_name(description: str, name: object, choices: Sequence[str]) -> None:
+    if name not in choices:
+        remedy = did_you_mean(str(name), choices) or f": choose from {', '.join(choices)}"
+        raise UsageError(f"{name!r} is not a {description}{remedy}")
 
 
 def _parse_limit(name: str, value: object, default: int | float) -> int | float | None:
+    """Parses the user's setting for a rule. Returns its limit, or None if the rule is turned off."""
     if value is None or value is False or value == "off":
         return None
     if value is True or value == "on":
@@ -106,33 +108,37 @@ def _parse_limit(name: str, value: object, default: int | float) -> int | float 
     except ValueError:
         number = math.nan
     is_count = isinstance(default, int)
-    least = int(name in LINE_RULES)
-    most = COUNT_MAX if is_count or name in UNBOUNDED_RATIOS else 1
-    if not least <= number <= most or (is_count and not number.is_integer()):
-        wanted = f"{'a whole' if is_count else 'a'} number from {least} to {most:,}"
-        raise UsageError(f"{name}={value!r} is not valid: use 'off' or {wanted}, such as {default}")
+    minimum = int(name in LINE_RULES)
+    maximum = COUNT_MAX if is_count or name in UNBOUNDED_RATIOS else 1
+    if not minimum <= number <= maximum or (is_count and not number.is_integer()):
+        expected = f"{'a whole' if is_count else 'a'} number from {minimum} to {maximum:,}"
+        raise UsageError(f"{name}={value!r} is not valid: use 'off' or {expected}, such as {default}")
     return int(number) if is_count else number
 
 
 def _checked_stop_words(words: Sequence[str] | None, needed: float | None) -> tuple[str, ...]:
+    """Validates the stop words and returns them sorted, without duplicates.
+
+    ``needed`` is the limit of the rule ``stop_words``, or None if that rule is off.
+    """
     if needed is None:
         if words is not None:
             raise UsageError("stop words are given, but the rule stop_words is off: set stop_words=2, or omit them")
         return ()
     if isinstance(words, str):
         raise UsageError(f"the stop words are one string, {words!r}: pass a list of words")
-    listed = STOP_WORDS if words is None else tuple(words)
-    for word in listed:
+    stop_words = STOP_WORDS if words is None else tuple(words)
+    for word in stop_words:
         if not isinstance(word, str) or word.encode(errors="ignore").decode().split() != [word]:
             raise UsageError(f"{word!r} cannot be a stop word: each must be Unicode text without white space")
-    distinct = tuple(sorted(set(listed)))
+    distinct = tuple(sorted(set(stop_words)))
     if len(distinct) < needed:
         raise UsageError(f"stop_words={needed} exceeds the number of stop words, {len(distinct)}: lower it or add some")
     return distinct
 
 
 class Judged(msgspec.Struct, frozen=True):
-    """The verdicts on a batch.
+    """The results of the quality rules for a batch of texts.
 
     Attributes:
         failed: for each text, the index of the first rule that it fails, or -1 (int32).
@@ -171,5 +177,8 @@ class QualityFilter:
         self._kernel = QualityJudge(ranges, line_rules, stop_words, rules.words == "punctuation", scratch)
 
     def judge(self, data: Buffer, offsets: memoryview, statistics: bool) -> Judged:
-        """Judges the UTF-8 texts between the offsets (int64). ``data`` has 128 more bytes after the last one."""
+        """Applies the rules to the UTF-8 texts delimited by ``offsets`` (int64).
+
+        ``data`` must have 128 bytes of padding after the last text.
+        """
         return Judged(*self._kernel.judge(data, offsets, statistics))

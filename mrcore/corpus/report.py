@@ -1,4 +1,4 @@
-"""Sums what a corpus job has kept and removed, for ``_report.json`` (``docs/reference/formats/output.md``)."""
+"""Totals the documents that a job kept and removed, for ``_report.json`` (``docs/reference/formats/output.md``)."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ if TYPE_CHECKING:
     from mrcore.corpus.job import CorpusJob
     from mrcore.corpus.task import Summary
 
-    Totals = dict[tuple[bytes, bool], list[int]]  # documents and bytes, by rule and whether they stay
+    Totals = dict[tuple[bytes, bool], list[int]]  # [documents, bytes] by (rule, whether the documents are kept)
 
 VERSION = 1
 LOSS_MAX = 0.9
 WARNINGS_MAX = 10
 COMPONENT_MAX = 1000
 GROUPS_MAX = 10_000
-_CHOSEN = (b"where", b"sample", b"mix")  # rules that remove what the user has asked them to, however much that is
+_CHOSEN = (b"where", b"sample", b"mix")  # explicit selections, which never trigger a warning about heavy losses
 
 
 def check_groups(count: int, column: str) -> None:
@@ -35,7 +35,7 @@ def check_groups(count: int, column: str) -> None:
 
 
 class Report:
-    """The numbers of one job."""
+    """Accumulates the totals of one corpus job and renders its reports."""
 
     def __init__(self, job: CorpusJob) -> None:
         self._job = job
@@ -50,41 +50,41 @@ class Report:
             self._attribution = attribution.Attribution()
 
     def add(self, summary: Summary) -> None:
-        """Adds what a task has counted."""
+        """Adds the counts from a task's summary."""
         if self._attribution is not None and summary.attribution:
             self._attribution.merge(msgspec.msgpack.decode(summary.attribution, type=type(self._attribution)))
         if summary.counts:
             self._more["masked"].update(summary.counts)
-        for group, rule, stays, documents, size in summary.totals:
+        for group, rule, is_kept, documents, size in summary.totals:
             for totals in [self._all] if group is None else [self._all, self._groups.setdefault(group, {})]:
-                before = totals.get((rule, stays), [0, 0])
-                totals[rule, stays] = [before[0] + documents, before[1] + size]
+                before = totals.get((rule, is_kept), [0, 0])
+                totals[rule, is_kept] = [before[0] + documents, before[1] + size]
         check_groups(len(self._groups), self._job.end.by)
 
     def add_section(self, name: str, content: Any) -> None:
-        """Adds a member, such as the facts about token shards."""
+        """Adds a top-level entry to the report, such as the description of the token shards."""
         self._sections[name] = content
 
     def add_components(self, count: int, largest: int, *, is_checked: bool) -> None:
-        """Adds the connected components of a near dedup."""
-        known = self._more["components"]
-        known.update(count=count, largest=max(0, largest - known["largest"]))
+        """Records the number of connected components of a near-duplicate search, and the size of the largest."""
+        components = self._more["components"]
+        components.update(count=count, largest=max(0, largest - components["largest"]))
         if largest > COMPONENT_MAX and not is_checked:
             note(
                 f"one component has {largest:,} documents, which need not be similar: --clusters checked compares them"
             )
 
     def add_examples(self, count: int, found: int, unchecked: int) -> None:
-        """Adds the examples of a decontamination."""
+        """Records how many examples a decontamination step had, found in the corpus, and could not check."""
         self._more["examples"].update(count=count, found=found, unchecked=unchecked)
         if unchecked:
-            where = "--report DIR" if getattr(self._job.end, "has_report_folder", False) else "-o DIR"
-            note(f"{unchecked:,} of {count:,} examples are too short to be checked: see _unchecked.jsonl in {where}")
+            option = "--report DIR" if getattr(self._job.end, "has_report_folder", False) else "-o DIR"
+            note(f"{unchecked:,} of {count:,} examples are too short to be checked: see _unchecked.jsonl in {option}")
 
     def counters(self) -> dict[str, int]:
         """Returns the job's counters."""
         summary = _summary(self._all)
-        changed = sum(one["documents"] for one in summary["changed"].values())
+        changed = sum(rule_totals["documents"] for rule_totals in summary["changed"].values())
         counters = {"documents_removed": summary["removed"]["documents"], "documents_changed": changed}
         if "masked" in self._more:
             counters["addresses_masked"] = self._more["masked"].total()
@@ -102,27 +102,29 @@ class Report:
         return page_of(self._job, self._attribution, self._sections).encode(errors="replace")
 
     def encode(self) -> bytes:
-        """Returns the text of the file."""
-        made = {"format": "mrcore-corpus-report", "version": VERSION, "job": self._job.manifest()}
-        made |= _summary(self._all) | self._more | self._sections
+        """Returns the contents of ``_report.json``."""
+        report = {"format": "mrcore-corpus-report", "version": VERSION, "job": self._job.manifest()}
+        report |= _summary(self._all) | self._more | self._sections
         if self._job.end.by:
             keys = sorted(self._groups, key=order_of)
-            made["groups"] = [{"value": value_of(key)} | _summary(self._groups[key]) for key in keys]
-        return json.dumps(made, indent=1).encode() + b"\n"
+            report["groups"] = [{"value": value_of(key)} | _summary(self._groups[key]) for key in keys]
+        return json.dumps(report, indent=1).encode() + b"\n"
 
     def warn(self) -> None:
-        """Tells of the largest groups that lose most documents, other than by ``where``, ``sample`` or ``mix``."""
+        """Warns about the largest groups that lose most documents, except to ``where``, ``sample`` or ``mix``."""
         losses = []
         for key, totals in (self._groups or {b"": self._all}).items():
-            if key and (b"classifier", False) in totals and (b"", True) not in totals:  # a label that is not wanted
+            if key and (b"classifier", False) in totals and (b"", True) not in totals:  # the user excluded this label
                 continue
-            lost = {rule: n for (rule, stays), (n, _) in totals.items() if not stays and rule not in _CHOSEN}
-            count = sum(lost.values())
+            removed_by_rule = {
+                rule: n for (rule, is_kept), (n, _) in totals.items() if not is_kept and rule not in _CHOSEN
+            }
+            count = sum(removed_by_rule.values())
             if count > LOSS_MAX * (total := count + totals.get((b"", True), [0])[0]):
-                which = f" with {shown(self._job.end.by)} = {shown(repr(value_of(key)))[:80]}" if key else ""
-                rule = max(sorted(lost), key=lost.__getitem__).decode()
+                group_text = f" with {shown(self._job.end.by)} = {shown(repr(value_of(key)))[:80]}" if key else ""
+                rule = max(sorted(removed_by_rule), key=removed_by_rule.__getitem__).decode()
                 losses.append(
-                    (-total, f"{count:,} of {total:,} documents{which} are rejected, mostly by the rule {rule}")
+                    (-total, f"{count:,} of {total:,} documents{group_text} are rejected, mostly by the rule {rule}")
                 )
         for _, text in sorted(losses)[:WARNINGS_MAX]:
             note(text)
@@ -131,15 +133,17 @@ class Report:
 
 
 def _summary(totals: Totals) -> dict[str, Any]:
-    def summed(keys: list[tuple[bytes, bool]]) -> dict[str, int]:
-        return {name: sum(totals[key][at] for key in keys) for at, name in enumerate(("documents", "bytes"))}
+    """Returns the report's document and byte counts: input, kept, removed, and removed or changed by each rule."""
 
-    kept = [key for key in totals if not key[0]]
-    removed = sorted([key for key in totals if not key[1]])
+    def summed(keys: list[tuple[bytes, bool]]) -> dict[str, int]:
+        return {name: sum(totals[key][index] for key in keys) for index, name in enumerate(("documents", "bytes"))}
+
+    kept_keys = [key for key in totals if not key[0]]
+    removed_keys = sorted([key for key in totals if not key[1]])
     return {
-        "input": summed(kept + removed),
-        "kept": summed(kept),
-        "removed": summed(removed),
-        "rules": {key[0].decode(): summed([key]) for key in removed},
+        "input": summed(kept_keys + removed_keys),
+        "kept": summed(kept_keys),
+        "removed": summed(removed_keys),
+        "rules": {key[0].decode(): summed([key]) for key in removed_keys},
         "changed": {key[0].decode(): summed([key]) for key in sorted(totals) if all(key)},
     }

@@ -1,8 +1,8 @@
-"""``rewrite``: calls a function of the user's with each text, in a pass of its own.
+"""``rewrite``: calls a user function on each text, in a separate pass.
 
-The pass sends each text that has changed, under the document's position, to the task with the same number in later
-passes. These put it in place of the input's text. So the function runs once for a document, and reports and token
-shards still name the document's file and row.
+The pass sends each changed text, keyed by the document's position, to the task with the same number in later passes,
+which substitute it for the input text. The function therefore runs once per document, and reports and token shards
+still refer to the document's original file and row.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
 
     from mrcore.corpus.scan import Scan
 
-_REMOVED = b"\xff"  # is sent in place of a text; UTF-8 never has this byte
-_NO_PIECE = (1 << 64, b"")  # follows the last piece of text, with a position that no document has
+_REMOVED = b"\xff"  # sent instead of a text; this byte never occurs in UTF-8
+_NO_PIECE = (1 << 64, b"")  # end sentinel, with a position that no document can have
 _PROGRESS_DOCUMENTS = 32  # a slow function may take minutes for a whole batch
 
 
@@ -61,7 +61,7 @@ def rewrite_step(
 
 
 def rewrite_documents(scan: Scan) -> None:
-    """Runs a task of the function's pass."""
+    """Runs a task of the pass that calls the user's ``rewrite()`` function."""
     step: Rewrite = scan.task.step
     _, function = load_model(scan.task, step.memory)
     for _ in scan.batches():
@@ -69,6 +69,7 @@ def rewrite_documents(scan: Scan) -> None:
 
 
 def _rewrite_batch(scan: Scan, step: Rewrite, function: Callable[..., Any]) -> None:
+    """Calls the user function on each kept text of the batch, and sends changes and removals to later passes."""
     writer = scan.task.writer
     positions = scan.batch.positions
     texts = scan.batch.strings()
@@ -92,7 +93,7 @@ def _rewrite_batch(scan: Scan, step: Rewrite, function: Callable[..., Any]) -> N
             elif new_text != text:
                 try:
                     encoded = new_text.encode()
-                except UnicodeEncodeError:  # half a surrogate pair
+                except UnicodeEncodeError:  # a lone surrogate
                     encoded = utf8_of(new_text)
                 send(writer, OWN, positions[index], encoded)
 
@@ -103,14 +104,17 @@ def _refusal(scan: Scan, index: int, returned: object, remedy: str) -> UserCodeE
 
 
 def _place(scan: Scan, index: int) -> str:
-    """Names a document for an error. Extracted documents are in a temporary file, whose name would not help."""
+    """Identifies a document for an error message.
+
+    Extracted documents are named by id, since their file is temporary.
+    """
     if not scan.task.job.extracted:
         return str(scan.reader.place(index))
     return f"the document {shown(value_of(scan.column('id')[index]))}"
 
 
 class NewTexts:
-    """The filter of the later passes, which replaces the texts of a batch by those that the function has returned."""
+    """The filter with which later passes replace a batch's texts with the results of the ``rewrite()`` function."""
 
     def __init__(self, scan: Scan, number: int, step: Rewrite) -> None:
         self._scan = scan
@@ -145,7 +149,7 @@ class NewTexts:
                 next_position, piece = next(self._pieces, _NO_PIECE)
             offsets.append(size)
         self._next = next_position, piece
-        batch.set_texts(batch.field, self._texts.view, offsets)  # which ignores those of removed documents
+        batch.set_texts(batch.field, self._texts.view, offsets)  # ignores the texts of removed documents
 
     def _append(self, start: int, piece: bytes | memoryview) -> int:
         stop = start + len(piece)

@@ -1,4 +1,4 @@
-"""A task of a pass over documents: it applies the filters so far, and then hashes, searches, counts or writes."""
+"""The scan task of a corpus pass: applies the preceding filters, then hashes, searches, counts or writes documents."""
 
 from __future__ import annotations
 
@@ -66,7 +66,8 @@ _PASSES = {
     "scatter epochs": "mrcore.corpus.mixing.scatter_epochs",
     "divide": "mrcore.corpus.partitioning.divide",
 }
-"""The functions of passes that live with their steps. Each takes the scan, and is imported when a task needs it."""
+"""The pass functions that are defined in their steps' modules. Each takes the scan and is imported on demand."""
+# The maximum size of the cache with which a dedup task drops repeated lines or paragraphs.
 _CACHE_MOST = 64 << 20
 _OR_SKIP = "or skip it with --skip-bad (skip_bad=)"
 
@@ -75,10 +76,10 @@ class Scan:
     """Runs a task whose source is a corpus, or the reference documents of a step.
 
     Attributes:
-        names: of the fields that the batch has.
-        span, reader: of the batch.
-        languages: the labels that the first classifier has given to the batch, in JSON.
-        counted: the records that the tokenizer's pass has sent for the batch.
+        names: the names of the fields loaded into the batch.
+        span, reader: the span that the current batch comes from, and its reader.
+        languages: the JSON-encoded labels that the first classifier assigned to the batch.
+        counted: the token count records that the tokenizer's pass sent for the batch.
     """
 
     def __init__(self, task: Task) -> None:
@@ -94,13 +95,13 @@ class Scan:
         self._choose_fields()
         form = self.source.form
         outputs = task.arguments.outputs
-        held = ARROW_MEMORY if isinstance(form, Columnar) else held_by_unpacking(self.source, task.memory)
-        held += max([MEMORY[one] for one, _ in outputs], default=0) + EXTRACTION_BYTES.get(task.job.extracts, 0)
+        reserved = ARROW_MEMORY if isinstance(form, Columnar) else held_by_unpacking(self.source, task.memory)
+        reserved += max([MEMORY[codec] for codec, _ in outputs], default=0) + EXTRACTION_BYTES.get(task.job.extracts, 0)
         if "tokenizer" in task.reads:
-            held += max([step.reserved_bytes for step in task.job.steps[len(task.job.filters) :]])
+            reserved += max([step.reserved_bytes for step in task.job.steps[len(task.job.filters) :]])
         elif isinstance(self._step, Classify | Score | Rewrite):
-            held += self._step.reserved_bytes
-        task.memory = max(TASK_LEAST // 2, task.memory - held)
+            reserved += self._step.reserved_bytes
+        task.memory = max(TASK_LEAST // 2, task.memory - reserved)
         self.batch = Documents(
             task.allocate,
             map(str.encode, self.names),
@@ -117,14 +118,15 @@ class Scan:
         self._skipped = 0
         self._documents = 0
         self._bytes = 0
-        self._present: set[str] = set()  # columns that some document has
+        self._present: set[str] = set()  # columns present in at least one document
         self._groups: set[bytes] = set()
-        self._field_texts: list[list[bytes | None]] = []  # of each joined reference document; None: null or absent
+        self._field_texts: list[list[bytes | None]] = []  # per reference document; None for a null or absent field
 
     def _choose_fields(self) -> None:
+        """Determines which fields the batch loads as texts and as raw values, and which texts may be integers."""
         texts = [step.field for step in self._job.steps if hasattr(step, "field")]
         values = [*self._step.columns, self._job.end.by, self._job.mark, *self._columns_of_steps()]
-        self._is_joined = False  # the text is made of any values, in Python
+        self._is_joined = False  # whether Python builds the text from values of any type
         if self._is_reference:
             texts = list(self._step.against_field)
             values = [getattr(self._step, "within", "")]
@@ -142,15 +144,17 @@ class Scan:
         self.names = list(dict.fromkeys(filter(None, ["id", *texts, *values])))
         if len(self.names) > FIELDS_MAX:
             raise UsageError(f"{len(self.names)} fields, but a corpus job reads at most {FIELDS_MAX}: name fewer")
-        self._texts, self._values = [[*map(self.names.index, filter(None, one))] for one in (texts, ["id", *values])]
-        # Integers are texts only for comparisons of whole values, and only if the user has named their column.
+        self._texts, self._values = [
+            [*map(self.names.index, filter(None, field_names))] for field_names in (texts, ["id", *values])
+        ]
+        # An integer is accepted as a text only by exact dedup of whole values, and only if the user named its column.
         steps = [self._step] if self._is_reference else self._job.steps
-        compares = [step for step in steps if isinstance(step, Dedup) and not (step.near or step.rewrites)]
-        others = [getattr(step, "field", "") for step in steps if step not in compares]
-        self._keys = {*texts} - {"text", *others} if compares else set()
+        exact_dedups = [step for step in steps if isinstance(step, Dedup) and not (step.near or step.rewrites)]
+        other_text_fields = [getattr(step, "field", "") for step in steps if step not in exact_dedups]
+        self._keys = {*texts} - {"text", *other_text_fields} if exact_dedups else set()
 
     def _columns_of_steps(self) -> Iterator[str]:
-        """Yields the fields that earlier filters read or add, and that of the partitions."""
+        """Yields the fields that the filters read or add, and the partition column. Unused names are empty."""
         filters = self._job.filters
         for number, step in enumerate(filters):
             if isinstance(step, Classify | Score):
@@ -163,7 +167,7 @@ class Scan:
         yield self._job.partition_by
 
     def run(self) -> None:
-        """Reads all spans."""
+        """Runs the task's pass over all spans and records the counts for its result."""
         task = self.task
         step = self._step
         if task.function in _PASSES:
@@ -186,11 +190,11 @@ class Scan:
     # ---- reading
 
     def batches(self) -> Iterator[None]:
-        """Fills the batch again and again, and applies the filters so far to it."""
+        """Yields each time that ``self.batch`` has been refilled and the preceding filters have been applied."""
         return itertools.chain.from_iterable(self.spans())
 
     def spans(self) -> Iterator[Iterator[None]]:
-        """Yields the same for each span."""
+        """Yields one iterator per span, which refills and filters ``self.batch`` at each step."""
         task = self.task
         log = self.task.env.left_out
         counts = []
@@ -216,7 +220,7 @@ class Scan:
         task.found["sizes"] = tuple(counts)
 
     def _filters(self) -> list[tuple[int, Callable[[], None]]]:
-        """Returns what is applied to each batch, with the number of its step. The log is none."""
+        """Returns the (step number, filter) pairs to apply to each batch. Replaying the removal log has number -1."""
         task = self.task
         filters: list[tuple[int, Callable[[], None]]] = []
         if "log" in task.reads:
@@ -233,14 +237,14 @@ class Scan:
         return filters
 
     def _open(self, planned: Span, stack: contextlib.ExitStack) -> None:
-        """Sets the span and its reader."""
+        """Opens a span, setting ``self.span`` and ``self.reader``."""
         if self._job.extracts:
             from mrcore.corpus.extraction.readers import FilesReader, WarcReader
 
             self.span = planned
             self.reader = WarcReader(self) if self._job.extracts == "warc" else FilesReader(self)
             return
-        # A condition has a reader of its own, and two readers cannot share text that is decompressed as they go.
+        # A where() step has its own reader, and two readers cannot share a stream that is decompressed on the fly.
         open_span = plain if any(isinstance(step, Where) for step in self._job.filters) else sequential
         span = stack.enter_context(open_span(planned, self.source, self.task.env))
         self.span = span
@@ -252,11 +256,11 @@ class Scan:
 
         arguments = self.task.arguments
         fields = Fields(self.names, self._texts, self._values, self._keys, self._option)
-        is_whole = bool(arguments.outputs or arguments.layout)
-        self.reader = TableReader(self.batch, fd, span, form, fields, self._job if is_whole else None)
+        reads_all_columns = bool(arguments.outputs or arguments.layout)
+        self.reader = TableReader(self.batch, fd, span, form, fields, self._job if reads_all_columns else None)
         if arguments.layout:
             self.reader.check(arguments.layout)
-        if isinstance(self._step, Dedup) and not is_whole:
+        if isinstance(self._step, Dedup) and not reads_all_columns:
             self.reader.prefer_native_scan(self.task.env.folder)
 
     def count_bytes(self, size: int) -> None:
@@ -264,10 +268,14 @@ class Scan:
         self._bytes += size
 
     def _filtered(self, filters: list[tuple[int, Callable[[], None]]]) -> Iterator[None]:
+        """Yields after reading, filtering and decoding each batch of the current span.
+
+        If the task writes a shuffle, the batch's removals are then logged for later passes.
+        """
         task = self.task
         job = self._job
         batch = self.batch
-        checks = self._is_first and (bool(job.filters) or job.shuffle is None) and not job.extracts
+        validates_records = self._is_first and (bool(job.filters) or job.shuffle is None) and not job.extracts
         needs_text = hasattr(self._step, "field") and task.function not in ("report", "scatter epochs")
         for _ in self.reader.batches(task.env.progress):
             self._documents += batch.count
@@ -277,7 +285,7 @@ class Scan:
                 self._read_fields()
             elif needs_text:
                 self.decode(self._step.against_field[0] if self._is_reference else self._step.field)
-            elif checks or self.reader.lacks_newline:
+            elif validates_records or self.reader.lacks_newline:
                 self.decode()
             if job.mark and self._is_first and not self._is_reference and any(batch.column(self.names.index(job.mark))):
                 raise InputError(f"column {job.mark!r} exists already: {shown(self.span.path)}: name another mark")
@@ -295,12 +303,15 @@ class Scan:
                 attributor.after_step(number)
 
     def decode(self, name: str = "") -> None:
-        """Makes a field the texts of the batch; without one, checks the records."""
+        """Loads a field as the batch's texts, skipping or rejecting malformed records.
+
+        Without a name, only validates.
+        """
         for index, fault in self.read_texts(name):
             self.skip(index, fault, name if fault > 2 and not isinstance(self.source.form, TextLines) else "")
 
     def read_texts(self, name: str) -> list[tuple[int, int]]:
-        """Does the same, but only returns the index and the fault of each malformed record."""
+        """Loads a field as the batch's texts, and returns the index and fault code of each malformed record."""
         field = self.names.index(name) if name else -1
         if field == self.batch.field or field == -1 < self.batch.field:
             return []
@@ -313,77 +324,83 @@ class Scan:
         texts = [composed[index] if index in composed else bytes(view[start:stop]) for index, (start, stop) in bounds]
         return sorted([fault for fault in faults if fault[0] not in composed] + self._set_texts(texts, field))
 
-    def _composed(self, name: str, lacking: Sequence[int]) -> dict[int, bytes]:
-        """Returns the texts of some documents whose field is no string, by index; see :mod:`mrcore.corpus.fields`."""
-        if not lacking:
+    def _composed(self, name: str, indexes: Sequence[int]) -> dict[int, bytes]:
+        """Builds texts for the documents at ``indexes``, whose field is not a string, and returns them by index.
+
+        See :mod:`mrcore.corpus.fields`.
+        """
+        if not indexes:
             return {}
-        own = self.batch.column(self.names.index(name))
+        field_values = self.batch.column(self.names.index(name))
         parts = list(map(self.column, parts_of(name)))
         composed = {}
-        for index in lacking:
-            if own[index]:
-                text = single_text(own[index], is_key=name in self._keys, may_be_empty=name != "text")
+        for index in indexes:
+            if field_values[index]:
+                text = single_text(field_values[index], is_key=name in self._keys, may_be_empty=name != "text")
             else:
                 text = joined_text([values[index] for values in parts])
             if text is not None:
                 composed[index] = text
         for step in self._job.filters if composed and not self._is_reference else ():
             if step.rewrites and getattr(step, "field", "") == name:
-                what = f"{step.name}() changes texts, but {name!r} is a chat or several columns"
-                how = "name one column of strings, or use a step that only removes documents"
-                raise UsageError(f"{what}: {self.reader.place(min(composed))}: {how}")
+                problem = f"{step.name}() changes texts, but {name!r} is a chat or several columns"
+                remedy = "name one column of strings, or use a step that only removes documents"
+                raise UsageError(f"{problem}: {self.reader.place(min(composed))}: {remedy}")
         return composed
 
     def skip(self, index: int, fault: int | tuple[str, str], column: str = "") -> None:
-        """Leaves out a malformed record if that is allowed; else raises ``BadRecordError``."""
-        what, remedy = FAULTS[fault] if isinstance(fault, int) else fault
-        (position, at, line) = self.batch.record(index)
+        """Skips and logs a malformed record, or raises ``BadRecordError`` if no more records may be skipped."""
+        problem, remedy = FAULTS[fault] if isinstance(fault, int) else fault
+        (position, offset, line) = self.batch.record(index)
         log = self.task.env.left_out
         if self._skipped >= self.source.skips:
-            is_misnamed = fault == NO_TEXT and column not in (known := self.reader.keys(index))
-            remedy = other_field(column, known, self._option) if is_misnamed else f": {remedy}"
+            is_misnamed = fault == NO_TEXT and column not in (available_fields := self.reader.keys(index))
+            remedy = other_field(column, available_fields, self._option) if is_misnamed else f": {remedy}"
             place = self.reader.place(index) + (f", column {shown(column)}" if column else "")
             if line:
                 place += f": {shown(line[:60].rstrip())}{'...' if len(line) > 61 else ''}"
-            raise BadRecordError(f"{what}: {place}{remedy}; {_OR_SKIP}")
+            raise BadRecordError(f"{problem}: {place}{remedy}; {_OR_SKIP}")
         self.batch.reasons[index] = SKIPPED
         self._skipped = self._skipped + 1
         if not log.is_full:
-            byte = at if line else -1
-            before = position - self._start
+            byte = offset if line else -1
+            rows_before = position - self._start
             text = line[:TEXT_BYTES].rstrip(b"\r\n")
-            log.add(SkippedRow(self.span.path, at, byte, before, self.reader.unit, column, what, text))
+            log.add(SkippedRow(self.span.path, offset, byte, rows_before, self.reader.unit, column, problem, text))
 
     def skip_input(self, path: bytes, offset: int, fault: tuple[str, str]) -> None:
-        """Does the same for a part of a file of which no record could be made."""
-        what, remedy = fault
+        """Skips and logs an unreadable part of a file, or raises ``BadRecordError`` if nothing more may be skipped."""
+        problem, remedy = fault
         if self._skipped >= self.source.skips:
-            raise BadRecordError(f"{what}: {show_input(path)}, byte {offset}: {remedy}; {_OR_SKIP}")
+            raise BadRecordError(f"{problem}: {show_input(path)}, byte {offset}: {remedy}; {_OR_SKIP}")
         self._skipped += 1
         self._documents += 1
         log = self.task.env.left_out
         if not log.is_full:
-            # Rows are sorted by this number, and one span has all whole files of a task.
-            log.add(SkippedRow(path, self._skipped, offset, -1, "row", "", what, b""))
+            # The skip count serves as the sort key, because all whole files of a task share one span.
+            log.add(SkippedRow(path, self._skipped, offset, -1, "row", "", problem, b""))
 
     def _read_fields(self) -> None:
-        """Decodes the fields of reference documents. One that lacks some of them still counts with the others."""
+        """Decodes the fields of reference documents. A document is malformed only if it lacks all of them."""
         self.decode()
         names = self._step.against_field
         self._field_texts = []
-        for index, written in enumerate(zip(*map(self.column, names), strict=True)):
-            if not any(written) and self.batch.reasons[index] is None:
+        for index, raw_values in enumerate(zip(*map(self.column, names), strict=True)):
+            if not any(raw_values) and self.batch.reasons[index] is None:
                 self.skip(index, NO_TEXT, names[0])
-            self._field_texts.append([None if value is None else utf8_of(value) for value in map(value_of, written)])
+            self._field_texts.append([None if value is None else utf8_of(value) for value in map(value_of, raw_values)])
 
     def _set_texts(self, texts: Sequence[bytes], field: int = 0) -> list[tuple[int, int]]:
         ends = array.array("q", itertools.accumulate(map(len, texts), initial=0))
         return self.batch.set_texts(field, b"".join(texts), ends)
 
     def _selections(self) -> Iterator[None]:
-        """Makes each selection of the fields the texts of the batch in turn, without documents that lack one."""
+        """Loads each combination of the reference fields as the batch's texts, and yields after each.
+
+        Documents that lack a field of the current combination are excluded temporarily.
+        """
         reasons = self.batch.reasons
-        given_reasons = list(reasons)
+        saved_reasons = list(reasons)
         for selection in field_selections(len(self._step.against_field)):
             texts = []
             for index, fields in enumerate(self._field_texts):
@@ -393,40 +410,45 @@ class Scan:
                     reasons[index] = SKIPPED
             self._set_texts(texts)
             yield
-            reasons[:] = given_reasons
+            reasons[:] = saved_reasons
 
     def column(self, name: str) -> list[bytes]:
-        """Returns the values of a field, or else those of the Hive partition of that name."""
+        """Returns the batch's raw JSON values of a field.
+
+        Missing values fall back to the Hive partition of that name.
+        """
         values = self.batch.column(self.names.index(name))
-        if not all(values) and name in (folders := columns_in(self.span.path.split(b"/")[:-1])):
-            written = of_folder(folders[name])
-            values = [value or written for value in values]
+        if not all(values) and name in (partitions := columns_in(self.span.path.split(b"/")[:-1])):
+            partition_value = of_folder(partitions[name])
+            values = [value or partition_value for value in values]
         if any(values):
             self._present.add(name)
         return values
 
     def _groups_of_batch(self) -> list[bytes]:
+        """Returns the canonical value of the ``by`` column for each document, enforcing the limit on groups."""
         groups = list(map(canonical, self.column(self._job.end.by)))
         self._groups.update(groups)
         check_groups(len(self._groups), self._job.end.by)
         return groups
 
-    # ---- what the pass is for
+    # ---- the passes
 
     def shuffle_salt(self, epoch: int) -> int:
-        """Returns what decides the order of the span's documents, with their places."""
+        """Returns the salt that, with each document's offset, determines the shuffled order of the span's documents."""
         assert self._job.shuffle is not None
         numbers = b"%d %d" % (self._job.shuffle.seed, self.span.document)
         return xxh3_64_intdigest(b"%b %d" % (numbers, epoch) if epoch else numbers)
 
     def scatter(self, epoch: int) -> None:
-        """Sends the records of the batch that are kept to the partitions of a shuffle."""
+        """Sends the kept records of the batch to the shuffle partitions."""
         task = self.task
         file = self.span.document if task.arguments.inputs and not self.reader.lacks_newline else -1
         record_of = self.reader.serializer() if task.arguments.layout else None
         self.batch.scatter(task.writer, FIRST, self.shuffle_salt(epoch), file, record_of)
 
     def _hash(self, step: Dedup) -> None:
+        """Runs the hashing pass of ``dedup()``, which sends the keys of each document to the shuffle."""
         minhash = (step.bands, step.rows, step.ngram, step.seed) if step.near else None
         is_longest = step.keep == "longest" and not self._is_reference
         form = FORMS.index(step.unicode_form) if step.unicode_form else -1
@@ -438,9 +460,9 @@ class Scan:
             keys.drop_repeats(self.task.allocate(min(_CACHE_MOST, self.task.memory // 8, 4096 + size // 4)))
         for _ in self.batches():
             ranks = self.column(step.ranked_by) if step.ranked_by and not self._is_reference else []
-            for index, written in enumerate(ranks):
+            for index, raw_value in enumerate(ranks):
                 try:
-                    ranks[index] = rank_of(written, step.keep.startswith("max"))
+                    ranks[index] = rank_of(raw_value, step.keep.startswith("max"))
                 except ValueError as error:
                     if self.batch.reasons[index] is None:
                         self.skip(
@@ -451,9 +473,9 @@ class Scan:
                 keys.add(self.batch, ranks or None, groups)
 
     def _add_examples(self, step: Decontaminate) -> int:
-        """Writes the n-grams of the batch's examples, and returns their bytes in an index."""
+        """Writes the n-grams of the batch's examples, and returns the bytes that they will take in an index."""
         count = len(step.against_field) if self._is_joined else 1
-        if self._is_joined:  # the kernel makes the selections itself, since it can leave out most of their n-grams
+        if self._is_joined:  # the kernel combines the fields itself, since it can omit most n-grams of the combinations
             self._set_texts(
                 [b"\0".join([(text or b"").replace(b"\0", b" ") for text in fields]) for fields in self._field_texts]
             )
@@ -461,20 +483,22 @@ class Scan:
         return contamination.add_examples(self.batch, self.task.writer, OWN, FIRST, step.n, count, skips_fields)
 
     def _search(self, step: Decontaminate) -> None:
+        """Runs a pass of ``decontaminate()``: writes the examples' n-grams, or looks up the corpus in their index."""
         task = self.task
-        to = self.task.writer
+        writer = self.task.writer
         if self._is_reference:
             task.found["payload"] = sum(self._add_examples(step) for _ in self.batches())
             return
         index = contamination.Index(task.mapped("index"), task.allocate)
-        judges = task.function == "search"
+        writes_verdicts = task.function == "search"
         if "common" in task.reads:
             index.ignore(task.records("common"))
         for _ in self.batches():
-            index.search(self.batch, to if judges else None, OWN)
-        index.write_counts(to, FIRST, judges)
+            index.search(self.batch, writer if writes_verdicts else None, OWN)
+        index.write_counts(writer, FIRST, writes_verdicts)
 
     def _measure(self, step: Stats) -> None:
+        """Runs the pass of ``stats()`` and writes the task's partial statistics."""
         from mrcore.corpus.stats import Statistics
 
         statistics = Statistics(step, self.task.memory)
@@ -486,6 +510,7 @@ class Scan:
             file.write(statistics.encode())
 
     def _write(self) -> None:
+        """Runs the final pass: writes the kept or marked records, the removal list and the totals for the report."""
         task = self.task
         batch = self.batch
         key = self._job.mark
@@ -495,7 +520,7 @@ class Scan:
             from mrcore.corpus import attribution
 
             self._attributor = attribution.Attributor(self)
-        is_listed = not key and not task.is_stored and self._step.writes_reports
+        lists_removals = not key and not task.is_stored and self._step.writes_reports
         with task.removals() as write_removals:
             for number, batches in enumerate(self.spans()):
                 with contextlib.ExitStack() as stack:
@@ -509,10 +534,10 @@ class Scan:
                             count_masked(batch, task.summary.counts)
                         if self._attributor is not None:
                             self._attributor.end_batch()
-                        if lines and is_listed:
+                        if lines and lists_removals:
                             write_removals(lines)
-                        if referred := self._write_ranges():
-                            counts.append(referred)
+                        if lines_in_ranges := self._write_ranges():
+                            counts.append(lines_in_ranges)
                         elif task.arguments.outputs:
                             counts.append(writer.add(batch, self.reader, key, _marks_of(batch) if key else None))
         task.summary.add_totals(totals)
@@ -521,7 +546,7 @@ class Scan:
         task.list_summary()
 
     def _write_ranges(self) -> int:
-        """Writes the kept lines as ranges of the input if the join can read them there; returns how many."""
+        """Writes the kept lines as byte ranges if the join task can read the input. Returns their count, or else 0."""
         task = self.task
         if task.piece is None or not task.arguments.inputs or self.reader.lacks_newline:
             return 0
@@ -529,6 +554,7 @@ class Scan:
 
 
 def _marks_of(batch: Documents) -> list[bytes | None]:
+    """Returns each document's verdict as a JSON object, or None for a skipped record."""
     marks = list[bytes | None]()
     for index, reason in enumerate(batch.reasons):
         verdict = b"false" + reason if reason else b"true" + batch.edits.get(index, [b""])[0]
@@ -539,7 +565,7 @@ def _marks_of(batch: Documents) -> list[bytes | None]:
 
 @contextlib.contextmanager
 def _writing(task: Task, number: int, output: int, layout: Any, counts: list[int]) -> Iterator[Any]:
-    """Yields the writer of one of a task's files, which is or belongs to an output of the job."""
+    """Yields the writer for the task's file ``number``, which is all or a piece of the job's file ``output``."""
     compression, is_piece = task.arguments.outputs[number]
     with task.records_file(output, lambda: sum(counts)) as write:
         writer: Any = LineWriter(write, compression, is_piece=is_piece)
@@ -557,7 +583,7 @@ def _writing(task: Task, number: int, output: int, layout: Any, counts: list[int
 
 
 def join_table(task: Task) -> None:
-    """Runs a task that writes an intermediate table, of which each of several tasks has written some rows."""
+    """Runs a task that joins the pieces written by several tasks into one intermediate table."""
     from mrcore.corpus.tables import Layout, TableWriter
 
     writer = TableWriter(task.output.write, msgspec.msgpack.decode(task.arguments.layout, type=Layout), task.job)
@@ -574,7 +600,7 @@ def join_table(task: Task) -> None:
 def write_shuffled(task: Task) -> None:
     """Runs a task that writes a partition of a shuffle."""
     inputs = task.arguments.inputs
-    descriptor_of = [task.stack.enter_context(open_input(*one)) for one in inputs].__getitem__
+    descriptor_of = [task.stack.enter_context(open_input(*source)) for source in inputs].__getitem__
     records = task.records("runs")
     counts = list[int]()
     layout = None

@@ -1,8 +1,8 @@
-"""``score``: calls a model of the user's with batches of texts, in a pass of its own.
+"""``score``: calls a user model on batches of texts, in a separate pass.
 
-Padding can change the floats of a neural model, so a batch must not depend on where tasks end. It ends when it is full,
-and at each frame of the input, where alone a task may begin. The pass sends each score, in JSON, to the task with the
-same number in later passes.
+Padding can change a neural model's results, so batches must not depend on task boundaries. A batch ends when it is full
+and at each frame boundary of the input; tasks start only at frame boundaries. The pass sends each score, as JSON, to
+the task with the same number in later passes.
 """
 
 from __future__ import annotations
@@ -31,10 +31,10 @@ if TYPE_CHECKING:
     from mrcore.corpus.scan import Scan
 
 DEFAULT_COLUMN = "score"
-LIMITED_KEY = "score"  # of a dict, to which min and max apply
+LIMITED_KEY = "score"  # the key in a result dict to which min and max apply
 BATCH_MAX = 1 << 20
-MEMBERS_MAX = 4096  # different keys in the dicts of a model, which become the fields of a struct in tables
-_NUMBER = ""  # among the members of a model's results: it has returned a number
+MEMBERS_MAX = 4096  # distinct keys in a model's dicts; in tables, they become the fields of a struct
+_NUMBER = ""  # the pseudo-key that records that the model returned a plain number
 _FLOATS = re.compile(r"[\w.]*([Ll]ist|Sequence|Iterable|Iterator)\[(float( \| None)?|[\w.]*Optional\[float\])\]")
 _TYPES = {bool: "bool", int: "float", float: "float", str: "string"}
 
@@ -51,25 +51,27 @@ def score_step(
 ) -> Score:
     """Returns the step for the arguments of :meth:`mrcore.Dataset.score`, or raises ``UsageError``."""
     if not callable(model):
-        raise UsageError(f"score() needs a class or a function, got {type(model).__name__}: fastText has classify()")
+        raise UsageError(
+            f"score() needs a class or a function, got {type(model).__name__}: use classify() for a fastText model"
+        )
     if isinstance(model, type) and "__call__" not in dir(model):
-        how = "give it a method __call__(self, texts) that returns a score for each text"
-        raise UsageError(f"the objects of {model.__name__} cannot be called: {how}")
+        remedy = "give it a method __call__(self, texts) that returns a score for each text"
+        raise UsageError(f"the objects of {model.__name__} cannot be called: {remedy}")
     user_model = UserModel("score", model, arguments)
-    least = limit_of("min", limits[0])
-    most = limit_of("max", limits[1])
-    if least is not None and most is not None and least > most:
-        raise UsageError(f"min is above max, so nothing would be kept: {least} and {most}: swap them")
+    minimum = limit_of("min", limits[0])
+    maximum = limit_of("max", limits[1])
+    if minimum is not None and maximum is not None and minimum > maximum:
+        raise UsageError(f"min is above max, so nothing would be kept: {minimum} and {maximum}: swap them")
     column = name_of("column", column, is_optional=True)
-    if not column and least is None and most is None:  # else the step would have no effect
+    if not column and minimum is None and maximum is None:  # else the step would have no effect
         column = DEFAULT_COLUMN
     check_number("batch_size", batch_size, 1, BATCH_MAX)
     return Score(
         user_model,
         field_of(field),
         column,
-        least,
-        most,
+        minimum,
+        maximum,
         "" if version is None else str(version),
         batch_size,
         reserved_bytes(memory),
@@ -79,19 +81,20 @@ def score_step(
 
 
 def _returns_floats(model: Callable[..., Any]) -> bool:
+    """Returns whether the model's return annotation declares a sequence of floats."""
     function = model if isinstance(model, types.FunctionType | types.MethodType) else model.__call__  # type: ignore[operator]
     annotation = getattr(function, "__annotations__", {}).get("return")  # a string, if it is postponed
     return _FLOATS.fullmatch(str(annotation)) is not None
 
 
-def with_members(step: Score, of_tasks: Iterable[Iterable[tuple[str, str]]]) -> Score:
-    """Returns the step with the keys of the dicts that its tasks have got, and their types.
+def with_members(step: Score, members_by_task: Iterable[Iterable[tuple[str, str]]]) -> Score:
+    """Returns the step with the keys and value types of the dicts that the model returned in any task.
 
     Raises:
         UserCodeError: the model has returned both numbers and dicts, or too many different keys.
     """
     kinds: dict[str, str] = {}
-    for members in of_tasks:
+    for members in members_by_task:
         for name, kind in members:
             kinds[name] = kind if kinds.get(name, kind) == kind else "json"
     _check_members(step, kinds)
@@ -103,27 +106,31 @@ def _check_members(step: Score, kinds: Mapping[str, str]) -> None:
     if _NUMBER in kinds and len(kinds) > 1:
         raise UserCodeError("the model of score() has returned both numbers and dicts: return one kind, or None")
     if len(kinds) > MEMBERS_MAX:
-        how = "return the same keys for all texts"
-        raise UserCodeError(f"the model of score() has returned dicts with over {MEMBERS_MAX:,} different keys: {how}")
+        remedy = "return the same keys for all texts"
+        raise UserCodeError(
+            f"the model of score() has returned dicts with over {MEMBERS_MAX:,} different keys: {remedy}"
+        )
 
 
 def score_documents(scan: Scan) -> None:
-    """Runs a task of the model's pass."""
+    """Runs a task of the pass that calls the user's ``score()`` model."""
     _Scorer(scan, scan.task.step).run()
 
 
 class _Scorer:
+    """Collects a scan's texts into batches, calls the model, and sends the scores to later passes."""
+
     def __init__(self, scan: Scan, step: Score) -> None:
         self._scan = scan
         self._step = step
-        self._texts: list[str] = []  # of the next batch
+        self._texts: list[str] = []  # the pending batch for the model
         self._positions: list[int] = []
         self._first_place = ""
         self._types: dict[str, str] = {}
         self._name, self._call = load_model(scan.task, step.memory)
 
     def run(self) -> None:
-        """Scores all documents that are kept so far."""
+        """Scores all documents that earlier steps have kept."""
         scan = self._scan
         for batches in scan.spans():
             frame = -1
@@ -153,17 +160,18 @@ class _Scorer:
         return f"the batch of {len(self._positions):,} texts from {self._first_place}"
 
     def _flush(self) -> None:
+        """Calls the model on the pending texts, validates the result, and sends the scores."""
         if not self._texts:
             return
         with UserCode(self._where):
             returned = _plain(self._call(self._texts))
             is_sequence = hasattr(returned, "__iter__") and not isinstance(returned, str | bytes | Mapping)
             scores = list(map(_plain, returned)) if is_sequence else None
-        how = "take a list of texts, and return a list with a number or a dict for each"
+        remedy = "take a list of texts, and return a list with a number or a dict for each"
         if scores is None:
-            raise UserCodeError(f"{self._name} returned {shown_value(returned)[:60]}: {self._where()}: {how}")
+            raise UserCodeError(f"{self._name} returned {shown_value(returned)[:60]}: {self._where()}: {remedy}")
         if len(scores) != len(self._positions):
-            raise UserCodeError(f"{self._name} returned {len(scores):,} scores: {self._where()}: {how}")
+            raise UserCodeError(f"{self._name} returned {len(scores):,} scores: {self._where()}: {remedy}")
         task = self._scan.task
         for position, score in zip(self._positions, scores, strict=True):
             send(task.writer, OWN, position, self._encoded(score))
@@ -173,7 +181,7 @@ class _Scorer:
         task.env.progress(0)
 
     def _encoded(self, score: Any) -> bytes:
-        """Returns a score in JSON, and notes its type."""
+        """Validates a score, records its type, and returns it as JSON."""
         if isinstance(score, int | float):
             if isinstance(score, float) and not math.isfinite(score):
                 raise self._refusal(score, "return a finite number, or None for a text without a score")
@@ -182,7 +190,7 @@ class _Scorer:
         if score is None:
             return b"null"
         if self._step.returns_floats:
-            raise self._refusal(score, "return numbers, as its annotation says, or remove that")
+            raise self._refusal(score, "return numbers, as its annotation says, or remove the annotation")
         if not isinstance(score, Mapping):
             raise self._refusal(score, "return a number or a dict for each text")
         members = {key: _plain(value) for key, value in score.items()}
@@ -191,7 +199,7 @@ class _Scorer:
             raise self._refusal(score, f"min and max apply to a number under the key {LIMITED_KEY!r}: add that key")
         for key, value in members.items():
             if not isinstance(key, str) or not key:
-                raise self._refusal(score, "its keys must be names")
+                raise self._refusal(score, "its keys must be non-empty strings")
             if value is not None:
                 kind = _type_of(value)
                 self._types[key] = kind if self._types.get(key, kind) == kind else "json"
@@ -211,7 +219,7 @@ def _type_of(value: Any) -> str:
 
 
 def _plain(value: Any) -> Any:
-    """Returns an array, a tensor or a scalar of NumPy as Python's own values."""
+    """Converts an array, a tensor or a NumPy scalar to built-in Python values."""
     return value.tolist() if hasattr(value, "tolist") else value
 
 
@@ -222,7 +230,7 @@ def _to_list(value: Any) -> Any:
 
 
 def by_scores(scan: Scan, number: int, step: Score) -> Callable[[], None]:
-    """Returns the filter of the later passes."""
+    """Returns the filter with which later passes receive the scores, apply min and max, and add the score column."""
     batch = scan.batch
     records = scan.task.records(f"scores {number}")
 
@@ -237,10 +245,11 @@ def by_scores(scan: Scan, number: int, step: Score) -> Callable[[], None]:
 
 
 def _remove_outside(scores: Sequence[bytes | None], reasons: list[bytes | None], step: Score) -> None:
-    for index, written in enumerate(scores):
-        if written is None or reasons[index] is not None:
+    """Sets a removal reason for each kept document whose score is null or outside the step's min and max."""
+    for index, raw_score in enumerate(scores):
+        if raw_score is None or reasons[index] is not None:
             continue
-        score = msgspec.json.decode(written)
+        score = msgspec.json.decode(raw_score)
         if isinstance(score, dict):
             score = score[LIMITED_KEY]
         if step.min is not None and (score is None or score < step.min):
