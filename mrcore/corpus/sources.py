@@ -1,4 +1,4 @@
-"""The two ends of a corpus plan, from the paths that a user names. No schema is inferred, because none is needed."""
+"""Builds the source and the final step of a corpus plan from the user's paths. Neither needs schema inference."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _TEXT_FILES = (
 
 
 def extracted(
-    given: Sequence[str | bytes],
+    user_paths: Sequence[str | bytes],
     kind: str,
     *,
     all_files: bool = False,
@@ -49,19 +49,20 @@ def extracted(
     keep_html: bool = False,
     headers: str | Sequence[str] = (),
 ) -> Curate:
-    """Returns the node that makes documents of WARC files, or of whole ``files``; see :class:`Extract`."""
+    """Returns the plan node that extracts documents from WARC files or whole files; see :class:`Extract`."""
     from mrcore.corpus.job import READERS
     from mrcore.corpus.planning import curated
     from mrcore.plan.explain import show_paths
 
     step = Extract(kind, is_verbatim, bool(keep_html), _header_names(headers))
-    paths = copied_paths(given, all_files=all_files)
+    paths = copied_paths(user_paths, all_files=all_files)
     paths.listing = []
     paths.reader_call = f"{'read_whole_files' if is_verbatim else READERS[kind]}({show_paths(paths)})"
     return curated(Table(paths, JsonLines(), (), raw), step, None)
 
 
 def _header_names(headers: object) -> tuple[str, ...]:
+    """Validates the ``headers`` option and returns its distinct names."""
     names: Sequence[Any] = headers if isinstance(headers, list | tuple) else [headers]
     for name in names:
         if not isinstance(name, str) or not re.fullmatch(r"[\w-]+", name, re.ASCII):
@@ -72,7 +73,7 @@ def _header_names(headers: object) -> tuple[str, ...]:
 
 
 def documents_in(
-    given: Sequence[str | bytes],
+    user_paths: Sequence[str | bytes],
     form: str | None,
     field: object,
     *,
@@ -80,63 +81,63 @@ def documents_in(
     raw: bool = False,
     keeps_last: bool = False,
 ) -> Scan | Table | Curate:
-    """Returns the node that reads files of a format, which is detected if it is None.
+    """Returns the plan node that reads documents in the format ``form``, which is detected if it is None.
 
     Args:
-        field: the text's, if the user has named one.
+        field: the name of the text field, if the user gave one.
 
     Raises:
         UsageError: the files are CSV, or lines of text although a field is named.
     """
-    if not given:
+    if not user_paths:
         raise UsageError("no reference documents: name their files")
     if form in ("warc", "files"):
-        return extracted(given, form, all_files=all_files, raw=raw)
-    paths = table_paths(given, all_files=all_files)
+        return extracted(user_paths, form, all_files=all_files, raw=raw)
+    paths = table_paths(user_paths, all_files=all_files)
     paths.is_quiet = True
     paths.listing = []
-    doubtful = b""
-    is_stated = form is not None
+    unrecognized_path = b""
+    has_explicit_format = form is not None
     try:
         form = form or format_of(paths, raw=raw)
     except InputError as error:
         if not re.search(r"(?i)\.(warc|wet)(\.\w+)?: ", str(error)):
             raise
-        return extracted(given, "warc", all_files=all_files, raw=raw)  # whose reader can skip a failed download
+        return extracted(user_paths, "warc", all_files=all_files, raw=raw)  # this reader can skip a failed download
     if form == "csv":  # or any other text
         inputs = find_inputs(paths, raw=raw)
         unknown = [source for source in inputs if source.size != 0 and b".txt" not in source.path.lower()]
         for source in (unknown or inputs)[:1]:
             with open_start(source, WARC_HEAD_BYTES) as read:
                 head = read_up_to(read, WARC_HEAD_BYTES)
-            if is_warc(head) or is_arc(head):  # the reader says how to convert the latter
-                return extracted(given, "warc", all_files=all_files, raw=raw)
-        doubtful = unknown[0].path if unknown else b""
+            if is_warc(head) or is_arc(head):  # the WARC reader explains how to convert ARC files
+                return extracted(user_paths, "warc", all_files=all_files, raw=raw)
+        unrecognized_path = unknown[0].path if unknown else b""
         for source in inputs:
             if re.search(rb"(?i)\.[ct]sv(\.\w+)?$", source.path):
-                how = "convert it with mrcore convert --to jsonl, or take each line as a document with --format text"
-                raise UsageError(f"the records of CSV cannot be passed through: {shown(source.path)}: {how}")
+                remedy = "convert it with mrcore convert --to jsonl, or take each line as a document with --format text"
+                raise UsageError(f"the records of CSV cannot be passed through: {shown(source.path)}: {remedy}")
     paths.is_quiet = False
     if form == "jsonl":
         return Table(paths, JsonLines(keeps_last=keeps_last, has_documents=names_documents(paths, raw=raw)), (), raw)
     if form not in ("csv", "text"):
         return Table(paths, columnar_form(form), ())
     if field is not None and any(source.size != 0 for source in find_inputs(paths, raw=raw)):
-        what = f"lines of text have no column {field!r}: {shown(os.fsencode(given[0]))}"
-        raise UsageError(f"{what}: omit the field, or add --format jsonl if they are JSON")
-    if doubtful:
-        name = "standard input" if shown_name(doubtful) == STDIN else shown(doubtful)
+        problem = f"lines of text have no column {field!r}: {shown(os.fsencode(user_paths[0]))}"
+        raise UsageError(f"{problem}: omit the field, or add --format jsonl if they are JSON")
+    if unrecognized_path:
+        name = "standard input" if shown_name(unrecognized_path) == STDIN else shown(unrecognized_path)
         note(f"{name} is read as lines of text, each a document: --format states the format")
     lines = text_paths(paths, all_files=all_files)
-    if is_stated or doubtful:  # the user knows already
+    if has_explicit_format or unrecognized_path:  # suppress the note: the user already knows
         lines.told.append(_TEXT_FILES)
     return Scan(lines, raw=raw)
 
 
 def note_text_files(paths: Sequence[str | bytes], inputs: Sequence[Input]) -> None:
-    """Says that each line is a document, if the paths stand for a collection of ``.txt`` files.
+    """Prints a note that each line is a document, if the paths expand to a collection of ``.txt`` files.
 
-    Such a collection often has a document in each file. A single file that the user names cannot be meant so.
+    Such a collection often has one document per file. A single file that the user names directly gets no note.
     """
     files = [source.path for source in inputs if re.search(rb"(?i)\.txt(\.\w+)?$", source.path)]
     files = [path for path in files if not path.startswith(INTERMEDIATE)]  # these hold the lines of an earlier step
@@ -145,16 +146,18 @@ def note_text_files(paths: Sequence[str | bytes], inputs: Sequence[Input]) -> No
 
 
 def report_sink(path: bytes, target: Target, spelling: Spelling, *, overwrite: bool, resume: bool) -> Sink:
-    """Returns the sink for the reports of a job whose records go to a target. ``spelling.output`` is its option.
+    """Returns the sink for the reports of a job that writes its records to ``target``.
+
+    ``spelling.output`` is the name of the report option, for error messages.
 
     Raises:
-        UsageError: the path cannot be that of a directory.
+        UsageError: the path cannot be a directory.
     """
     from mrcore.runtime.sinks.names import parts_sink
 
     if path in (b"", b"-") or dataset_of(path) is not None:
-        how = f"name a directory or a URL with {spelling.output}"
-        raise UsageError(f"the reports are several files, which cannot go to {shown(path)!r}: {how}")
+        remedy = f"name a directory or a URL with {spelling.output}"
+        raise UsageError(f"the reports are several files, which cannot go to {shown(path)!r}: {remedy}")
     sink = parts_sink(path, overwrite=overwrite, resume=resume, spelling=spelling)
     # A job that writes one file or pipe cannot be resumed, so it must not leave its work among the reports.
     sink.is_resumable = bool(target.path) and not target.single
@@ -173,21 +176,21 @@ def write_step(
     html: bool = False,
     tokenizer: object = None,
 ) -> Write:
-    """Returns the end for the arguments of :meth:`mrcore.Dataset.write_like`, or raises ``UsageError``."""
+    """Returns the final step for the arguments of :meth:`mrcore.Dataset.write_like`, or raises ``UsageError``."""
     check_reducers(reducers)
     single = target.single or not target.path
     if partition_by is not None and single:
-        raise UsageError("partitions are folders: write to a directory, or omit --partition-by (partition_by=)")
+        raise UsageError("partitions are subdirectories: write to a directory, or omit --partition-by (partition_by=)")
     if tokenizer is not None and not html:
-        raise UsageError("the tokenizer counts tokens for the page: add --html (html=True), or omit it")
-    counter = ""
-    counter_bytes = 0
+        raise UsageError("the tokenizer is used only for the HTML report: add --html (html=True), or omit it")
+    resolved_tokenizer = ""
+    tokenizer_bytes = 0
     if tokenizer is not None:
         from mrcore.formats.text.token_counts import tokenizer_name
         from mrcore.formats.text.token_ids import vocabulary_of
 
-        counter = tokenizer_name(tokenizer)
-        counter_bytes = vocabulary_of(counter).memory
+        resolved_tokenizer = tokenizer_name(tokenizer)
+        tokenizer_bytes = vocabulary_of(resolved_tokenizer).memory
     return Write(
         name_of("mark", mark, is_optional=True),
         name_of("by", by, is_optional=True),
@@ -198,13 +201,13 @@ def write_step(
         has_report_folder=has_report_folder,
         partition_by=name_of("partition_by", partition_by, is_optional=True),
         html=bool(html),
-        tokenizer=counter,
-        tokenizer_bytes=counter_bytes,
+        tokenizer=resolved_tokenizer,
+        tokenizer_bytes=tokenizer_bytes,
     )
 
 
 def source_name(plan: Node) -> str:
-    """Returns what a source of a mix is called: the last name in its first path that is no pattern."""
+    """Returns the display name of a mix's source: the last component of its first path before any wildcard."""
     paths = next((node.paths for node in walk(plan) if isinstance(node, Scan | Table)), ())
     if not paths or options_of(paths).origin:
         return "objects"

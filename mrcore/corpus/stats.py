@@ -1,4 +1,4 @@
-"""The statistics of a corpus by group. They are sums and sketches, so they do not depend on the tasks."""
+"""Computes corpus statistics per group, as sums and sketches that do not depend on task boundaries."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ if TYPE_CHECKING:
 
 SUMS = ("documents", "bytes", "characters", "words", "empty")
 PERCENTILES = (10, 50, 90, 99)
-BINS = 64  # for each power of two, so a length is off by less than 1 / 128
+BINS = 64  # histogram bins per power of two, so a length's relative error is below 1/128
 _COUNTERS = len(SUMS) + 26 * BINS
 _GROUP_BYTES = 96 << 10
 
 
 class Statistics:
-    """Those of a task or of the job, which may take so many bytes of memory."""
+    """The per-group statistics of one task or of the whole job, limited to ``memory`` bytes."""
 
     def __init__(self, step: Stats, memory: int) -> None:
         self._step = step
@@ -40,21 +40,22 @@ class Statistics:
         self._count: Callable[[str], int] | None = None
 
     def count_tokens_with(self, definition: bytes) -> None:
-        """Takes the text of a ``tokenizer.json``."""
+        """Enables token counting, given the contents of a ``tokenizer.json``."""
         self._count = id_counter_of(definition) if self._step.special_as_text else counter_of(definition)
 
     def _group(self, key: bytes) -> tuple[bytearray, HyperLogLog]:
+        """Returns a group's counters and its distinct-count sketch, creating them if the memory budget allows."""
         if key not in self.groups:
             if len(self.groups) * _GROUP_BYTES > self._memory:
-                what = f"not enough memory for more than {len(self.groups):,} values of {self._step.by!r}"
-                raise BudgetError(f"{what}: raise --memory, or group by a column that has fewer")
+                problem = f"not enough memory for more than {len(self.groups):,} values of {self._step.by!r}"
+                raise BudgetError(f"{problem}: raise --memory, or group by a column that has fewer")
             self.groups[key] = bytearray(8 * _COUNTERS), HyperLogLog()
         return self.groups[key]
 
     def add(self, batch: Documents, keys: list[bytes]) -> None:
-        """Adds the documents that are kept, each to the group of its key."""
-        found = {key: self._group(key) for key in dict.fromkeys(keys)}
-        batch.measure(list(map(found.get, keys)), BINS)
+        """Adds each kept document of the batch to the group given by its key."""
+        groups = {key: self._group(key) for key in dict.fromkeys(keys)}
+        batch.measure(list(map(groups.get, keys)), BINS)
         if self._count is not None:
             for key, reason, (start, stop) in zip(keys, batch.reasons, itertools.pairwise(batch.offsets), strict=True):
                 if reason is None:
@@ -64,36 +65,38 @@ class Statistics:
         """Returns the state, for :meth:`merge`."""
         groups = self.groups.items()
         return msgspec.msgpack.encode(
-            [(key, self._tokens[key], one, sketch.registers) for key, (one, sketch) in groups]
+            [(key, self._tokens[key], counters, sketch.registers) for key, (counters, sketch) in groups]
         )
 
     def merge(self, data: bytes) -> None:
         """Adds the state of a task."""
         for key, tokens, numbers, registers in msgspec.msgpack.decode(data):
-            own, sketch = self._group(key)
-            sums = memoryview(own).cast("Q")
-            for at, number in enumerate(memoryview(numbers).cast("Q")):
-                sums[at] += number
+            counters, sketch = self._group(key)
+            sums = memoryview(counters).cast("Q")
+            for index, number in enumerate(memoryview(numbers).cast("Q")):
+                sums[index] += number
             sketch.merge(registers)
             self._tokens[key] += tokens
 
     def rows(self) -> list[dict[str, Any]]:
-        """Returns a row for each group that has documents; without groups, always one."""
+        """Returns a row for each non-empty group, or exactly one row if there is no grouping."""
         if not (by := self._step.by):
             return [self._row(b"")]
         rows = [(value_of(key), self._row(key)) for key in sorted(self.groups, key=order_of)]
         return [{f"by_{by}" if by in row else by: value} | row for value, row in rows if row["documents"]]
 
     def _row(self, key: bytes) -> dict[str, Any]:
+        """Returns one group's result row: its sums, its estimated share of duplicates, and its length percentiles."""
         numbers, sketch = self._group(key)
         counters = memoryview(numbers).cast("Q")
         row: dict[str, Any] = dict(zip(SUMS, counters, strict=False))
         row |= {"tokens": self._tokens[key]} if self._step.tokens else {}
         count = counters[0]
-        below = list(itertools.accumulate(counters[len(SUMS) :]))
+        cumulative_counts = list(itertools.accumulate(counters[len(SUMS) :]))
         row["duplicate_share"] = round(max(0.0, 1 - round(sketch.estimate()) / count), 3) if count else 0.0
         for percent in PERCENTILES:
-            at = bisect.bisect_left(below, -(-count * percent // 100))
-            shift = max(0, at // BINS - 1)
-            row[f"length_p{percent}"] = ((at - shift * BINS) << shift) + (1 << shift) // 2 if count else None
+            # Report the midpoint of the histogram bin that contains the percentile.
+            bin_index = bisect.bisect_left(cumulative_counts, -(-count * percent // 100))
+            shift = max(0, bin_index // BINS - 1)
+            row[f"length_p{percent}"] = ((bin_index - shift * BINS) << shift) + (1 << shift) // 2 if count else None
         return row

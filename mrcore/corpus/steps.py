@@ -23,64 +23,64 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 
-TOKENIZER_BYTES = 128 * MIB  # for the tokenizer of statistics, and what it needs for an ordinary document
+TOKENIZER_BYTES = 128 * MIB  # memory for the tokenizer of stats(), including the work on a typical document
 HASHES = 112
 HASHES_MAX = 1120
 WORDS_MAX = 64
 SEED_MAX = (1 << 64) - 1
-SELECTED_FIELDS_MAX = 8  # of reference documents; every selection of so many fields is compared, which makes 255
+SELECTED_FIELDS_MAX = 8  # up to this many reference fields, all combinations are compared (255 for 8)
 _MULTIPLES = {"": 1, "K": 10**3, "M": 10**6, "B": 10**9, "G": 10**9, "T": 10**12}
-_ROWS_LEAST = 4  # without a check, the 16 bits of fewer hashes would link unrelated documents
+_ROWS_LEAST = 4  # unless matches are checked, bands of fewer 16-bit hashes would link unrelated documents
 
 
 class Step(msgspec.Struct, frozen=True, tag=str.lower, repr_omit_defaults=True):
-    """Base class. The tag is the name of the method."""
+    """The base class of corpus steps. A step's tag is the name of its API method."""
 
     @property
     def name(self) -> str:
-        """That of the method."""
+        """The name of the step's API method."""
         return str(self.__struct_config__.tag)
 
     @property
     def rewrites(self) -> bool:
-        """Whether it may change texts."""
+        """Whether the step may change texts."""
         return False
 
     @property
     def columns(self) -> tuple[str, ...]:
-        """The fields that it reads beside the text."""
+        """The fields that the step reads in addition to the text."""
         return ()
 
     @property
     def new_columns(self) -> tuple[tuple[str, str], ...]:
-        """The name and the type of each column that it adds. The type is ``json`` if only the job can tell it."""
+        """The name and type of each column that the step adds. The type is ``json`` if known only at run time."""
         return ()
 
     @property
     def reserved_bytes(self) -> int:
-        """The memory of its model or tokenizer, which only its own pass holds."""
+        """The memory for the step's model or tokenizer, which is needed only during the step's own pass."""
         return 0
 
     @property
     def slowdown(self) -> int:
-        """About how many times longer than a word count it takes for the same text."""
+        """The step's approximate running time, as a multiple of a word count over the same text."""
         return 1
 
     def _options_without(self, *names: str) -> dict[str, Any]:
-        """Returns its fields as plain values, without some that are no options or only repeat others."""
+        """Returns the step's fields as plain values, except ``names``, which are redundant or not options."""
         fields = msgspec.to_builtins(self, enc_hook=repr)
         return {name: value for name, value in fields.items() if name not in ("type", *names)}
 
     @property
     def options(self) -> dict[str, Any]:
-        """What decides its result, for manifests."""
+        """The options that determine the step's result, for manifests."""
         return self._options_without()
 
     def __str__(self) -> str:
         return self.name + repr(self).removeprefix(type(self).__name__)
 
     def describe(self) -> str:
-        """Returns its text in ``explain()``."""
+        """Returns the step's text for ``explain()``."""
         return str(self)
 
 
@@ -92,7 +92,7 @@ class Where(Step, frozen=True):
 
     @property
     def options(self) -> dict[str, Any]:
-        """None, because a condition may have a secret."""
+        """Empty, because a condition may contain a secret."""
         return {}
 
     def describe(self) -> str:
@@ -100,7 +100,7 @@ class Where(Step, frozen=True):
 
 
 class Sample(Step, frozen=True):
-    """Keeps the rows that a scan with this sample keeps."""
+    """Samples rows, selecting the same ones as an ordinary scan with this sampling."""
 
     sample: Sampling
 
@@ -109,7 +109,7 @@ class Sample(Step, frozen=True):
 
 
 class Quality(Step, frozen=True):
-    """See :meth:`mrcore.Dataset.quality`."""
+    """Applies quality rules to each text; see :meth:`mrcore.Dataset.quality`."""
 
     rules: QualityRules
     field: str = "text"
@@ -124,7 +124,10 @@ class Quality(Step, frozen=True):
 
 
 class Dedup(Step, frozen=True):
-    """See :meth:`mrcore.Dataset.dedup`. ``against_field`` is empty if there are no reference documents."""
+    """Removes duplicates; see :meth:`mrcore.Dataset.dedup`.
+
+    ``against_field`` is empty if there are no reference documents.
+    """
 
     field: str = "text"
     of: str = "documents"
@@ -142,33 +145,33 @@ class Dedup(Step, frozen=True):
 
     @property
     def options(self) -> dict[str, Any]:
-        """Without an unused Unicode form, so that a job of a release that lacked the option is still the same job."""
+        """The options, omitting an unset ``unicode_form`` so that jobs from older releases keep their identity."""
         return {name: value for name, value in super().options.items() if name != "unicode_form" or value}
 
     @property
     def rewrites(self) -> bool:
-        """Whether it removes lines or paragraphs."""
+        """Whether the step removes lines or paragraphs rather than whole documents."""
         return self.of != "documents"
 
     @property
     def ranked_by(self) -> str:
-        """The column of ``keep``, if any."""
+        """The column named by ``keep="max:COLUMN"`` or ``keep="min:COLUMN"``; else empty."""
         return self.keep.partition(":")[2]
 
     @property
     def columns(self) -> tuple[str, ...]:
-        """Those of ``keep`` and ``within``."""
+        """The columns named by ``keep`` and ``within``."""
         return tuple(filter(None, (self.ranked_by, self.within)))
 
     @property
     def least(self) -> int:
-        """How many hashes of near duplicates are equal at least; 0: that is not checked."""
+        """The minimum number of equal MinHash values for near duplicates, or 0 if matches are not checked."""
         share = (self.near or 0) if self.clusters == "checked" else 0
         return math.ceil(round(share * self.bands * self.rows, 9))
 
 
 class Decontaminate(Step, frozen=True):
-    """See :meth:`mrcore.Dataset.decontaminate`."""
+    """Removes documents that share n-grams with reference examples; see :meth:`mrcore.Dataset.decontaminate`."""
 
     field: str = "text"
     against_field: tuple[str, ...] = ("text",)
@@ -182,12 +185,12 @@ class Decontaminate(Step, frozen=True):
 
 
 class Extract(Step, frozen=True):
-    """Makes JSON lines of other files, and removes the web pages that have no text.
+    """Converts files to JSON lines, and removes the web pages that have no text.
 
     Attributes:
         kind: ``warc``, which includes WET; or ``files``, where each file is a document.
-        is_verbatim: of files: ``id`` is the whole path, and ``text`` any bytes, both as Latin-1.
-        keep_html: the text of a web page is its HTML, and not its main content.
+        is_verbatim: for ``files``, ``id`` is the full path and ``text`` may be any bytes, both decoded as Latin-1.
+        keep_html: a web page's text is its HTML instead of its main content.
         headers: the names of the HTTP and WARC headers that become columns.
     """
 
@@ -198,7 +201,7 @@ class Extract(Step, frozen=True):
 
     @property
     def options(self) -> dict[str, Any]:
-        """Without unused options, so that a job of a release that lacked them is still the same job."""
+        """The options, omitting unset ones so that jobs from older releases keep their identity."""
         return {name: value for name, value in super().options.items() if value}
 
     @property
@@ -211,13 +214,13 @@ class Extract(Step, frozen=True):
 
 
 class Classify(Step, frozen=True):
-    """See :meth:`mrcore.Dataset.classify`.
+    """Labels documents with a fastText model; see :meth:`mrcore.Dataset.classify`.
 
     Attributes:
-        model: as the user has named it.
-        path: of its file, on the driver's machine.
-        digest: of that file.
-        memory: the bytes of the tables that a task needs at least.
+        model: the model's name as the user gave it.
+        path: the path of the model file on the driver's machine.
+        digest: the digest of the model file.
+        memory: the minimum bytes that a task needs for the model's tables.
     """
 
     model: str
@@ -247,19 +250,19 @@ class Classify(Step, frozen=True):
         return 16
 
     def __repr__(self) -> str:
-        return f"Classify({self.options})"  # the identity of a job has this text
+        return f"Classify({self.options})"  # part of the job's identity
 
     def __str__(self) -> str:
         return _call("classify", self.model, keep=list(self.keep), min=self.min, label=self.label, column=self.column)
 
 
 class Score(Step, frozen=True):
-    """See :meth:`mrcore.Dataset.score`.
+    """Scores documents with a user model; see :meth:`mrcore.Dataset.score`.
 
     Attributes:
-        model: a :class:`mrcore.corpus.user_models.UserModel`. Tasks get the model with their code instead.
-        digests: of the files that the model's arguments name.
-        returns_floats: its annotation says so, which gives the column a type before the job.
+        model: a :class:`mrcore.corpus.user_models.UserModel`. Tasks receive the model with their code instead.
+        digests: the digests of the files that the model's arguments name.
+        returns_floats: the model is annotated to return floats, so the column's type is known before the job runs.
         members: the names and types of the values in the dicts that the model has returned; None if it has returned
             numbers. The driver sets it after the model's pass.
     """
@@ -289,19 +292,19 @@ class Score(Step, frozen=True):
         return self.memory
 
     def __repr__(self) -> str:
-        return f"Score({self.options})"  # the identity of a job has this text
+        return f"Score({self.options})"  # part of the job's identity
 
     def __str__(self) -> str:
         return _call("score", self.model, column=self.column, min=self.min, max=self.max)
 
 
 class Rewrite(Step, frozen=True):
-    """See :meth:`mrcore.Dataset.rewrite`.
+    """Transforms texts with a user function; see :meth:`mrcore.Dataset.rewrite`.
 
     Attributes:
         model, digests: as in :class:`Score`.
         function: the name of the model, for reports.
-        passed_columns: whose values the function gets after the text.
+        passed_columns: the columns whose values are passed to the function after the text.
     """
 
     model: Any
@@ -329,18 +332,18 @@ class Rewrite(Step, frozen=True):
         return self.memory
 
     def __repr__(self) -> str:
-        return f"Rewrite({self.options})"  # the identity of a job has this text
+        return f"Rewrite({self.options})"  # part of the job's identity
 
     def __str__(self) -> str:
         return _call("rewrite", self.model, columns=list(self.columns))
 
 
 class Block(Step, frozen=True):
-    """See :meth:`mrcore.Dataset.block`.
+    """Removes documents whose domain or URL is on a blocklist; see :meth:`mrcore.Dataset.block`.
 
     Attributes:
         domains, urls: each a :class:`mrcore.corpus.blocklist.EntryList` or None. Tasks get only the hashes.
-        digest: of both lists.
+        digest: the digest of both lists.
     """
 
     domains: Any
@@ -357,7 +360,7 @@ class Block(Step, frozen=True):
 
 
 class Mask(Step, frozen=True):
-    """See :meth:`mrcore.Dataset.mask`. A replacement of None leaves those addresses alone."""
+    """Replaces e-mail and IP addresses, unless their replacement is None; see :meth:`mrcore.Dataset.mask`."""
 
     field: str = "text"
     email: str | None = "email@example.com"
@@ -369,7 +372,7 @@ class Mask(Step, frozen=True):
 
 
 class Shuffle(Step, frozen=True):
-    """See :meth:`mrcore.Dataset.shuffle`."""
+    """Puts the documents in a seeded random order; see :meth:`mrcore.Dataset.shuffle`."""
 
     seed: int = 0
 
@@ -378,11 +381,11 @@ class Shuffle(Step, frozen=True):
 
 
 class Mix(Shuffle, frozen=True):
-    """See :func:`mrcore.mix`. The first sources of its stage are those of the mix.
+    """Fills a token budget from weighted sources, which come first among the stage's; see :func:`mrcore.mix`.
 
     Attributes:
-        sources: their names in reports.
-        tokens: the budget.
+        sources: the names of the sources, for reports.
+        tokens: the token budget.
         tokenizer, digest, tokenizer_bytes: empty until the planner has taken them from ``write_tokens()``.
     """
 
@@ -412,7 +415,7 @@ class Mix(Shuffle, frozen=True):
 
 
 class Stats(Step, frozen=True):
-    """See :meth:`mrcore.Dataset.stats`."""
+    """Computes corpus statistics; see :meth:`mrcore.Dataset.stats`."""
 
     field: str = "text"
     by: str = ""
@@ -421,7 +424,7 @@ class Stats(Step, frozen=True):
 
     @property
     def options(self) -> dict[str, Any]:
-        """Without an unused option, so that a job of a release that lacked it is still the same job."""
+        """The options, omitting an unset ``special_as_text`` so that jobs from older releases keep their identity."""
         return self._options_without(*[] if self.special_as_text else ["special_as_text"])
 
     @property
@@ -430,17 +433,17 @@ class Stats(Step, frozen=True):
 
 
 class Write(Step, frozen=True, tag="write_like"):
-    """See :meth:`mrcore.Dataset.write_like`.
+    """Writes the records in their input format; see :meth:`mrcore.Dataset.write_like`.
 
     Attributes:
         single: all records go into one file or pipe.
-        compression: None: that of each input.
-        is_stored: a later stage reads the files, so their names only have to keep order and Hive partitions.
-        named_format: what the name of a single file says.
-        has_report_folder: the reports go to a sink of their own.
-        html: the reports include a page.
-        tokenizer: with which that page counts tokens; empty: that of a mix, or none.
-        tokenizer_bytes: its memory.
+        compression: the output codec, or None to use each input's codec.
+        is_stored: a later stage reads the files, so their names only have to preserve order and Hive partitions.
+        named_format: the format implied by the name of a single output file.
+        has_report_folder: the reports go to a separate sink.
+        html: the reports include an HTML page.
+        tokenizer: the tokenizer for the HTML page's token counts. If empty, the mix's tokenizer is used, if any.
+        tokenizer_bytes: the memory that the tokenizer needs.
     """
 
     mark: str = ""
@@ -462,15 +465,15 @@ class Write(Step, frozen=True, tag="write_like"):
 
     @property
     def writes_reports(self) -> bool:
-        """Whether there is a place for reports."""
+        """Whether the job has a directory to write reports to."""
         return self.has_report_folder or not (self.single or self.is_stored)
 
 
 class Tokenize(Write, frozen=True, tag="write_tokens"):
-    """See :meth:`mrcore.Dataset.write_tokens`.
+    """Writes token shards; see :meth:`mrcore.Dataset.write_tokens`.
 
     Attributes:
-        digest: of the tokenizer.
+        digest: the digest of the tokenizer.
         to: the layout of the shards.
         bos, eos: a token with its id, or None.
     """
@@ -506,54 +509,54 @@ def _call(method: str, *arguments: object, **keywords: object) -> str:
     return f"{method}({', '.join([*map(repr, arguments), *named])})"
 
 
-def name_of(what: str, name: object, *, is_optional: bool = False) -> str:
-    """Returns the name of a column, or an empty one for None if that is allowed; else raises ``UsageError``."""
+def name_of(option: str, name: object, *, is_optional: bool = False) -> str:
+    """Validates and returns a column name, or raises ``UsageError``. An optional None becomes an empty string."""
     if name is None and is_optional:
         return ""
     if not isinstance(name, str) or not name or name.encode(errors="ignore").decode() != name:
-        raise UsageError(f"{what} must be the name of a column, such as 'text' or 'meta.url', got {name!r}")
+        raise UsageError(f"{option} must be the name of a column, such as 'text' or 'meta.url', got {name!r}")
     return name
 
 
 def field_of(field: object) -> str:
-    """Returns the name of the text: a column, or several with commas between them; else raises ``UsageError``."""
+    """Returns the text field's name, joining several columns with commas, or raises ``UsageError``."""
     if isinstance(field, list | tuple) and field:
         return ",".join([name_of("field", name) for name in field])
     return name_of("field", field)
 
 
-def limit_of(what: str, limit: object) -> float | None:
+def limit_of(option: str, limit: object) -> float | None:
     """Returns an optional bound for scores, or raises ``UsageError``."""
     if limit is None:
         return None
     if isinstance(limit, bool) or not isinstance(limit, int | float) or not math.isfinite(limit):
-        raise UsageError(f"{what} must be a number, such as 0.5, got {limit!r}")
+        raise UsageError(f"{option} must be a number, such as 0.5, got {limit!r}")
     return limit
 
 
-def count_of(what: str, count: object) -> int:
+def count_of(option: str, count: object) -> int:
     """Returns a positive number of tokens, which may be written as ``10B`` or ``500M``; else raises ``UsageError``."""
     from decimal import Decimal
 
-    written = re.fullmatch(r"(?i)(\d+(?:\.\d+)?(?:e\d\d?)?) ?([KMBGT]?)", str(count).replace("_", ""))
-    number = 0 if written is None else int(Decimal(written[1]) * _MULTIPLES[written[2].upper()])
+    match = re.fullmatch(r"(?i)(\d+(?:\.\d+)?(?:e\d\d?)?) ?([KMBGT]?)", str(count).replace("_", ""))
+    number = 0 if match is None else int(Decimal(match[1]) * _MULTIPLES[match[2].upper()])
     if not 0 < number < 1 << 62:
-        raise UsageError(f"{what} must be a positive number of tokens, such as 250000, 500M or 10B, got {count!r}")
+        raise UsageError(f"{option} must be a positive number of tokens, such as 250000, 500M or 10B, got {count!r}")
     return number
 
 
 def against_fields(names: str | Sequence[str] | None, field: str) -> tuple[str, ...]:
-    """Returns the fields of reference documents; by default, that of the corpus."""
+    """Returns the text fields of reference documents, which default to the corpus's ``field``."""
     names = names.split(",") if isinstance(names, str) else names
-    listed = names if isinstance(names, list | tuple) and names else [field if names is None else names]
-    return tuple([name_of("against_field", name) for name in listed])
+    field_names = names if isinstance(names, list | tuple) and names else [field if names is None else names]
+    return tuple([name_of("against_field", name) for name in field_names])
 
 
 def field_selections(count: int) -> list[tuple[int, ...]]:
-    """Returns the indexes of the fields that are joined into each text of a reference document with so many fields.
+    """Returns the combinations of field indexes that each form one text of a reference document with ``count`` fields.
 
-    Each text of fewer fields is among them, so a further field never loses a match. Beyond
-    :data:`SELECTED_FIELDS_MAX` fields that would be too many texts, and only adjacent fields are joined.
+    All non-empty subsets are included, so adding a field never loses a match. Above :data:`SELECTED_FIELDS_MAX` fields
+    there would be too many subsets, so only runs of adjacent fields are used.
     """
     if count > SELECTED_FIELDS_MAX:
         return [tuple(range(start, stop)) for start, stop in itertools.combinations(range(count + 1), 2)]
@@ -597,31 +600,38 @@ def dedup_step(
     step = Dedup(
         field_of(field), of, None, bool(normalize), keep, within, against_field, unicode_form=unicode_form or ""
     )
-    given = {name: value for name, value in minhash.items() if value is not None}
+    settings = {name: value for name, value in minhash.items() if value is not None}
     if near is None or near is False:
-        if given:
-            raise UsageError(f"{next(iter(given))} applies only to near duplicates: add --near (near=0.8), or omit it")
+        if settings:
+            raise UsageError(
+                f"{next(iter(settings))} applies only to near duplicates: add --near (near=0.8), or omit it"
+            )
         return step
     near = 0.8 if near is True else near
     if not isinstance(near, int | float) or not 0.1 <= near <= 1:
         raise UsageError(f"near out of range: {near!r}: write a Jaccard similarity from 0.1 to 1, such as 0.8")
     if step.rewrites:
         raise UsageError(f"near duplicates are whole documents, not {of}: deduplicate these in a step of their own")
-    for name, least, most in ("ngram", 1, WORDS_MAX), ("bands", 1, HASHES_MAX), ("rows", 1, HASHES_MAX):
-        check_number(name, given.get(name, least), least, most)
-    check_number("seed", given.get("seed", 0), 0, SEED_MAX)
-    check_choice("clusters", given.get("clusters", "checked"), ("checked", "components"))
-    counts = range(1, min(HASHES, HASHES_MAX // given.get("bands", 1)) + 1)
-    enough = [rows for rows in counts if share_found(near, given.get("bands", HASHES // rows), rows) >= 0.9]
-    rows = given.setdefault("rows", max(enough, default=1))
-    if (bands := given.setdefault("bands", max(1, HASHES // rows))) * rows > HASHES_MAX:
+    for name, minimum, maximum in ("ngram", 1, WORDS_MAX), ("bands", 1, HASHES_MAX), ("rows", 1, HASHES_MAX):
+        check_number(name, settings.get(name, minimum), minimum, maximum)
+    check_number("seed", settings.get("seed", 0), 0, SEED_MAX)
+    check_choice("clusters", settings.get("clusters", "checked"), ("checked", "components"))
+    # By default, use the most rows per band that still find 90% of the pairs at the similarity threshold.
+    row_counts = range(1, min(HASHES, HASHES_MAX // settings.get("bands", 1)) + 1)
+    sufficient_rows = [
+        rows for rows in row_counts if share_found(near, settings.get("bands", HASHES // rows), rows) >= 0.9
+    ]
+    rows = settings.setdefault("rows", max(sufficient_rows, default=1))
+    if (bands := settings.setdefault("bands", max(1, HASHES // rows))) * rows > HASHES_MAX:
         raise UsageError(f"{bands} bands of {rows} rows are more than {HASHES_MAX:,} hashes: lower one of them")
-    if given.get("clusters") == "components" and rows < _ROWS_LEAST:
+    if settings.get("clusters") == "components" and rows < _ROWS_LEAST:
         raise UsageError(f"components need bands of {_ROWS_LEAST} rows or more, not {rows}: raise near or rows")
-    return msgspec.structs.replace(step, near=float(near), **given)
+    return msgspec.structs.replace(step, near=float(near), **settings)
 
 
-def check_choice(what: str, value: object, known: Sequence[str]) -> None:
-    """Raises ``UsageError`` unless a value is among the known ones."""
-    if value not in known:
-        raise UsageError(f"{what} cannot be {value!r}{did_you_mean(str(value), known, 'write ' + ', '.join(known))}")
+def check_choice(option: str, value: object, choices: Sequence[str]) -> None:
+    """Raises ``UsageError`` unless the value is one of the choices."""
+    if value not in choices:
+        raise UsageError(
+            f"{option} cannot be {value!r}{did_you_mean(str(value), choices, 'write ' + ', '.join(choices))}"
+        )

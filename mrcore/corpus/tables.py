@@ -1,4 +1,4 @@
-"""Reads and writes documents that are rows of Parquet or Arrow. Record batches are filtered, so schemas stay."""
+"""Reads and writes documents stored as Parquet or Arrow rows. Filtering record batches preserves the schema."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _encode = msgspec.json.Encoder(enc_hook=str, decimal_format="number").encode
 
 
 class _Arrow:
-    """Stands for pyarrow, which is loaded when it is first used."""
+    """A proxy for pyarrow that imports it on first use."""
 
     def __getattr__(self, name: str) -> Any:
         if name.startswith("_"):
@@ -53,27 +53,34 @@ arrow = _Arrow()
 
 
 class Layout(msgspec.Struct, frozen=True):
-    """What an output keeps of its input: the schema, and a codec of Parquet or else ``file`` or ``stream``."""
+    """The properties that an output table inherits from its input.
+
+    Attributes:
+        serialized: the serialized Arrow schema.
+        kind: the Parquet codec, or ``file`` or ``stream`` for Arrow IPC.
+    """
 
     serialized: bytes
     kind: str
 
     @property
     def schema(self) -> Any:
-        """As pyarrow has it."""
+        """The deserialized pyarrow schema."""
         return arrow.ipc.read_schema(arrow.py_buffer(self.serialized))
 
 
 class _ParquetFile(ParquetFile):
     def _open(self, **options: Any) -> Any:
-        return super()._open(buffer_size=2 << 20, **options)  # a column chunk of texts may exceed the memory
+        return super()._open(buffer_size=2 << 20, **options)  # a whole text chunk may not fit in memory
 
     @property
     def codec(self) -> str:
-        """That of the largest column, if pyarrow writes it."""
+        """The codec of the first row group's largest column, or zstd if pyarrow cannot write that codec."""
         group = self._file.metadata.row_group(0) if self.row_groups else None
         chunks = [] if group is None else map(group.column, range(group.num_columns))
-        name: str = max([(one.total_compressed_size, one.compression) for one in chunks], default=(0, ""))[1].lower()
+        name: str = max([(chunk.total_compressed_size, chunk.compression) for chunk in chunks], default=(0, ""))[
+            1
+        ].lower()
         return "none" if name == "uncompressed" else name if name in ("snappy", "gzip", "brotli", "lz4") else "zstd"
 
 
@@ -86,26 +93,29 @@ def open_table(fd: int, path: bytes, form: RowForm) -> tuple[ParquetFile | Arrow
 
 
 def _plain(schema: Any, *, is_coded: bool) -> Any:
-    """Returns a schema without views, and unless ``is_coded`` without dictionaries."""
+    """Returns the schema without view types. Dictionary types are kept only if ``is_coded``."""
     return arrow.schema([field.with_type(without_views(field.type, is_coded=is_coded)) for field in schema])
 
 
 def _cast(rows: Any, schema: Any) -> Any:
+    """Casts a record batch to a schema, dictionary-encoding columns where the schema requires it."""
     arrays = []
     for array, kind in zip(rows.columns, schema.types, strict=True):
-        is_decoded = arrow.types.is_dictionary(kind) and not arrow.types.is_dictionary(array.type)
-        arrays.append(array if array.type == kind else (array.dictionary_encode() if is_decoded else array).cast(kind))
+        needs_encoding = arrow.types.is_dictionary(kind) and not arrow.types.is_dictionary(array.type)
+        arrays.append(
+            array if array.type == kind else (array.dictionary_encode() if needs_encoding else array).cast(kind)
+        )
     return arrow.RecordBatch.from_arrays(arrays, schema=schema)
 
 
 class Fields(NamedTuple):
-    """What a batch gets of a table.
+    """The columns of a table to load into a document batch.
 
     Attributes:
-        texts: the indexes of the names that are decoded, of which the first gives the sizes of the documents.
-        values: those of the names whose values the batch gets.
-        keys: the names of the texts that may be integers.
-        option: that names the texts.
+        texts: the indexes in ``names`` of the columns decoded as texts. The first determines the documents' sizes.
+        values: the indexes in ``names`` of the columns loaded as JSON values.
+        keys: the names of the text columns that may be integers.
+        option: the option that selects the text column, for error messages.
     """
 
     names: Sequence[str]
@@ -147,7 +157,10 @@ class TableReader:
             self._check_composed(name)
 
     def _check_composed(self, name: str) -> None:
-        """Refuses a text that is no list, no key and no join of columns; see :mod:`mrcore.corpus.fields`."""
+        """Raises ``InputError`` unless a non-string text field is a list, an integer key or a combination of columns.
+
+        See :mod:`mrcore.corpus.fields`.
+        """
         kinds = self._kinds()
         kind = kinds.get(name, "")
         if kind.startswith("list") or (name in self._fields.keys and kind.startswith(("int", "uint"))):
@@ -158,7 +171,10 @@ class TableReader:
         raise InputError(f"no column of text {name!r}: {shown(self._span.path)}{remedy}")
 
     def prefer_native_scan(self, folder: bytes) -> None:
-        """Reads faster where the columns allow it. Batches then end at other rows, which must not show in an output."""
+        """Switches to the faster native Parquet scan if the file and its columns allow it.
+
+        Batch boundaries then differ, so the caller's output must not depend on them.
+        """
         if not isinstance(self._form, Parquet) or object_of(self._fd) is not None or self._span.size < BATCH_BYTES:
             return
         from mrcore.corpus.native_batches import TYPES, NativeBatches
@@ -168,15 +184,18 @@ class TableReader:
             self._batches_of = NativeBatches(self._file, self._fd, self._span.path, self._form, names, folder).batches
 
     def check(self, layout: bytes) -> None:
-        """Refuses a file that cannot share an output with the one that has an encoded layout."""
+        """Raises ``InputError`` if the file's schema differs from the encoded ``layout`` of the shared output."""
         first = msgspec.msgpack.decode(layout, type=Layout).schema
-        for own, other in itertools.zip_longest(self._file.schema, first):
-            if own is None or other is None or not own.equals(other):
-                what = f"files with different schemas: {shown(self._span.path)} has {own}, where the first has {other}"
-                raise InputError(f"{what}: give them one schema first, with mrcore convert")
+        for actual, expected in itertools.zip_longest(self._file.schema, first):
+            if actual is None or expected is None or not actual.equals(expected):
+                problem = (
+                    f"files with different schemas: {shown(self._span.path)} has {actual}, where the first has "
+                    f"{expected}"
+                )
+                raise InputError(f"{problem}: give them one schema first, with mrcore convert")
 
     def batches(self, progress: Callable[[int], None]) -> Iterator[None]:
-        """Fills the batch again and again."""
+        """Refills the batch and yields, until all row groups of the span are read."""
         groups = owned_groups(self._file.row_groups, self._span)
         for group in groups:
             self.frame = group.number
@@ -192,12 +211,13 @@ class TableReader:
             progress((self._span.stop - self._span.start) // len(groups))
 
     def _load(self, rows: Any, first: int) -> None:
+        """Loads a record batch into the document batch. ``first`` is the index of its first row in the file."""
         self._rows = rows
         fields = self._fields
         columns = {}
         for field in [field for field in sorted({*fields.values, *self._composed}) if self._paths[field]]:
             array = array_at(rows, self._paths[field])
-            if arrow.types.is_timestamp(array.type):  # in UTC and with all digits, so that texts sort as times do
+            if arrow.types.is_timestamp(array.type):  # UTC with all digits, so the strings sort chronologically
                 array = array.cast(arrow.timestamp(array.type.unit)).cast(arrow.string())
             is_plain = arrow.types.is_string(array.type) or arrow.types.is_integer(array.type)
             columns[field] = list(map(_encode if is_plain else _json, array.to_pylist()))
@@ -215,7 +235,7 @@ class TableReader:
         return array_at(self._rows, self._paths[field]).cast(arrow.large_binary())
 
     def decode(self, field: int) -> list[tuple[int, int]]:
-        """See :meth:`mrcore.corpus.lines.LineReader.decode`."""
+        """Loads a column as the batch's texts. Returns the index and fault code of each malformed row."""
         if field < 0:
             return []
         if field in self._composed:
@@ -223,7 +243,7 @@ class TableReader:
             return [(index, NO_TEXT) for index, reason in enumerate(self._batch.reasons) if reason is None]
         array = self._text(field)
         reasons = self._batch.reasons
-        _, ends, data = [memoryview(one or b"").cast("B") for one in array.buffers()]
+        _, ends, data = [memoryview(buffer or b"").cast("B") for buffer in array.buffers()]
         faults = self._batch.set_texts(
             field, data, ends[8 * array.offset : 8 * (array.offset + len(array) + 1)].cast("q")
         )
@@ -231,7 +251,7 @@ class TableReader:
         return faults + [(index, NO_TEXT) for index, is_null in nulls if is_null and reasons[index] is None]
 
     def place(self, index: int) -> str:
-        """Returns the file and the row of a record, for an error."""
+        """Returns the file and row of a record, for an error message."""
         return f"{shown(self._span.path)}, row {self._batch.record(index)[1] + 1}"
 
     def keys(self, index: int) -> list[str]:
@@ -247,7 +267,7 @@ class TableReader:
         return dict(zip(table.column_names, kinds, strict=True))
 
     def rows(self, *, is_edited: bool = True) -> Any:
-        """Returns the record batch with the columns of models; with ``is_edited``, with the texts as they are now."""
+        """Returns the current record batch plus the columns added by models, and with edited texts if ``is_edited``."""
         batch = self._batch
         rows = self._rows
         if is_edited and batch.edits:
@@ -260,7 +280,7 @@ class TableReader:
         return rows
 
     def serializer(self) -> Callable[[int], bytes]:
-        """Returns what makes the record of a row for a shuffle, by its index."""
+        """Returns a function that serializes the row at an index as a length-prefixed shuffle record."""
         rows = self.rows()
         rows = _cast(rows, _plain(rows.schema, is_coded=False))
 
@@ -272,19 +292,19 @@ class TableReader:
 
 
 def _json(value: Any) -> bytes:
-    return json.dumps(value).encode() if type(value) is float else _encode(value)  # which would lose infinities
+    return json.dumps(value).encode() if type(value) is float else _encode(value)  # msgspec would lose infinities
 
 
 def _with(array: Any, path: Sequence[str], values: Any) -> Any:
-    """Returns a struct array with other values at a path."""
+    """Returns a struct array in which the field at ``path`` is replaced with ``values``."""
     if not path:
         return values.cast(without_views(array.type)).cast(array.type)
     fields = list(array.type)
-    inner = [
-        _with(array.field(at), path[1:], values) if one.name == path[0] else array.field(at)
-        for at, one in enumerate(fields)
+    children = [
+        _with(array.field(index), path[1:], values) if field.name == path[0] else array.field(index)
+        for index, field in enumerate(fields)
     ]
-    return arrow.StructArray.from_arrays(inner, fields=fields, mask=array.is_null() if array.null_count else None)
+    return arrow.StructArray.from_arrays(children, fields=fields, mask=array.is_null() if array.null_count else None)
 
 
 def _added_fields(job: CorpusJob) -> list[Any]:
@@ -301,6 +321,7 @@ def _added_fields(job: CorpusJob) -> list[Any]:
 
 
 def _as_type(value: Any, kind: Any) -> Any:
+    """Converts a decoded JSON value to the Python value that pyarrow expects for the Arrow type ``kind``."""
     if value is None or arrow.types.is_boolean(kind):
         return value
     if arrow.types.is_struct(kind):
@@ -313,6 +334,7 @@ def _as_type(value: Any, kind: Any) -> Any:
 
 
 def _mark_type(job: CorpusJob) -> Any:
+    """Returns the Arrow struct type of the verdict column, with the fields that the job's filters can set."""
     text = arrow.string()
     number = arrow.float64()
     cause = arrow.struct({"file": text, "row": arrow.int64(), "id": text})
@@ -329,6 +351,7 @@ def _mark_type(job: CorpusJob) -> Any:
 
 
 def _mark_of(text: bytes) -> dict[str, Any]:
+    """Parses a JSON verdict into a dict that fits the Arrow type of the verdict column."""
     mark: dict[str, Any] = json.loads(text)
     if isinstance(mark.get("value"), str):  # the entry of a blocklist
         mark["label"] = mark.pop("value")
@@ -338,6 +361,8 @@ def _mark_of(text: bytes) -> dict[str, Any]:
 
 
 class _Output:
+    """Adapts a write function to the file interface that pyarrow needs."""
+
     closed = False
 
     def __init__(self, write: Callable[[Any], object]) -> None:
@@ -353,7 +378,7 @@ class _Output:
 class TableWriter:
     """Writes a file with a layout, or a piece of one as an Arrow stream; see :class:`mrcore.corpus.lines.LineWriter`.
 
-    No row group has rows of two groups of the input, so the bytes do not depend on the pieces.
+    An output row group never spans two input row groups, so the bytes do not depend on the division into pieces.
     """
 
     def __init__(
@@ -367,7 +392,7 @@ class TableWriter:
         self._output = _Output(write)
         kind = "stream" if is_piece else layout.kind
         file = arrow.PythonFile(self._output, mode="w")
-        # The readers of Hive partitions refuse a column that is both in the folder's name and in the file.
+        # Readers of Hive partitions reject a column that is both in the directory name and in the file.
         self._in_folder = self._schema.get_field_index(job.partition_by) if job.partition_by else -1
         schema = self._schema if self._in_folder < 0 else self._schema.remove(self._in_folder)
         if self._in_folder >= 0 and not schema.names:
@@ -385,8 +410,8 @@ class TableWriter:
         if reader.frame != self._frame:
             self._frame = reader.frame
             self._flush()
-        kept = [reason is None for reason in batch.reasons] if marks is None else list(map(bool, marks))
-        rows = reader.rows(is_edited=marks is None).filter(arrow.array(kept, arrow.bool_()))
+        keep_mask = [reason is None for reason in batch.reasons] if marks is None else list(map(bool, marks))
+        rows = reader.rows(is_edited=marks is None).filter(arrow.array(keep_mask, arrow.bool_()))
         if marks is not None:
             rows = rows.append_column(
                 key, arrow.array(list(map(_mark_of, filter(None, marks))), self._schema.types[-1])
@@ -416,11 +441,11 @@ class TableWriter:
             self._flush()
 
     def _flush(self) -> None:
-        held = self._held
+        batches = self._held
         self._held = []
         self._bytes = 0
-        if held:
-            self._write(_cast(arrow.concat_batches(held), self._schema))
+        if batches:
+            self._write(_cast(arrow.concat_batches(batches), self._schema))
 
     def _write(self, rows: Any) -> None:
         try:
@@ -434,12 +459,13 @@ class TableWriter:
             self._write(rows)
 
     def close(self) -> None:
-        """Writes the rest."""
+        """Writes the buffered rows and the footer."""
         self._flush()
         self._file.close()
 
     def abandon(self) -> None:
-        """Keeps pyarrow from writing a footer later, after an error."""
+        """Closes the writer after an error, discarding its output so that pyarrow cannot write a footer later."""
+        # len() serves as a write function that discards the data.
         self._output.to = len
         with contextlib.suppress(Exception):
             self._file.close()

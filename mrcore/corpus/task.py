@@ -1,4 +1,4 @@
-"""What all tasks of a corpus job have: arguments, sorted inputs, memory within the budget, and an output."""
+"""The context of every corpus task: its arguments, sorted inputs, budgeted memory and output."""
 
 from __future__ import annotations
 
@@ -42,42 +42,46 @@ if TYPE_CHECKING:
 
     Totals = dict[tuple[bytes | None, bytes, bool], list[int]]
     Results = Sequence[TaskResult]
-    Read = tuple[str, tuple[bytes, ...], int]  # an input of a task: the name it asks for, the files, the partition
+    Read = tuple[str, tuple[bytes, ...], int]  # an input of a task: (name, files, partition)
     T = TypeVar("T")
 
 LOG = 0
 OWN = 1
 FIRST = 2
-"""The partitions of a pass: its removals, records for the task with the same number, and then those of the shuffle."""
-# kinds of listed files
+"""The output partitions of a pass.
+
+``LOG`` holds the removals, ``OWN`` holds records for the task with the same number in later passes, and the shuffle
+partitions start at ``FIRST``.
+"""
+# The kinds of files that a task's output can list.
 REMOVED = "removed"
 SUMMARY = "summary"
-NAMED = "/"  # begins the kind of a listed file whose name in the output follows
-SUMMARY_BYTES_MAX = 4 << 10  # in a result, which journals and coordinators keep
-_MODEL = "corpus model"  # the kind of what a worker keeps from task to task
-# of the memory
+NAMED = "/"  # a prefix, followed by the file's name in the output
+SUMMARY_BYTES_MAX = 4 << 10  # the limit inside a task result, which journals and coordinators store
+_MODEL = "corpus model"  # the cache key of the model that a worker keeps between tasks
+# Divisors of the task's memory, for buffers, merges of sorted runs and the shuffle writer.
 _BUFFER_SHARE = 3
 _RUNS_SHARE = 5
 _WRITER_SHARE = 3
 
 
 class Arguments(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Of a task.
+    """The arguments of a corpus task.
 
     Attributes:
-        step: the index of the filter for which it works; their number, if it works for the end of the job.
-        logged: how many filters the pass before has applied; -1: this is the first pass.
-        first_task: the number that positions have for task 0 of this source.
-        numbers: what else its function needs.
-        outputs: for each file that it writes, its compression and whether that is only a piece.
-        layout: of the tables of a shuffle.
-        run_bytes: more memory for sorting would not pay.
-        inputs: the files to which a shuffle or a piece refers, instead of copying their lines.
-        tasks, partitions: of a pass that sends documents to an order of its own choice.
-        source: of a mix, which the task reads.
-        epochs: for each source of a mix, its whole epochs and the hash at which the rest ends.
-        names: the ids of whole files; or by input file, the names of partitioned outputs.
-        origins: by input file, the source that the page shows for documents without one.
+        step: the index of the filter that the task works for, or the number of filters for the end of the job.
+        logged: the number of filters that the previous pass applied, or -1 in the first pass.
+        first_task: the task number that document positions use for task 0 of this source.
+        numbers: additional arguments, specific to the task's function.
+        outputs: for each file that the task writes, its codec and whether it is only a piece.
+        layout: the encoded table layout for a shuffle.
+        run_bytes: the largest useful sort buffer.
+        inputs: the files that a shuffle or a piece refers to instead of copying their lines.
+        tasks, partitions: the task and partition counts of a pass that assigns documents to partitions itself.
+        source: the index of the mix source that the task reads.
+        epochs: for each source of a mix, its number of whole epochs and the cutoff hash of its partial epoch.
+        names: the document ids of whole files, or the name of each input file's partitioned output.
+        origins: for each input file, the source that the HTML report shows for documents without one.
     """
 
     job: CorpusJob
@@ -98,13 +102,13 @@ class Arguments(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Summary(msgspec.Struct, omit_defaults=True):
-    """What a task tells the driver beside its output.
+    """The data that a task reports to the driver in addition to its output.
 
     Attributes:
-        pieces: what its output holds if that is intermediate: the number of a file, and how many of its bytes.
-        totals: a group, a rule, whether the documents stay, their number and their bytes.
-        counts: further numbers, by name.
-        members: the keys in the dicts of a model, with their types.
+        pieces: the contents of an intermediate output, as (file number, byte count) pairs.
+        totals: tuples of (group, rule, whether the documents are kept, document count, byte count).
+        counts: additional counters, by name.
+        members: the keys of the dicts that a model returned, with their value types.
         attribution: an encoded :class:`mrcore.corpus.attribution.Attribution`.
     """
 
@@ -115,7 +119,7 @@ class Summary(msgspec.Struct, omit_defaults=True):
     attribution: bytes = b""
 
     def add_totals(self, totals: Totals) -> None:
-        """Takes what :meth:`mrcore.kernels.corpus.documents.Documents.account` has added up."""
+        """Appends the totals computed by :meth:`mrcore.kernels.corpus.documents.Documents.account`."""
         self.totals += [(*key, documents, size) for key, (documents, size) in totals.items()]
 
 
@@ -125,11 +129,13 @@ def read_of(name: str, results: Results, partition: int) -> Read:
 
 
 def summary_of(result: TaskResult) -> Summary:
-    """Returns the summary of a task if its result holds that; else an empty one."""
+    """Returns the summary in a task's result, or an empty summary if the result has none."""
     return msgspec.msgpack.decode(result.summary, type=Summary) if result.summary else Summary()
 
 
 class _Merging(Merging):
+    """A merge of sorted runs that reports progress for each block that it reads."""
+
     progress: Callable[[int], None]
 
     def blocks_of(
@@ -147,10 +153,10 @@ class Task:
     """The inputs, the memory and the output of one attempt.
 
     Attributes:
-        memory: for buffers, merges and the writer.
-        found: further fields of its result.
-        is_stored: it writes intermediate files, as pieces of its one output.
-        piece: writes its output, if that is a piece of one of the job's files.
+        memory: the bytes available for buffers, merges and the writer.
+        found: additional fields for the task's result.
+        is_stored: the task writes intermediate files, concatenated in its single output.
+        piece: the output's writer, if the task writes only a piece of one of the job's files.
     """
 
     def __init__(self, spec: TaskSpec, env: TaskEnv, stack: contextlib.ExitStack) -> None:
@@ -173,17 +179,17 @@ class Task:
         self._peak = 0
         self._numbers = itertools.count()
         if spec.code is None and self.reads.keys().isdisjoint(("model", "tokenizer")):
-            self.model(None, lambda: None)  # the memory of the last one is this task's now
+            self.model(None, lambda: None)  # evict the cached model, since this task needs its memory
         self.piece: PieceWriter | None = None
         if self.function == "write" and not self.is_stored and not getattr(spec.target, "is_list", False):
             self.piece = PieceWriter(self.output.write)
 
     def model(self, identity: object, load: Callable[[], T]) -> T:
-        """Returns a model or a tokenizer, which a worker loads once, and keeps until a pass needs none or another."""
+        """Returns a model or tokenizer, which the worker caches until a pass needs a different one or none."""
         return self.env.share(_MODEL, (self.env.folder, identity), load)
 
     def allocate(self, size: int) -> memoryview:
-        """Returns zeroed memory. Beyond the budget, it is a mapped file."""
+        """Returns a zeroed buffer, backed by a memory-mapped file if it exceeds the memory budget."""
         if self._held + size <= self.memory // _BUFFER_SHARE or size <= 1 << 16:
             view = memoryview(pages := mmap.mmap(-1, size, mmap.MAP_PRIVATE))
             with contextlib.suppress(OSError):  # the system has no huge pages
@@ -195,10 +201,10 @@ class Task:
 
         if (disk := self.env.disk) is None:
             return FileBuffers(self.env.folder).allocate(size)
-        give = self.stack.enter_context(contextlib.ExitStack())
-        give.callback(disk.give, disk.take(size, self.env.output))
+        disk_reservation = self.stack.enter_context(contextlib.ExitStack())
+        disk_reservation.callback(disk.give, disk.take(size, self.env.output))
         view = FileBuffers(self.env.folder).allocate(size)
-        weakref.finalize(view.obj, give.close)
+        weakref.finalize(view.obj, disk_reservation.close)
         return view
 
     def _hold(self, size: int) -> None:
@@ -207,20 +213,20 @@ class Task:
 
     def records(self, name: str, partition: int | None = None, stack: contextlib.ExitStack | None = None) -> Records:
         """Returns the sorted records of an input."""
-        files, own = self.reads[name]
-        partition = own if partition is None else partition
+        files, default_partition = self.reads[name]
+        partition = default_partition if partition is None else partition
         count = len(self.reads)
-        free = resources.descriptors() - len(resources.open_files()) - DESCRIPTORS_KEPT
-        limits = Limits(max(2 << 20, self.memory // _RUNS_SHARE // count), max(2, free // count))
+        free_descriptors = resources.descriptors() - len(resources.open_files()) - DESCRIPTORS_KEPT
+        limits = Limits(max(2 << 20, self.memory // _RUNS_SHARE // count), max(2, free_descriptors // count))
         merging = _Merging([], limits, self.env.output, kind="buckets", disk=self.env.disk, numbers=self._numbers)
         merging.progress = self.env.progress
         (stack or self.stack).enter_context(merging).add(
-            [self.env.run_file(one, partition) for one in files], partition
+            [self.env.run_file(file, partition) for file in files], partition
         )
         return Records(merging.sorted_buckets())
 
     def mapped(self, name: str) -> mmap.mmap:
-        """Returns an input that is one whole file."""
+        """Returns a read-only memory map of an input that is a single file."""
         with reading(path := self.env.file(self.reads[name][0][0])), open(path, "rb", opener=own_opener) as file:
             return map_read_only(file.fileno())
 
@@ -231,12 +237,12 @@ class Task:
         return data
 
     def places(self) -> Places:
-        """Returns the names of all positions that earlier passes have given out."""
+        """Returns the table that maps the document positions of earlier passes to files and rows."""
         return Places(msgspec.msgpack.decode(self.sealed("places")))
 
     @property
     def writer(self) -> BucketWriter:
-        """Writes the output, if that is a run file."""
+        """The writer of a task whose output is a run file, created on first use."""
         if self._writer is None:
             spec = self.spec
             target = self.spec.target
@@ -258,7 +264,7 @@ class Task:
 
     @functools.cached_property
     def output(self) -> Part:
-        """Writes the output, if that is one plain file or a list of files."""
+        """The writer of a task whose output is a plain file or a list of files."""
         spec = self.spec
         assert isinstance(spec.target, PartWrite)
         # The limit on intermediate files does not cover the job's output, in pieces or whole.
@@ -281,7 +287,10 @@ class Task:
 
     @contextlib.contextmanager
     def records_file(self, number: int, count: Callable[[], int]) -> Iterator[Callable[[bytes | memoryview], None]]:
-        """Yields what writes one of the stage's files, or a piece of it. ``count`` returns the number of records."""
+        """Yields the write function for one of the stage's files, or a piece of it.
+
+        ``count`` is called afterwards and returns the number of records written.
+        """
         if self.piece is not None:
             yield functools.partial(self.piece.write_blocks, Kind.RECORDS)
             self.piece.records = count()
@@ -295,7 +304,7 @@ class Task:
 
     @contextlib.contextmanager
     def removals(self) -> Iterator[Callable[[bytes | memoryview], None]]:
-        """Yields what writes the list of removals. Its first call creates the file."""
+        """Yields the write function for the removal list. The file is created on the first call."""
         if self.piece is not None:
             yield functools.partial(self.piece.write_blocks, Kind.REMOVALS)
             return
@@ -304,7 +313,7 @@ class Task:
             yield lambda lines: file().write(lines)
 
     def list_summary(self) -> None:
-        """Moves a large summary into the output: with many groups, a result could not hold it."""
+        """Moves the summary into the output if it is too large for a task result, as happens with many groups."""
         encoded = msgspec.msgpack.encode(self.summary)
         if self.is_stored or len(encoded) <= SUMMARY_BYTES_MAX:
             return
@@ -316,7 +325,7 @@ class Task:
         self.summary = Summary()
 
     def finish(self) -> TaskResult:
-        """Completes the output."""
+        """Completes the output and returns the task's result."""
         if self.piece is not None:
             self.piece.close()
         if isinstance(self.spec.target, ShuffleWrite):

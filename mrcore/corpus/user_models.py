@@ -1,4 +1,4 @@
-"""The user's function or class in ``score`` and ``rewrite``: what identifies it, and how a worker loads it."""
+"""Identifies and loads the user function or class of ``score`` and ``rewrite``."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 class UserModel:
-    """A class or function of the user's with its arguments. Its repr is its name, since arguments may be secret."""
+    """A user class or function with its arguments. The repr is only its name, since arguments may be secret."""
 
     def __init__(self, method: str, definition: Callable[..., Any], arguments: Sequence[Any]) -> None:
         if not isinstance(arguments, tuple | list):
@@ -37,7 +37,10 @@ class UserModel:
 
 
 def is_model(value: object) -> bool:
-    """Whether a value of a file may be its model: a class whose objects can be called, or else a public function."""
+    """Whether a module-level value can be the module's model.
+
+    A class qualifies if its instances are callable. A public function qualifies if its module defines no such class.
+    """
     if isinstance(value, type):
         return "__call__" in dir(value)
     return (
@@ -51,7 +54,7 @@ def is_model(value: object) -> bool:
 
 
 def reserved_bytes(memory: int | str | None) -> int:
-    """Returns the bytes of the option ``memory``, or raises ``UsageError``."""
+    """Returns the ``memory`` option in bytes, or raises ``UsageError``."""
     size = parse_size(memory) if isinstance(memory, str) else memory or 0
     check_number("memory", size, 0, 1 << 62)
     return size
@@ -64,7 +67,7 @@ def argument_digests(arguments: Sequence[Any]) -> tuple[str, ...]:
 
 
 def load_model(task: Task, model_bytes: int) -> tuple[str, Callable[..., Any]]:
-    """Returns the name of a task's model, and what calls it. A worker makes only one object of a class."""
+    """Returns the name of a task's model and a callable that runs it. A worker instantiates a class only once."""
     env = task.env
     code = task.spec.code
     assert code is not None
@@ -76,7 +79,7 @@ def load_model(task: Task, model_bytes: int) -> tuple[str, Callable[..., Any]]:
         name = str(UserObject(definition))
         env.contain(msgspec.structs.replace(code, ceiling=code.ceiling and code.ceiling + model_bytes))
         if isinstance(definition, type):
-            with UserCode(lambda: f"while {name} was made"):
+            with UserCode(lambda: f"while constructing {name}"):
                 return name, definition(*arguments)
         if arguments:
             return name, lambda *values: definition(*values, *arguments)
