@@ -81,7 +81,9 @@ class _ParquetFile(ParquetFile):
         name: str = max([(chunk.total_compressed_size, chunk.compression) for chunk in chunks], default=(0, ""))[
             1
         ].lower()
-        return "none" if name == "uncompressed" else name if name in ("snappy", "gzip", "brotli", "lz4") else "zstd"
+        if name == "uncompressed":
+            return "none"
+        return name if name in ("snappy", "gzip", "brotli", "lz4") else "zstd"
 
 
 def open_table(fd: int, path: bytes, form: RowForm) -> tuple[ParquetFile | ArrowFile, Layout]:
