@@ -1,4 +1,4 @@
-"""Compares the values of fields, which are given as they are written in JSON. An absent value has no bytes."""
+"""Decodes and compares field values given as raw JSON. Empty bytes represent an absent value."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ _INVERTED = bytes(range(255, -1, -1))
 _decode = json.JSONDecoder(strict=False).decode
 
 
-def value_of(written: bytes) -> Any:
-    """Returns a value, or its text if Python cannot read it."""
-    text = written.decode(errors="surrogateescape") or "null"
+def value_of(raw_json: bytes) -> Any:
+    """Decodes a JSON value. Returns None if it is absent, and its text if Python cannot parse it."""
+    text = raw_json.decode(errors="surrogateescape") or "null"
     try:
         return _decode(text)
     except (ValueError, RecursionError):
@@ -24,52 +24,54 @@ def value_of(written: bytes) -> Any:
 
 
 def of_folder(text: str | None) -> bytes:
-    """Returns the value of a Hive partition, as a number if it is one."""
+    """Returns a Hive partition value as JSON, as a number if it is numeric."""
     number = re.fullmatch(r"-?\d{1,18}(\.\d+)?", text or "", re.ASCII)
     return json.dumps(text if number is None else float(number[0]) if number[1] else int(number[0])).encode()
 
 
-def canonical(written: bytes) -> bytes:
-    """Returns JSON that is the same for all ways to write a value."""
-    return (_canonical if len(written) < 200 else _canonical.__wrapped__)(written)
+def canonical(raw_json: bytes) -> bytes:
+    """Returns canonical JSON, which is identical for all spellings of a value. Short values are cached."""
+    return (_canonical if len(raw_json) < 200 else _canonical.__wrapped__)(raw_json)
 
 
 @functools.lru_cache(maxsize=1024)
-def _canonical(written: bytes) -> bytes:
-    value = value_of(written)
+def _canonical(raw_json: bytes) -> bytes:
+    value = value_of(raw_json)
     return json.dumps(int(value) if type(value) is float and value.is_integer() else value, sort_keys=True).encode()
 
 
-def order_of(written: bytes) -> tuple[int, Any]:
+def order_of(raw_json: bytes) -> tuple[int, Any]:
     """Returns a key that sorts numbers, then strings, then other values, and null last."""
-    value = value_of(written)
+    value = value_of(raw_json)
     if type(value) in (int, float) and value == value:
         return 0, value
-    return (1, value) if type(value) is str else (2 + (value is None), written)
+    return (1, value) if type(value) is str else (2 + (value is None), raw_json)
 
 
-def rank_of(written: bytes, is_descending: bool) -> bytes:
-    """Returns bytes in the order of the values. In both directions, numbers precede strings, and these null and NaN.
+def rank_of(raw_json: bytes, is_descending: bool) -> bytes:
+    """Returns bytes that sort as the JSON values do.
+
+    In both directions, numbers come first, then strings, then null and NaN.
 
     Raises:
-        ValueError: the value has no rank.
+        ValueError: the value has another type, or is too long.
     """
-    value = value_of(written)
+    value = value_of(raw_json)
     if value is None or value != value:
         return b"\2"
     if isinstance(value, str) and len(key := value.encode(errors="surrogatepass")) <= RANK_BYTES:
         key += b"\0"
     elif isinstance(value, float) or (isinstance(value, int) and abs(value) < 1 << 100):
-        near = float(value) + 0.0  # the difference tells apart the ints that round to one float
-        key = struct.pack(">d", -near) if near >= 0 else struct.pack(">d", near).translate(_INVERTED)
-        key += ((int(value) - int(near) if math.isfinite(near) else 0) + (1 << 55)).to_bytes(7)
+        rounded = float(value) + 0.0  # the rounding error, appended below, separates ints that round to the same float
+        key = struct.pack(">d", -rounded) if rounded >= 0 else struct.pack(">d", rounded).translate(_INVERTED)
+        key += ((int(value) - int(rounded) if math.isfinite(rounded) else 0) + (1 << 55)).to_bytes(7)
     else:
         raise ValueError(f"it is neither a number of up to 30 digits nor a string of up to {RANK_BYTES} bytes")
     return bytes([isinstance(value, str)]) + (key.translate(_INVERTED) if is_descending else key)
 
 
 def utf8_of(value: Any) -> bytes:
-    """Returns :func:`text_of` a value, with U+FFFD for half a surrogate pair, as the texts of a corpus have."""
+    """Returns :func:`text_of` a value as UTF-8. Lone surrogates become U+FFFD, as in the texts of a corpus."""
     text = text_of(value)
     try:
         return text.encode()
@@ -78,8 +80,8 @@ def utf8_of(value: Any) -> bytes:
 
 
 def text_of(value: Any) -> str:
-    """Returns the strings and numbers in a value, such as a list of choices, with blanks between them."""
-    if isinstance(value, dict) and {"role", "content"} <= value.keys():  # a message of a chat
+    """Returns the strings and numbers in a value, such as a list of choices, joined with spaces."""
+    if isinstance(value, dict) and {"role", "content"} <= value.keys():  # a chat message
         return text_of(value["content"])
     if isinstance(value, list | dict):
         return " ".join(map(text_of, value.values() if isinstance(value, dict) else value))

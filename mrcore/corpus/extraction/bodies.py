@@ -1,8 +1,8 @@
-"""Undoes the transfer and content codings of an HTTP body. It is the home of FastWARC, an extra.
+"""Decodes the transfer and content codings of an HTTP body, using the optional dependency FastWARC.
 
-The bytes count for more than the header: some crawlers store the decoded body and keep the header, as that of ClueWeb09
-did, and others do the opposite. As in warcio, a body that is not in its stated coding is taken as it is, and a
-truncated one as far as it goes.
+The bytes take precedence over the header: some crawlers, such as ClueWeb09's, store the decoded body but keep the
+header, and others do the opposite. As in warcio, a body that is not in its declared coding is used unchanged, and a
+truncated body is decoded as far as possible.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ from mrcore.base.config import KIB
 from mrcore.corpus.extraction.removals import CONTENT_MAX, RemovedPage
 from mrcore.corpus.extraction.warc_records import values_of
 
-_LAYERS_MAX = 4  # of compression
-_PIECE_BYTES = 32 * KIB  # that are decompressed at a time, because a few bytes may stand for gigabytes
+_LAYERS_MAX = 4  # nested layers of compression
+_PIECE_BYTES = 32 * KIB  # decompressed at a time, because a few bytes may expand to gigabytes
 _SNIFFED_BYTES = 1024
 _CHUNK_SIZE = re.compile(rb"([0-9a-fA-F]{1,16})[ \t]*(?:;[^\n]*)?\r?\n")
 _CHUNK_END = re.compile(rb"\r?\n|\r?\Z")
@@ -31,39 +31,39 @@ _MARKUP = re.compile(  # in ASCII or in UTF-16
 
 
 def decoded_body(body: bytes, header: bytes) -> bytes:
-    """Returns the bytes of a page.
+    """Returns an HTTP body with chunking and compression removed.
 
     Raises:
-        RemovedPage: the compressed data is damaged, or stands for too many bytes.
+        RemovedPage: the compressed data is corrupt, or expands to too many bytes.
     """
-    stated = ",".join(values_of(header, b"content-encoding") + values_of(header, b"transfer-encoding"))
-    codings = re.findall(r"[\w-]+", stated.lower())
+    declared = ",".join(values_of(header, b"content-encoding") + values_of(header, b"transfer-encoding"))
+    codings = re.findall(r"[\w-]+", declared.lower())
     if "chunked" in codings or body.endswith(b"\r\n0\r\n\r\n"):
         body = _unchunked(body)
-    unmarked = [coding for coding in codings if coding in ("br", "deflate")]  # these have no magic number
+    undetectable_codings = [coding for coding in codings if coding in ("br", "deflate")]  # these have no magic number
     for _ in range(_LAYERS_MAX):
-        marked = _MAGIC.get(body[:3]) or _MAGIC.get(body[:4])
-        if not marked and not unmarked:
+        detected_coding = _MAGIC.get(body[:3]) or _MAGIC.get(body[:4])
+        if not detected_coding and not undetectable_codings:
             break
-        coding = marked or unmarked.pop()
+        coding = detected_coding or undetectable_codings.pop()
         plain, is_complete = _decompressed(body, coding)
-        # Text can pass for the beginning of Brotli or Deflate data, but hardly for all of it.
-        if plain and (is_complete or marked or is_binary(body)):
+        # Plain text can be a valid prefix of Brotli or Deflate data, but is hardly ever a complete stream.
+        if plain and (is_complete or detected_coding or is_binary(body)):
             body = plain
-        elif marked or is_binary(body):
+        elif detected_coding or is_binary(body):
             raise RemovedPage("content_encoding", coding)
     return body
 
 
 def is_binary(body: bytes) -> bool:
-    """Whether some bytes begin with many control characters, and without markup. Random bytes have 10% of them."""
+    """Whether a body starts with many control characters and no markup. Of random bytes, 10% are such characters."""
     head = body[:_SNIFFED_BYTES]
     controls = len(head) - len(head.translate(None, _BINARY_BYTES))
     return controls > len(head) // 32 and not _MARKUP.search(head)
 
 
 def _unchunked(body: bytes) -> bytes:
-    """Returns the data of the chunks, and from the first malformed one on, the bytes as they are."""
+    """Decodes chunked transfer coding. From the first malformed chunk on, the bytes are copied unchanged."""
     joined = bytearray()
     start = 0
     while size_line := _CHUNK_SIZE.match(body, start):
@@ -80,9 +80,9 @@ def _unchunked(body: bytes) -> bytes:
 
 
 def _decompressed(body: bytes, coding: str) -> tuple[bytes, bool]:
-    """Returns what a body stands for, and whether its data is known to be complete. Damaged data stands for nothing."""
+    """Returns the decompressed body and whether it is known to be complete. Corrupt data gives empty bytes."""
     plain = bytearray()
-    if coding != "deflate":  # which is rare, and may lack the header of zlib
+    if coding != "deflate":  # Deflate is rare, and may lack the zlib header
         with contextlib.suppress(OSError):
             _read_into(plain, _open(io.BytesIO(body), coding), _PIECE_BYTES)
             return bytes(plain), True
@@ -100,8 +100,11 @@ def _decompressed(body: bytes, coding: str) -> tuple[bytes, bool]:
 
 
 def _inflated(body: bytes) -> tuple[bytes, bool]:
-    """Does the same with zlib, which is slower than FastWARC, but tells damage from bytes behind the end."""
-    for window_bits in 32 + zlib.MAX_WBITS, -zlib.MAX_WBITS:  # with the header of gzip or zlib, and with none
+    """Decompresses gzip or Deflate with zlib. Returns the bytes and whether the stream is complete.
+
+    zlib is slower than FastWARC, but distinguishes corruption from trailing bytes.
+    """
+    for window_bits in 32 + zlib.MAX_WBITS, -zlib.MAX_WBITS:  # with a gzip or zlib header, then without
         inflater = zlib.decompressobj(window_bits)
         with contextlib.suppress(zlib.error):
             plain = inflater.decompress(body, CONTENT_MAX + 1)
@@ -111,6 +114,7 @@ def _inflated(body: bytes) -> tuple[bytes, bool]:
 
 
 def _open(source: io.BytesIO, coding: str) -> Any:
+    """Returns FastWARC's decompressing reader for a content coding."""
     from fastwarc.stream_io import BrotliReader, GzipReader, ZstdReader
 
     readers: dict[str, Any] = {"gzip": GzipReader, "br": BrotliReader, "zstd": ZstdReader}
@@ -129,7 +133,7 @@ def _check_size(size: int) -> None:
 
 
 class _Source(io.BytesIO):
-    """Compressed bytes. A decoder that fails after it has asked for more than these has found them truncated."""
+    """Compressed input that records a read past its end. A decoder that fails after that has hit a truncation."""
 
     is_exhausted = False
 

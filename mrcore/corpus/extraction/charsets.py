@@ -1,7 +1,7 @@
 """Decodes web pages as browsers do (HTML Standard, "Determining the character encoding"; Encoding Standard).
 
-Browsers keep to the first charset that is stated, even if it turns the page into garbage. Here a charset that does not
-fit the bytes gives way to the next one that does.
+Browsers use the first declared charset even if it garbles the page. Here, a charset that cannot decode the bytes is
+skipped in favour of the next one that can.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ if TYPE_CHECKING:
 
     from mrcore.corpus.extraction.responses import Page
 
-_PRESCAN_BYTES = 4 * KIB  # browsers look at 1 KiB first, but also heed a later meta tag
+_PRESCAN_BYTES = 4 * KIB  # browsers scan 1 KiB first, but also honour a later meta tag
 _LABELS_CACHED = 64
 _HINT_BYTES = 64 * KIB
-_CHARACTERS_PER_FAULT = 20  # that are not ASCII, in a page that nearly fits a charset
+_CHARACTERS_PER_FAULT = 20  # a charset nearly fits if at most one in this many non-ASCII characters is invalid
 _REPLACEMENT = "\ufffd"
 _SKIP_PAIR = "mrcore.skip_pair"
 _MARKS = {
@@ -34,11 +34,11 @@ _MARKS = {
     b"<\0": "utf-16-le",
     b"\0<": "utf-16-be",
 }
-_MORE_LABELS = {  # that Resiliparse lacks
+_MORE_LABELS = {  # labels that Resiliparse lacks
     "x-mac-cyrillic": "mac-cyrillic", "x-mac-ukrainian": "mac-cyrillic", "hz-gb-2312": "hz",
     "iso-2022-kr": "iso2022_kr", "csiso2022kr": "iso2022_kr",
 }  # fmt: skip
-_WEB_CODECS = {  # browsers take these names for larger sets of characters than Python does
+_WEB_CODECS = {  # browsers map these names to larger character sets than Python does
     "shift_jis": ["cp932"], "euc_jp": ["euc_jp", "euc_jis_2004"], "iso2022_jp": ["iso2022_jp_ext"], "euc_kr": ["cp949"],
     "big5": ["cp950", "big5hkscs"], "gbk": ["gb18030"], "gb2312": ["gb18030"], "iso8859-11": ["cp874"],
     "utf-8": ["utf-8-sig"],
@@ -48,7 +48,7 @@ _FIRST_LEAD_BYTES = {
     "euc_jis_2004": 0xA1,
 }  # fmt: skip
 _ATTRIBUTES = r"""(?>[^=>]+|=\s*"[^"]*"|=\s*'[^']*'|=)*+"""
-# All other markup is passed over within the pattern, because a step in Python for each tag would take 2% of a job.
+# The pattern itself skips all other markup, because a Python loop over every tag would cost 2% of a job.
 _NEXT_META = re.compile(
     rf"(?>[^<]+|<!(?=--).*?(?:-->|\Z)|<(?!meta(?![^\s/>]))(?:/?[a-z][^\s/>]*{_ATTRIBUTES})?)*+<meta({_ATTRIBUTES})",
     re.DOTALL,
@@ -59,7 +59,7 @@ _HINT = re.compile(rb"""(?i)<(?:meta|\?xml)[^<>]+(?:charset|encoding)\s*=[\s"']*
 
 
 class PageDecoder:
-    """Makes strings of pages.
+    """Decodes the bytes of web pages to strings.
 
     Args:
         codec_for: returns the name of Python's codec for a label of the Encoding Standard; else None.
@@ -72,15 +72,15 @@ class PageDecoder:
         codecs.register_error(_SKIP_PAIR, _skip_pair)
 
     def decode(self, page: Page) -> tuple[str, str]:
-        """Returns the HTML; and its charset if U+FFFD stands for bytes that do not fit that, else an empty string."""
+        """Returns the decoded HTML, and its charset if invalid bytes became U+FFFD (else an empty string)."""
         charsets: list[str] = []
         for charset in self._charsets(page):
-            # Any bytes fit a charset of single bytes, so that is no reason to give up one that nearly fits.
+            # A single-byte charset decodes any bytes, so prefer a first charset that nearly fits.
             if charsets and _is_single_byte(charset) and (html := _nearly_fitting(page.body, charsets[0])):
                 return html, charsets[0]
             charsets.append(charset)
             for codec in _WEB_CODECS.get(charset, [charset]):
-                # Python's Windows code pages lack a few bytes of the web's.
+                # Python's Windows code pages lack a few bytes that browsers accept.
                 errors = "replace" if codec.startswith(("cp125", "cp874")) else "strict"
                 with contextlib.suppress(UnicodeError):
                     return _decode(page.body, codec, errors), ""
@@ -94,7 +94,7 @@ class PageDecoder:
         return _with_replacements(page.body, charset), charset
 
     def _charsets(self, page: Page) -> Iterator[str]:
-        """Yields the charsets to try. Most pages fit the first, so the others are not looked for."""
+        """Yields the charsets to try, lazily, because the first one decodes most pages."""
         is_stated = False
         for charset in self._stated(page):
             is_stated = True
@@ -110,9 +110,10 @@ class PageDecoder:
         yield codecs.lookup(self._guess(page.body)).name
 
     def _stated(self, page: Page) -> Iterator[str]:
+        """Yields the charsets declared by the byte order mark, the HTTP header, a meta tag and the XML declaration."""
         head = page.body[:_PRESCAN_BYTES]
-        if marked := _MARKS.get(head[:2]) or _MARKS.get(head[:3]):
-            yield marked
+        if bom_charset := _MARKS.get(head[:2]) or _MARKS.get(head[:3]):
+            yield bom_charset
         charset = self._charset(page.charset)
         if charset and (b"\0" in head or not charset.startswith("utf-16")):  # markup in UTF-16 has zeros
             yield charset
@@ -121,30 +122,32 @@ class PageDecoder:
         meta = next(filter(None, map(self._charset_in_page, labels)), "")
         declaration = _XML_DECLARATION.match(text)
         declared = self._charset_in_page(declaration[1]) if declaration else ""
-        # In HTML the meta tag wins, but other charsets hardly ever pass for UTF-8.
+        # In HTML the meta tag wins, but UTF-8 is safe to try first: other charsets are hardly ever valid UTF-8.
         yield from filter(None, [declared, meta] if page.is_xml or declared == "utf-8" else [meta, declared])
 
     def _charset(self, label: str) -> str:
+        """Returns Python's codec name for a charset label, or an empty string if the label is unknown."""
         name = label and (self._codec_for(label) or _MORE_LABELS.get(label))
         return codecs.lookup(name).name if name else ""
 
     def _charset_in_page(self, label: str) -> str:
         charset = self._charset(label)
-        return "utf-8" if charset.startswith("utf-16") else charset  # the label could be read as ASCII
+        # A label that was readable as ASCII cannot be in UTF-16.
+        return "utf-8" if charset.startswith("utf-16") else charset
 
 
 def check_readable(text: str, charset: str) -> None:
-    """Raises ``RemovedPage`` if over a third of a text stands for bytes that do not fit its charset."""
+    """Raises ``RemovedPage`` if over a third of a text is U+FFFD, the replacement for undecodable bytes."""
     if 3 * text.count(_REPLACEMENT) > len(text):
         raise RemovedPage("wrong_charset", charset)
 
 
 def _meta_labels(head: str) -> Iterator[str]:
-    """Yields the charsets of the meta tags in markup of lower case, without those in comments and attributes."""
+    """Yields the charset labels of the meta tags in lower-case markup, ignoring tags in comments and attributes."""
     position = 0
     while tag := _NEXT_META.match(head, position):
         position = tag.end()
-        if "charset" not in tag[1] or position == len(head):  # at the end, the label may be cut
+        if "charset" not in tag[1] or position == len(head):  # at the end, the label may be truncated
             continue
         attributes = {name: value.strip("\"' ") for name, value in reversed(_ATTRIBUTE.findall(tag[1]))}
         if "charset" in attributes:
@@ -154,15 +157,15 @@ def _meta_labels(head: str) -> Iterator[str]:
 
 
 def _decode(body: bytes, codec: str, errors: str) -> str:
-    """Leaves out an incomplete last character, because a crawler may cut a page anywhere."""
-    if codec == "utf-8-sig":  # as most pages are, for which an incremental decoder costs more than the decoding
+    """Decodes a body, dropping an incomplete last character, because a crawler may truncate a page anywhere."""
+    if codec == "utf-8-sig":  # the common case, where creating an incremental decoder costs more than decoding
         with contextlib.suppress(UnicodeError):
             return body.removeprefix(codecs.BOM_UTF8).decode()
     return codecs.getincrementaldecoder(codec)(errors).decode(body)
 
 
 def _has_few_faults(html: str) -> bool:
-    """Whether at least half of what is not ASCII in a page was UTF-8. Far less of other charsets passes for that."""
+    """Whether at least half of a page's non-ASCII characters were valid UTF-8. Other charsets reach far less."""
     return 2 * html.count(_REPLACEMENT) <= _count_not_ascii(html)
 
 
@@ -175,21 +178,25 @@ def _is_single_byte(charset: str) -> bool:
 
 
 def _nearly_fitting(body: bytes, charset: str) -> str:
-    """Returns a page with U+FFFD for its stray bytes if these are very few, and otherwise an empty string.
+    """Returns the page decoded with U+FFFD for invalid bytes if there are very few, and otherwise an empty string.
 
-    Many pairs of bytes of any text are characters of GBK or Shift_JIS, so a majority of valid ones says nothing.
+    In any text, many byte pairs are valid GBK or Shift_JIS, so a simple majority of valid characters proves nothing.
     """
     html = _with_replacements(body, charset)
     return html if _CHARACTERS_PER_FAULT * html.count(_REPLACEMENT) <= _count_not_ascii(html) else ""
 
 
 def _with_replacements(body: bytes, charset: str) -> str:
+    """Decodes a body with the variant of ``charset`` that needs the fewest U+FFFD replacements."""
     texts = [body.decode(codec, _SKIP_PAIR) for codec in _WEB_CODECS.get(charset, [charset])]
     return min(texts, key=lambda text: text.count(_REPLACEMENT))
 
 
 def _skip_pair(error: UnicodeError) -> tuple[str, int]:
-    """Replaces both bytes of an unknown character. Python would take the second for the first of another one."""
+    """A codec error handler that replaces both bytes of an unknown two-byte character.
+
+    Python's own handler would treat the second byte as the start of another character.
+    """
     assert isinstance(error, UnicodeDecodeError)
     pair = error.object[error.start : error.start + 2]
     is_pair = len(pair) == 2 and _FIRST_LEAD_BYTES.get(error.encoding, 0xFF) <= pair[0] < 0xFF and pair[1] >= 0x80

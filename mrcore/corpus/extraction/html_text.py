@@ -1,4 +1,4 @@
-"""Extracts the main text of the web pages in WARC records. It is the home of Resiliparse, an extra."""
+"""Extracts the main text of the web pages in WARC records, using the optional dependency Resiliparse."""
 
 from __future__ import annotations
 
@@ -16,20 +16,20 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.corpus.extraction.warc_records import Record
 
-_TOO_DEEP = ">".join(["*"] * (DEPTH_MAX + 1))  # a CSS selector; the extraction takes the square of the depth
-_BYTES_PER_BYTE = 6  # of memory: the body, its str, and the texts in the tree
+_TOO_DEEP = ">".join(["*"] * (DEPTH_MAX + 1))  # a CSS selector; extraction time is quadratic in the depth
+_BYTES_PER_BYTE = 6  # memory per byte of a page: the body, its str, and the texts in the tree
 _BYTES_PER_TAG = 600
 
 
 class PageTooLarge(Exception):
-    """The tree of a page may not fit into the memory. The argument is its estimate in bytes.
+    """Raised if a page's tree may not fit in memory. The argument is its estimated size in bytes.
 
-    This is no removal, because the output would then depend on the number of workers.
+    The page is not simply removed, because the output would then depend on the number of workers.
     """
 
 
 class HtmlExtractor:
-    """Makes texts of ``response`` and ``resource`` records.
+    """Extracts text from ``response`` and ``resource`` records.
 
     Args:
         memory: the bytes that the tree of a page may take.
@@ -40,13 +40,13 @@ class HtmlExtractor:
 
     def __init__(self, memory: int) -> None:
         try:
-            import fastwarc.stream_io  # noqa: F401 - so that the first page tells, and not the first compressed one
+            import fastwarc.stream_io  # noqa: F401 - fail at the first page, not at the first compressed one
             from resiliparse.extract.html2text import extract_plain_text
             from resiliparse.parse.encoding import detect_encoding, map_encoding_to_html5
             from resiliparse.parse.html import HTMLTree
         except ImportError as error:
-            how = f"{install_advice('html')}, or read WET files, which need none"
-            raise UsageError(f"the web pages in WARC files need the library Resiliparse: {how} ({error})") from error
+            remedy = f"{install_advice('html')}, or read WET files, which need none"
+            raise UsageError(f"the web pages in WARC files need the library Resiliparse: {remedy} ({error})") from error
         self._memory = memory
         self._parse_html = HTMLTree.parse
         self._extract = extract_plain_text
@@ -63,7 +63,8 @@ class HtmlExtractor:
         """Returns the main text of a page.
 
         Raises:
-            RemovedPage, PageTooLarge
+            RemovedPage: the record has no usable text.
+            PageTooLarge: the page's tree may not fit in memory.
         """
         page = page_of(record)
         html, misfit_charset = self._decoder.decode(page)

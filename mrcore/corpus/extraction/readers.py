@@ -1,7 +1,7 @@
-"""The readers that fill a batch with JSON lines which they make of WARC records, or of whole files.
+"""Readers that convert WARC records or whole files to JSON lines and load them into a batch.
 
-A web page that is removed becomes a line with an empty text and the member ``extraction``, which holds the reason. So
-a later stage can list the removal without the WARC file; see :func:`removed_pages`.
+A removed web page becomes a line with an empty text and an ``extraction`` field that holds the reason. A later stage
+can then report the removal without the WARC file; see :func:`removed_pages`.
 """
 
 from __future__ import annotations
@@ -42,14 +42,17 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Span
     from mrcore.formats.codecs.decompression import Reading
 
-FILE_MAX = 128 * MIB  # of a whole file; with escapes its line stays below the limit of lines
-_SMALL_FILE = MIB  # which is read in one call
+FILE_MAX = 128 * MIB  # the limit for a whole file; even with escapes, its JSON line stays below the line limit
+_SMALL_FILE = MIB  # files up to this size are read in one call
 _TEXT_END = b'"}\n'
 _encode = msgspec.json.encode
 
 
 class _ExtractingReader:
-    """Has the interface of :class:`mrcore.corpus.lines.LineReader`. Places are offsets in the lines that it makes."""
+    """The base of readers that generate JSON lines, with the interface of :class:`mrcore.corpus.lines.LineReader`.
+
+    Record offsets refer to the generated lines, not to the input file.
+    """
 
     unit = "row"
     lacks_newline = False
@@ -58,8 +61,8 @@ class _ExtractingReader:
         self._scan = scan
         self._batch = scan.batch
         self._window = Arena(scan.task.allocate)
-        self._used = 0  # bytes of the lines that no batch has taken yet
-        self._base = 0  # bytes of the lines before these
+        self._used = 0  # bytes of buffered lines not yet loaded into a batch
+        self._base = 0  # bytes of all earlier lines
         self.frame = 0
 
     def _add(self, members: dict[str, str | None], text: bytes | memoryview, tail: bytes = _TEXT_END) -> bool:
@@ -69,7 +72,7 @@ class _ExtractingReader:
         return end >= 0
 
     def _flush(self) -> Iterator[None]:
-        """Fills the batch with the lines so far, a frame at a time."""
+        """Loads the buffered lines into the batch, at most one frame at a time, and yields after each load."""
         start = 0
         while start < self._used:
             self.frame = (self._base + start) // FRAME
@@ -79,23 +82,23 @@ class _ExtractingReader:
         self._used = 0
 
     def decode(self, field: int) -> list[tuple[int, int]]:
-        """See :meth:`mrcore.corpus.lines.LineReader.decode`."""
+        """Loads a field as the batch's texts. Returns the index and fault code of each malformed record."""
         return self._batch.parse(field)
 
     def place(self, index: int) -> str:
-        """Returns the file of a document, for an error."""
+        """Returns the file of a document, for an error message."""
         return shown(self._scan.span.path)
 
     def keys(self, index: int) -> list[str]:
-        """Returns the names of the strings in a document."""
+        """Returns the names of a document's fields."""
         return list(msgspec.json.decode(self._batch.record(index)[2]))
 
 
 class WarcReader(_ExtractingReader):
-    """Reads one file. Its documents are the ``conversion`` records, and the web pages.
+    """Reads the ``conversion`` records and the web pages of one WARC file as documents.
 
     Attributes:
-        has_removals: it has made a line for a removed page.
+        has_removals: the reader has generated a line for a removed page.
     """
 
     def __init__(self, scan: Scan) -> None:
@@ -107,7 +110,7 @@ class WarcReader(_ExtractingReader):
         self.has_removals = False
 
     def batches(self, progress: Callable[[int], None]) -> Iterator[None]:
-        """Fills the batch again and again."""
+        """Refills the batch and yields, until the file ends."""
         span = self._span
         with contextlib.closing(_Text(span)) as text:
             records = WarcRecords(text.readinto, self._window, self._skip, _is_text)
@@ -130,13 +133,13 @@ class WarcReader(_ExtractingReader):
         self._scan.skip_input(self._span.path, offset, fault)
 
     def _sound(self, records: WarcRecords) -> Iterator[Record]:
-        """Yields the records, and notes that no fault has followed them."""
+        """Yields the well-formed records, clearing ``_has_fault_at_end`` at each one."""
         for record in records:
             self._has_fault_at_end = False
             yield record
 
     def _add_record(self, record: Record) -> None:
-        """Adds the line of a document, or of its removal."""
+        """Adds the JSON line for a record: its document, or the reason for its removal."""
         try:
             if record.segment:
                 raise RemovedPage("missing_segment")
@@ -165,12 +168,13 @@ class WarcReader(_ExtractingReader):
         try:
             self._add(self._members_of(record), text_of(record).encode(errors="replace"))
         except PageTooLarge as error:
-            what = f"a web page may take {show_size(error.args[0])} of memory"
+            problem = f"a web page may take {show_size(error.args[0])} of memory"
             place = f"{shown(self._span.path)}, byte {record.offset}"
-            how = f"raise --memory to {show_size(2 * error.args[0])} for each worker, or lower -j"
-            raise BudgetError(f"{what}: {place}: {how}") from None
+            remedy = f"raise --memory to {show_size(2 * error.args[0])} for each worker, or lower -j"
+            raise BudgetError(f"{problem}: {place}: {remedy}") from None
 
     def _members_of(self, record: Record) -> dict[str, str | None]:
+        """Returns a document's fields other than its text: id, URL, date and the requested headers."""
         url = record.url.decode(errors="replace")
         if url.startswith("<") and url.endswith(">"):  # the grammar of WARC 1.0 has brackets, which wget writes
             url = url[1:-1]
@@ -188,11 +192,11 @@ def _is_text(record: Record) -> bool:
 
 
 class _Text:
-    """Reads the decompressed bytes of a file, up to where it may be truncated.
+    """Reads the decompressed bytes of a file, tolerating truncation.
 
     Attributes:
-        packed_bytes: of the file that were read.
-        is_cut: the compressed data ends too early.
+        packed_bytes: the number of compressed bytes read so far.
+        is_cut: the compressed data is truncated.
     """
 
     def __init__(self, span: Span) -> None:
@@ -204,6 +208,7 @@ class _Text:
         self._read = self._open()
 
     def _open(self) -> Reading:
+        """Opens the file at its start, and returns a function that reads decompressed bytes into a buffer."""
         span = self._span
         fd = self._opened.enter_context(open_input(span.original, span.state))
         with reading(span.path):
@@ -222,19 +227,19 @@ class _Text:
         return Decompressor(read, packing, span.path, may_grow=self.is_cut, looks=False).readinto if packing else read
 
     def readinto(self, view: memoryview) -> int:
-        """Fills a part of the buffer; returns how many bytes, and 0 at the end."""
+        """Reads into the buffer and returns the number of bytes, or 0 at the end."""
         try:
             count = self._read(view)
         except InputError as error:
             if self.is_cut or not isinstance(error.__cause__, EOFError):
                 raise
-            # The quick reader of gzip loses the last text before a cut, so the other one begins again.
+            # The fast gzip reader loses the last bytes before a truncation, so restart with the tolerant reader.
             self.is_cut = True
             self._opened.close()
             self._read = self._open()
-            behind = self._delivered
-            while behind and (skipped := self._read(view[:behind])):
-                behind -= skipped
+            bytes_to_skip = self._delivered
+            while bytes_to_skip and (skipped := self._read(view[:bytes_to_skip])):
+                bytes_to_skip -= skipped
             count = self._read(view)
         self._delivered += count
         return count
@@ -245,10 +250,10 @@ class _Text:
 
 
 class FilesReader(_ExtractingReader):
-    """Reads all files of a task. The task's arguments have their ids."""
+    """Reads each file of a task as one document. The task's arguments give the document ids."""
 
     def batches(self, progress: Callable[[int], None]) -> Iterator[None]:
-        """Fills the batch again and again."""
+        """Refills the batch and yields, until all files are read."""
         for span, name in zip(self._scan.source.spans, self._scan.task.arguments.names, strict=True):
             fault = self._add_file(span, os.fsdecode(name).encode(errors="backslashreplace").decode())
             if fault is not None:
@@ -259,7 +264,7 @@ class FilesReader(_ExtractingReader):
         yield from self._flush()
 
     def _add_file(self, span: Span, name: str) -> tuple[int, tuple[str, str]] | None:
-        """Adds a document; else returns the offset of what is wrong with it, what that is, and a remedy."""
+        """Adds a file as a document. Returns None, or (offset, (problem, remedy)) if the file is unusable."""
         small = read_unchanged(span.original, span.size, span.state) if span.size <= _SMALL_FILE else None
         with contextlib.ExitStack() as stack, reading(span.path):
             if small is None:
@@ -277,7 +282,7 @@ class FilesReader(_ExtractingReader):
                     text = memoryview(small)
             except StoreUnavailableError:
                 raise
-            except InputError as error:  # an archive, or damaged compressed data
+            except InputError as error:  # an archive, or corrupt compressed data
                 return 0, (str(error).partition(":")[0], "leave the file out")
         self._scan.count_bytes(len(text))
         if len(text) > FILE_MAX:
@@ -291,7 +296,7 @@ class FilesReader(_ExtractingReader):
         return _first_fault(text), FAULTS[NOT_UTF8]
 
     def _read_all(self, read: Reading) -> memoryview:
-        """Returns the text of a file, or more than the limit of it."""
+        """Returns the contents of a file, stopping early once they exceed ``FILE_MAX``."""
         size = 0
         while size <= FILE_MAX:
             self._window.reserve(size + READ_BYTES, size)
@@ -315,12 +320,12 @@ def _first_fault(text: memoryview) -> int:
 
 
 def removed_pages(scan: Scan) -> Callable[[], None]:
-    """Returns the filter that gives the lines of removed web pages their reasons."""
+    """Returns the filter that marks the pages rejected during extraction as removed, with their recorded reasons."""
 
     def apply() -> None:
         if not getattr(scan.reader, "has_removals", True):
             return
-        scan.decode("text" if "text" in scan.names else "")  # which later steps would parse the lines for again
+        scan.decode("text" if "text" in scan.names else "")  # saves later steps from parsing the lines again
         reasons = scan.batch.reasons
         for index, reason in enumerate(scan.column("extraction")):
             if reason and reasons[index] is None:

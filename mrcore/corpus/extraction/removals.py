@@ -1,18 +1,18 @@
-"""Why a sound record gives no document. ``docs/guides/corpus.md`` lists the rules."""
+"""The exception for a well-formed record that yields no document. ``docs/guides/corpus.md`` lists the rules."""
 
 from __future__ import annotations
 
 from mrcore.base.config import MIB
 
-CONTENT_MAX = 16 * MIB  # of a record, and of its body after decompression; Common Crawl cuts pages at 5 MiB
+CONTENT_MAX = 16 * MIB  # the limit for a record and its decompressed body; Common Crawl truncates pages at 5 MiB
 
 
 class RemovedPage(Exception):
-    """A record has no text that can be used. It is listed as a removal, and never ends a job.
+    """Raised if a record has no usable text. It is reported as a removal and never fails a job.
 
     Args:
-        value: what has failed the rule.
-        limit: what the rule allows.
+        value: the value that violated the rule.
+        limit: the rule's limit.
     """
 
     def __init__(self, rule: str, value: int | str | None = None, *, limit: int | None = None) -> None:

@@ -1,4 +1,4 @@
-"""Finds the HTML in a ``response`` or ``resource`` record, however little its headers keep to the standards."""
+"""Finds the HTML in a ``response`` or ``resource`` record, tolerating non-standard headers."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 XHTML = "application/xhtml+xml"
 _HTML_TYPES = frozenset({"text/html", XHTML})
-_UNKNOWN_TYPES = frozenset({"unknown/unknown", "application/unknown"})  # for which browsers look at the body
+_UNKNOWN_TYPES = frozenset({"unknown/unknown", "application/unknown"})  # for these, browsers sniff the body
 _MEDIA_TYPE = re.compile(r"""(?:^|,)[\s"']*([\w.+-]+/[\w.+-]+)""")
 _CHARSET = re.compile(r"""charset\s*=[\s"']*([\w.:-]+)""")
 _STATUS_LINE = re.compile(rb"(?i)\s*HTTP/\S*[ \t]*(\d{3}(?!\d))?")
@@ -34,7 +34,7 @@ _SIGNATURE = re.compile(rb"(?:\xef\xbb\xbf)?\s*+(%b)" % b"|".join(map(re.escape,
 
 
 class Page(NamedTuple):
-    """The bytes of a web page, and the charset that its header states; empty if it states none."""
+    """The bytes of a web page, and the charset that its header declares (empty if none)."""
 
     body: bytes
     charset: str
@@ -47,7 +47,7 @@ def is_page(record: Record) -> bool:
 
 
 def states_html(record: Record) -> bool:
-    """Whether the header of a record, or of its HTTP response, says that it is a web page."""
+    """Whether the header of a record, or of its HTTP response, declares an HTML content type."""
     _, header, _ = _split(record)
     return not _HTML_TYPES.isdisjoint(_MEDIA_TYPE.findall(_content_type(header)))
 
@@ -88,7 +88,7 @@ def header_value(record: Record, name: str) -> str | None:
 
 
 def charset_in(content_type: str) -> str:
-    """Returns the label in a media type that is in lower case; empty if there is none."""
+    """Returns the charset label in a lower-case content type, or an empty string."""
     charset = _CHARSET.search(content_type)
     return charset[1] if charset else ""
 
@@ -99,7 +99,7 @@ def _split(record: Record) -> tuple[int | None, bytes, memoryview]:
     if record.type != b"response":
         return 200, bytes(record.header), content
     status_line = _STATUS_LINE.match(content)
-    if status_line is None:  # HTTP/0.9, a crawler that keeps only bodies, or the answer of a name server
+    if status_line is None:  # HTTP/0.9, a crawler that keeps only bodies, or a DNS response
         return 200, b"", content
     while True:
         status = int(status_line[1]) if status_line[1] else None

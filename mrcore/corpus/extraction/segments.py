@@ -1,4 +1,4 @@
-"""Joins the segments of a record (WARC 1.1, section 7), in whatever order and between whatever records they come.
+"""Reassembles segmented records (WARC 1.1, section 7), whose segments may be out of order and interleaved.
 
 A task sees one file at a time, so a record whose segments lie in several files stays incomplete in each of them.
 """
@@ -15,14 +15,15 @@ if TYPE_CHECKING:
 
     from mrcore.corpus.extraction.warc_records import Record
 
-_HELD_MAX = CONTENT_MAX + MIB  # bytes of all incomplete records; beyond it, the oldest one is given up
-_SEGMENT_BYTES = 1024  # what the objects of a segment count for
+_HELD_MAX = CONTENT_MAX + MIB  # the total bytes of incomplete records; above this, the oldest is abandoned
+_SEGMENT_BYTES = 1024  # the memory charged for a segment's Python objects
 
 
 def joined(records: Iterable[Record]) -> Iterator[Record]:
-    """Yields the records, and a segmented one in the place of its last segment.
+    """Yields the records, replacing the segments of a record with the whole record once all have arrived.
 
-    A record that still has its ``segment`` lacks others. Those come at the end, without their content.
+    Incomplete records are yielded at the end, or when the buffer overflows, without content and with ``segment`` still
+    set.
     """
     incomplete: dict[bytes, _Segments] = {}  # by the id of the first segment
     held_bytes = 0
@@ -51,16 +52,16 @@ class _Segments:
     """Copies of the segments of one record."""
 
     def __init__(self) -> None:
-        self._first: Record | None = None  # or any, until the first one comes
-        self._contents: dict[int, bytes] = {}  # by number
-        self._count: int | None = None  # the number of the last segment, once that has come
-        self._total_length = ""  # as the last segment states it
+        self._first: Record | None = None  # segment 1, or any other until that arrives
+        self._contents: dict[int, bytes] = {}  # by segment number
+        self._count: int | None = None  # the number of the last segment, once it has arrived
+        self._total_length = ""  # as declared by the last segment
         self._length = 0
         self._is_oversized = False
         self.held_bytes = 0
 
     def add(self, record: Record) -> None:
-        """Takes a segment. One without a valid number can never be placed, so it leaves the record incomplete."""
+        """Adds a segment. A segment without a valid number leaves the record permanently incomplete."""
         header = bytes(record.header)
         number = int(record.segment) if record.segment.isdigit() and len(record.segment) < 10 else 0
         if number in self._contents:
@@ -81,13 +82,13 @@ class _Segments:
 
     @property
     def is_complete(self) -> bool:
-        """Whether all segments have come, with as many bytes as the last one says."""
+        """Whether all segments have arrived, and add up to the length that the last one declares."""
         if len(self._contents) != self._count or not all(number + 1 in self._contents for number in range(self._count)):
             return False
         return self._is_oversized or self._total_length.lstrip("0") == str(self._length).lstrip("0")
 
     def record(self) -> Record:
-        """Returns the whole record, or else what describes the incomplete one."""
+        """Returns the reassembled record, or only its metadata if it is incomplete."""
         assert self._first is not None
         if not self.is_complete:
             return self._first._replace(segment=self._first.segment or b"0")

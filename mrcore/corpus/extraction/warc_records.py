@@ -1,7 +1,7 @@
-"""Frames the records of a WARC file (ISO 28500) by their ``Content-Length``.
+"""Splits a WARC file (ISO 28500) into records by their ``Content-Length``.
 
-A record counts only if the next one, or the end of the file, follows its content. After a malformed record, reading
-goes on at the next version and header, so a wrong length loses no other record.
+A record is valid only if the next record, or the end of the file, follows its content. After a malformed record,
+reading resumes at the next version line and header, so a wrong length loses no other record.
 """
 
 from __future__ import annotations
@@ -22,16 +22,16 @@ if TYPE_CHECKING:
     from mrcore.formats.codecs.decompression import Reading
     from mrcore.kernels.corpus.documents import Arena
 
-HEADER_BYTES = 64 * KIB  # that are read ahead; only a header with a huge URL needs more
+HEADER_BYTES = 64 * KIB  # the read-ahead; only a header with a huge URL needs more
 HEADER_MAX = MIB
 READ_BYTES = 256 * KIB
-PEEKED_BYTES = 64 * KIB  # of a longer content, which has the HTTP header
-_LOOKAHEAD = 64  # bytes behind a content, for the line ends and the next version
+PEEKED_BYTES = 64 * KIB  # the prefix kept of oversized content, which includes the HTTP header
+_LOOKAHEAD = 64  # bytes after the content, for the line ends and the next version line
 _RECORD_END = re.compile(rb"(?i)[\r\n]*(?:WARC/|\Z)|[\r\n]+W(?:A(?:RC?)?)?\Z")  # the next one may be truncated
 _VERSION = re.compile(rb"(?i)WARC/[01]\.\d+\r?\n[\w-]+:")
 _BLANKS = re.compile(rb"(?:\xef\xbb\xbf)?\s*")
 _COPY_AGAIN = "copy the file again"
-_FAULTS = {  # by mr_warc_fault
+_FAULTS = {  # (problem, remedy) by mr_warc_fault code
     2: ("no WARC record", "name only WARC or WET files"),
     3: ("a WARC header with a malformed line", _COPY_AGAIN),
     4: ("a WARC record without a valid Content-Length", _COPY_AGAIN),
@@ -45,10 +45,10 @@ class Record(NamedTuple):
     """A record, whose views are valid until the next one is read.
 
     Attributes:
-        offset: in the decompressed file.
-        type: in lower case.
-        segment: its number, if the record is a segment; else empty.
-        content: only the first bytes if ``is_oversized``.
+        offset: the record's offset in the decompressed file.
+        type: the ``WARC-Type``, in lower case.
+        segment: the segment number, or empty if the record is not a segment.
+        content: the content, or only its first bytes if ``is_oversized``.
     """
 
     offset: int
@@ -63,21 +63,21 @@ class Record(NamedTuple):
 
 
 def values_of(header: bytes, name: bytes) -> list[str]:
-    """Returns the values of a field, whose name is given in lower case, in a header of WARC or HTTP."""
-    if name not in header.lower():  # which takes a tenth of the time of a search
+    """Returns all values of a field in a WARC or HTTP header. ``name`` must be lower case."""
+    if name not in header.lower():  # ten times faster than the regex search
         return []
     values = re.findall(rb"(?i)\n%b[ \t]*:(.*(?:\n[ \t].*)*)" % name, header)
     return [b" ".join(value.split()).decode("latin-1") for value in values]
 
 
 class WarcRecords:
-    """The records of one file.
+    """Iterates over the records of one WARC file.
 
     Args:
-        read: reads its decompressed bytes.
-        window: the buffer.
-        on_fault: is told the offset of each malformed record, what is wrong with it, and a remedy.
-        is_text: tells whether an oversized record says that it is a text, and so cannot hold other records.
+        read: reads the file's decompressed bytes.
+        window: the read buffer.
+        on_fault: called with the offset of each malformed record and a (problem, remedy) pair.
+        is_text: returns whether an oversized record declares a text type, and so cannot contain other records.
     """
 
     def __init__(
@@ -92,13 +92,13 @@ class WarcRecords:
         self._on_fault = on_fault
         self._is_text = is_text
         self._base = 0  # the offset of the window in the file
-        self._start = 0  # of the bytes in the window that are not consumed yet
+        self._start = 0  # the start of the unconsumed bytes in the window
         self._end = 0
         self._is_at_end = False
 
     @property
     def offset(self) -> int:
-        """Of the first byte that is not consumed yet."""
+        """The file offset of the first unconsumed byte."""
         return self._base + self._start
 
     def __iter__(self) -> Iterator[Record]:
@@ -111,11 +111,13 @@ class WarcRecords:
                 fault = _FAULTS.get(header) or (TRUNCATED if len(view) < HEADER_MAX else _FAULTS[3])
                 self._skip(_ARC if is_arc(bytes(view[:_LOOKAHEAD])) else fault)
                 continue
-            size, length, kind, record_id, url, date, segment = header
-            end = size + length
-            if length > CONTENT_MAX:
-                view = memoryview(bytes(self._peek(size + PEEKED_BYTES)[: size + PEEKED_BYTES]))
-                record = Record(self.offset, kind, record_id, url, date, segment, view[:size], view[size:], True)
+            header_size, content_length, kind, record_id, url, date, segment = header
+            end = header_size + content_length
+            if content_length > CONTENT_MAX:
+                view = memoryview(bytes(self._peek(header_size + PEEKED_BYTES)[: header_size + PEEKED_BYTES]))
+                record = Record(
+                    self.offset, kind, record_id, url, date, segment, view[:header_size], view[header_size:], True
+                )
                 if self._pass_oversized(end, is_text=self._is_text(record)):
                     yield record
                 continue
@@ -124,11 +126,11 @@ class WarcRecords:
             if len(view) < end or not _RECORD_END.match(view, end, end + _LOOKAHEAD):
                 self._skip(TRUNCATED)
                 continue
-            yield Record(self.offset, kind, record_id, url, date, segment, view[:size], view[size:end])
+            yield Record(self.offset, kind, record_id, url, date, segment, view[:header_size], view[header_size:end])
             self._start += end
 
     def _at_record(self) -> memoryview:
-        """Consumes line ends, and returns the bytes from the next record on; none at the end of the file."""
+        """Skips white space and returns the buffered bytes from the next record on; empty at the end of the file."""
         while True:
             view = self._peek(HEADER_BYTES)
             blanks = _BLANKS.match(view)
@@ -138,26 +140,26 @@ class WarcRecords:
                 return view[blanks.end() :]
 
     def _peek(self, size: int) -> memoryview:
-        """Returns the bytes that are not consumed yet: at least so many, unless the file ends."""
+        """Returns at least ``size`` unconsumed bytes, or fewer if the file ends."""
         window = self._window
-        held = self._end - self._start
-        if held < size and not self._is_at_end:
-            window.view[:held] = window.view[self._start : self._end]
+        buffered = self._end - self._start
+        if buffered < size and not self._is_at_end:
+            window.view[:buffered] = window.view[self._start : self._end]
             self._base += self._start
             self._start = 0
-            window.reserve(size + READ_BYTES, held)
-            while held < size and not self._is_at_end:
-                count = self._read(window.view[held : size + READ_BYTES])
+            window.reserve(size + READ_BYTES, buffered)
+            while buffered < size and not self._is_at_end:
+                count = self._read(window.view[buffered : size + READ_BYTES])
                 self._is_at_end = not count
-                held += count
-            self._end = held
+                buffered += count
+            self._end = buffered
         return window.view[self._start : self._end]
 
     def _pass_oversized(self, size: int, *, is_text: bool) -> bool:
-        """Consumes a record of so many bytes; returns whether it is sound."""
+        """Skips an oversized record of ``size`` bytes, and returns whether it is well-formed."""
         offset = self.offset
         end = offset + size
-        if is_text:  # then a version before its end shows that the length is wrong, and that record is not lost
+        if is_text:  # a version line inside a text means that the length is wrong; stop there to keep the next record
             self._resynchronize(end)
         while not is_text and self.offset < end and (view := self._peek(1)):
             self._start += min(end - self.offset, len(view))
@@ -173,7 +175,10 @@ class WarcRecords:
         self._resynchronize()
 
     def _resynchronize(self, offset_max: int = sys.maxsize) -> None:
-        """Consumes at least a byte, and all up to the next version. That may follow a truncated text directly."""
+        """Skips at least one byte, and then up to the next version line or ``offset_max``.
+
+        The version need not start a line, since it may directly follow truncated content.
+        """
         self._start = min(self._start + 1, self._end)
         while self.offset < offset_max and (view := self._peek(2 * _LOOKAHEAD)):
             version = _VERSION.search(view)

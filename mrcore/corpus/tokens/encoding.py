@@ -1,9 +1,9 @@
-"""The pass that tokenizes, which is the only one that calls the tokenizer for kept documents.
+"""The tokenizing pass, the only one that calls the tokenizer on kept documents.
 
-It sends each document to its place in the final order, under its shuffle key or else its position.
+It sends each document to the shuffle, keyed by its shuffle key or, for unshuffled output, its position.
 
-A mix knows only after this pass which documents it takes, and the page needs their lengths. For these the pass sends a
-record to the task with the same number in later passes::
+A mix can select its documents only after this pass, and the HTML report needs their token counts. In both cases the
+pass sends a record to the task with the same number in later passes::
 
     counted := tokens:u32 ids                                         the ids only if a mix is to reuse them
 """
@@ -34,7 +34,7 @@ NO_TOKENS = b',"rule":"no_tokens"'
 
 
 def width_of(job: CorpusJob) -> int:
-    """Returns the bytes of an id."""
+    """Returns the size of a token id in bytes."""
     return DTYPES[job.end.dtype].width if isinstance(job.end, Tokenize) else 4
 
 
@@ -44,7 +44,7 @@ def added_tokens(job: CorpusJob) -> int:
 
 
 class BatchEncoder:
-    """Tokenizes the texts of a scan, with the tokenizer that the worker keeps."""
+    """Tokenizes the texts of a scan with the worker's cached tokenizer."""
 
     def __init__(self, scan: Scan) -> None:
         task = scan.task
@@ -55,19 +55,19 @@ class BatchEncoder:
         self._encode = task.model(name, lambda: TokenEncoder(task.sealed("tokenizer"), self.width)).encode
 
     def encode(self, index: int, text: str) -> bytes:
-        """Returns the ids of a text of the batch.
+        """Returns the token ids of ``text``, which is document ``index`` of the batch.
 
         Raises:
             BudgetError: the text is too long for the task's memory.
         """
         if needed := excess_memory(text, self._memory):
-            what = f"not enough memory to tokenize a document of {len(text):,} characters"
-            how = f"raise --memory by {show_size(2 * (needed - self._memory) + DOCUMENT_BYTES)} for each worker"
-            raise BudgetError(f"{what}: {self._scan.reader.place(index)}: {how}")
+            problem = f"not enough memory to tokenize a document of {len(text):,} characters"
+            remedy = f"raise --memory by {show_size(2 * (needed - self._memory) + DOCUMENT_BYTES)} for each worker"
+            raise BudgetError(f"{problem}: {self._scan.reader.place(index)}: {remedy}")
         return self._encode(text)
 
     def encode_batch(self, field: str) -> list[bytes | None]:
-        """Returns the ids of each document that is kept so far, and removes those that have none."""
+        """Returns the token ids of each document (None if already removed), and removes documents without tokens."""
         self._scan.decode(field)
         batch = self._scan.batch
         texts = batch.strings()
@@ -82,7 +82,7 @@ class BatchEncoder:
 
 
 def tokenize(scan: Scan) -> None:
-    """Runs a task of the pass, for a job without a mix."""
+    """Runs a task of the tokenizing pass, for a job without a mix."""
     task = scan.task
     job = task.job
     assert isinstance(job.end, Tokenize) and not isinstance(job.shuffle, Mix)
@@ -98,14 +98,14 @@ def tokenize(scan: Scan) -> None:
 
 
 def send_counts(scan: Scan, encoded: Sequence[bytes | None], width: int, *, with_ids: bool) -> None:
-    """Tells later passes how many tokens each document has."""
+    """Sends each document's token count, and optionally its ids, to later passes."""
     for position, ids in zip(scan.batch.positions, encoded, strict=True):
         if ids is not None:
             send(scan.task.writer, OWN, position, COUNT.pack(len(ids) // width) + (ids if with_ids else b""))
 
 
 def by_counts(scan: Scan) -> Callable[[], None]:
-    """Returns the filter that gives the scan what :func:`send_counts` has sent, and removes what the output lacks."""
+    """Returns the filter that receives the records of :func:`send_counts` and removes documents without tokens."""
     batch = scan.batch
     records = scan.task.records("counts")
 
@@ -119,7 +119,7 @@ def by_counts(scan: Scan) -> Callable[[], None]:
 
 
 def scatter_ids(scan: Scan, encoded: list[bytes | None], epoch: int) -> None:
-    """Sends the documents that are kept to the partitions from ``FIRST`` on, which follow each other in the output."""
+    """Sends the kept documents' token ids to the shuffle partitions, which are in output order from ``FIRST`` on."""
     task = scan.task
     batch = scan.batch
     partitions = task.arguments.partitions

@@ -1,6 +1,6 @@
-"""The files of a token shard. ``docs/reference/formats/token-shards.md`` has their bytes.
+"""The file layouts of token shards, as specified in ``docs/reference/formats/token-shards.md``.
 
-In all layouts the ids are little-endian, in a file without a header. They differ in the index beside that.
+Every layout stores little-endian ids in a file without a header. They differ in the accompanying index files.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ if TYPE_CHECKING:
     from mrcore.corpus.steps import Tokenize
 
     Indexes = Callable[[Tokenize, memoryview], dict[str, Iterable[bytes]]]
-    """Returns the files beside the ids by their endings, given the number of tokens in each document."""
+    """Returns the contents of the index files by suffix, given the number of tokens in each document."""
 
 MAP_ENDING = ".csv.gz"
 _NUMBERS_AT_ONCE = 1 << 16
 
 
 class DType(NamedTuple):
-    """A type of ids: its bytes, its code in :mod:`array`, and how many ids it can hold."""
+    """An integer type for token ids: its size in bytes, its :mod:`array` type code, and its number of distinct ids."""
 
     width: int
     typecode: str
@@ -38,10 +38,10 @@ DTYPES = {"uint16": DType(2, "H", 1 << 16), "int32": DType(4, "i", 1 << 31), "ui
 
 
 class Layout(NamedTuple):
-    """What a trainer reads.
+    """The shard format that one training framework reads.
 
     Attributes:
-        ending: of the file with the ids.
+        ending: the suffix of the file with the ids.
         narrow_entries: the largest vocabulary whose ids are uint16 by default.
         wide: the type of the ids otherwise.
     """
@@ -53,6 +53,7 @@ class Layout(NamedTuple):
 
 
 def _int64s(numbers: Iterable[int]) -> Iterator[bytes]:
+    """Yields the numbers as blocks of packed int64 values."""
     remaining = iter(numbers)
     while block := array.array("q", itertools.islice(remaining, _NUMBERS_AT_ONCE)):
         yield block.tobytes()
@@ -68,7 +69,7 @@ def _megatron_index(step: Tokenize, lengths: memoryview) -> dict[str, Iterable[b
 
 
 def _nanotron_index(step: Tokenize, lengths: memoryview) -> dict[str, Iterable[bytes]]:
-    # nanotron gives the name to AutoTokenizer, which takes a folder or a name on the Hub, but no file.
+    # nanotron passes the name to AutoTokenizer, which accepts a directory or a Hub name, but not a file.
     name = os.path.dirname(step.tokenizer) if os.path.isabs(step.tokenizer) else step.tokenizer
     tokens = sum(lengths)
     metadata = f"{name}|{DTYPES[step.dtype].width}\n{tokens}\n{_with_si_prefix(tokens)}"

@@ -40,10 +40,10 @@ def tokens_plan(
     around: tuple[object, object],
     shard_tokens: object,
 ) -> tuple[Node, Tokenize]:
-    """Returns the documents in their order and the end, for the arguments of :meth:`mrcore.Dataset.write_tokens`.
+    """Returns the input plan, shuffled if a seed is given, and the step for :meth:`mrcore.Dataset.write_tokens`.
 
     Args:
-        output: has the options that all corpus outputs have.
+        output: the options common to all corpus outputs.
         around: the start token and the end token.
 
     Raises:
@@ -64,8 +64,8 @@ def tokens_plan(
     to = to or ("npy" if output.single else "megatron")
     check_choice("to", to, tuple(LAYOUTS))
     if output.single and (to != "npy" or shard_tokens is not None or output.compression):
-        what = f"{to} needs an index beside its tokens" if to != "npy" else "one file of ids has only the ids"
-        raise UsageError(f"{what}: name a directory, or write a single file with --to npy (to='npy') alone")
+        problem = f"{to} needs an index beside its tokens" if to != "npy" else "one file of ids has only the ids"
+        raise UsageError(f"{problem}: name a directory, or write a single file with --to npy (to='npy') alone")
     name = tokenizer_name(tokenizer)
     vocabulary = vocabulary_of(name)
     if eos is None or eos is True:
@@ -85,40 +85,42 @@ def tokens_plan(
     )
 
 
-def _configured(name: str, vocabulary: Vocabulary, what: str) -> str:
-    token = configured_token(name, f"{what}_token")
+def _configured(name: str, vocabulary: Vocabulary, role: str) -> str:
+    """Returns the ``bos`` or ``eos`` token from the tokenizer's configuration, or raises ``UsageError``."""
+    token = configured_token(name, f"{role}_token")
     if token is not None:
         return token
-    if what == "bos":
+    if role == "bos":
         raise UsageError(f"no start token: {shown(name)} has none in a {CONFIG}: name it with --bos TOKEN (bos=)")
     likely = next((token for token in _LIKELY_EOS if token in vocabulary.ids), None)
     option = "--eos TOKEN" if likely is None else f"--eos '{likely}'"
-    how = f"name it with {option} (eos=), or write none with --no-eos (eos=False)"
-    raise UsageError(f"no end token: {shown(name)} has none in a {CONFIG}: {how}")
+    remedy = f"name it with {option} (eos=), or write none with --no-eos (eos=False)"
+    raise UsageError(f"no end token: {shown(name)} has none in a {CONFIG}: {remedy}")
 
 
-def _token(what: str, given: object, name: str, vocabulary: Vocabulary) -> tuple[str, int] | None:
-    """Returns a token and its id, of which the user has given one."""
-    if given is None or given is False:
+def _token(option: str, token_or_id: object, name: str, vocabulary: Vocabulary) -> tuple[str, int] | None:
+    """Returns (token, id), given either of them. Returns None if the option is None or False."""
+    if token_or_id is None or token_or_id is False:
         return None
-    if isinstance(given, str) and given in vocabulary.ids:
-        return given, vocabulary.ids[given]
-    for token, number in vocabulary.ids.items() if isinstance(given, int) else ():
-        if number == given:
+    if isinstance(token_or_id, str) and token_or_id in vocabulary.ids:
+        return token_or_id, vocabulary.ids[token_or_id]
+    for token, number in vocabulary.ids.items() if isinstance(token_or_id, int) else ():
+        if number == token_or_id:
             return token, number
-    added = [token["content"] for token in msgspec.json.decode(vocabulary.definition).get("added_tokens") or ()]
-    how = f"it has {shown(', '.join(added[:6]))}" if added else "name a token of its vocabulary"
-    raise UsageError(f"{what} is no token of the tokenizer: {given!r}: {shown(name)}: {how}")
+    added_tokens = [token["content"] for token in msgspec.json.decode(vocabulary.definition).get("added_tokens") or ()]
+    remedy = f"it has {shown(', '.join(added_tokens[:6]))}" if added_tokens else "name a token of its vocabulary"
+    raise UsageError(f"{option} is not a token of the tokenizer: {token_or_id!r}: {shown(name)}: {remedy}")
 
 
-def _dtype(given: object, to: str, entries: int) -> str:
+def _dtype(requested: object, to: str, entries: int) -> str:
+    """Returns the type of the token ids for layout ``to``: the requested type if it is valid, or the default."""
     layout = LAYOUTS[to]
-    if given is None:
+    if requested is None:
         return "uint16" if entries <= layout.narrow_entries else layout.wide
-    name = getattr(given, "__name__", None) or str(given)  # also of NumPy's types
+    name = getattr(requested, "__name__", None) or str(requested)  # also accepts NumPy types
     if name not in ("uint16", layout.wide):
         raise UsageError(f"dtype cannot be {name!r} for {to}: write uint16 or {layout.wide}")
     if entries > DTYPES[name].entries:
-        what = f"{name} is too small for a tokenizer with {entries:,} entries"
-        raise UsageError(f"{what}: write --dtype {layout.wide} (dtype=), or omit it")
+        problem = f"{name} is too small for a tokenizer with {entries:,} entries"
+        raise UsageError(f"{problem}: write --dtype {layout.wide} (dtype=), or omit it")
     return name
