@@ -26,7 +26,9 @@ def value_of(raw_json: bytes) -> Any:
 def of_folder(text: str | None) -> bytes:
     """Returns a Hive partition value as JSON, as a number if it is numeric."""
     number = re.fullmatch(r"-?\d{1,18}(\.\d+)?", text or "", re.ASCII)
-    return json.dumps(text if number is None else float(number[0]) if number[1] else int(number[0])).encode()
+    if number is None:
+        return json.dumps(text).encode()
+    return json.dumps(float(number[0]) if number[1] else int(number[0])).encode()
 
 
 def canonical(raw_json: bytes) -> bytes:

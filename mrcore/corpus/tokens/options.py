@@ -64,7 +64,10 @@ def tokens_plan(
     to = to or ("npy" if output.single else "megatron")
     check_choice("to", to, tuple(LAYOUTS))
     if output.single and (to != "npy" or shard_tokens is not None or output.compression):
-        problem = f"{to} needs an index beside its tokens" if to != "npy" else "one file of ids has only the ids"
+        if to != "npy":
+            problem = f"{to} needs an index file next to its tokens"
+        else:
+            problem = "a single file of ids cannot be sharded or compressed"
         raise UsageError(f"{problem}: name a directory, or write a single file with --to npy (to='npy') alone")
     name = tokenizer_name(tokenizer)
     vocabulary = vocabulary_of(name)
