@@ -1,12 +1,12 @@
-"""Fits the state of a stream to a start with other inputs or another program.
+"""Migrates the state of a stream that is restarted with different inputs or a different program.
 
-Nothing is written before all differences are known to be allowed (:mod:`mrcore.streaming.runner.upgrade_checks`). Then
-each of these steps is atomic, and leaves a state with which the stream can go on, so a crash between them does no harm:
+Nothing is written until all differences are known to be allowed (:mod:`mrcore.streaming.runner.upgrade_checks`). Each
+of the following steps is atomic and leaves a resumable state, so a crash between them is harmless:
 
-1. The state gets today's version, and the inputs that are new or spelled differently.
-2. If the program changes after a crash, the old program makes the epochs behind the last snapshot again, and writes a
-   snapshot. It reads nothing new. So what was published neither repeats nor meets the new program.
-3. The state gets the new program. It loses the inputs that were removed, and the runs that no operator goes on with.
+1. Store the current format version, and the inputs that are new or spelled differently.
+2. If the program changes after a crash, replay the epochs after the last checkpoint with the old program, and write a
+   checkpoint. No new input is read. Published rows are therefore neither repeated nor recomputed by the new program.
+3. Store the new program. Drop the removed inputs, and the runs that no operator uses any more.
 """
 
 from __future__ import annotations
@@ -50,29 +50,32 @@ if TYPE_CHECKING:
 
 
 def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
-    """Changes the state as far as a start needs it, and returns what the state then says of the stream.
+    """Migrates the state as far as this start requires, and returns the identity that it then stores.
 
     Args:
-        wanted: what a new state would say.
-        recover: does step 2 with records and a program, and with a plan that has its functions.
+        wanted: the identity that a new state would store.
+        recover: replays journal records with a program and writes a checkpoint. The plan passed to it holds that
+            program's user functions.
 
     Raises:
-        UsageError: the state cannot go on with this start.
+        UsageError: the state is incompatible with this start.
     """
-    found = read_begun(plan.state)
-    if found is None:
+    stored = read_begun(plan.state)
+    if stored is None:
         return wanted
-    matches, dropped = check_start(plan, found, wanted)
-    current = replace(found, version=wanted.version, began=found.began or found.version)
+    matches, dropped = check_start(plan, stored, wanted)
+    # Step 1: store the format version and the new or respelled inputs.
+    current = replace(stored, version=wanted.version, began=stored.began or stored.version)
     current = _with_inputs(current, {number: match.inputs for number, match in matches.items()})
-    final = _upgraded(current, wanted) if plan.settings.upgrade else _kept(plan, found, current, wanted)
-    if current != found:
-        now = {number: dict(enumerate(paths)) for number, paths in current.paths.items()}
-        with StateFolder(plan.state, found, plan.sync) as state:
-            state.replace(current, _records_for(state.records, found, now))
+    final = _upgraded(current, wanted) if plan.settings.upgrade else _kept(plan, stored, current, wanted)
+    if current != stored:
+        current_paths = {number: dict(enumerate(paths)) for number, paths in current.paths.items()}
+        with StateFolder(plan.state, stored, plan.sync) as state:
+            state.replace(current, _records_for(state.records, stored, current_paths))
     skips_gaps = plan.settings.on_gap == "skip" and plan.code.listener is None
     if not plan.settings.upgrade and final == current and not skips_gaps:
         return current
+    # Step 2: if necessary, replay the epochs after the last checkpoint.
     with StateFolder(plan.state, current, plan.sync) as state:
         records = state.records
     epochs = [record for record in records if isinstance(record, Epoch)]
@@ -81,19 +84,27 @@ def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
     if lost := _lost_partitions(plan, records) if skips_gaps else {}:
         _recover(_expecting(plan, "some of its input is gone"), current, final, without_lost(records, lost), recover)
         name = shown(next(iter(lost.values())).name)
-        _note(plan, f"{name} is missing: open windows and totals lack its rows between last checkpoint and crash")
+        _note(
+            plan, f"{name} is missing: open windows and totals lack its rows between the last checkpoint and the crash"
+        )
     elif epochs and (plan.settings.upgrade or final.program != current.program):
-        _recover(plan, current, final, records, recover, is_converted=found.version != wanted.version)
+        _recover(plan, current, final, records, recover, is_converted=stored.version != wanted.version)
     elif not plan.settings.upgrade and final == current:
         return current
+    # Step 3: store the new program, without removed inputs and unused state.
     with StateFolder(plan.state, current, plan.sync) as state:
-        left = {
-            source: {number: one for number, one in enumerate(match.inputs) if number not in match.removed}
+        remaining_inputs = {
+            source: {
+                number: source_input for number, source_input in enumerate(match.inputs) if number not in match.removed
+            }
             for source, match in matches.items()
         }
-        paths = {source: {number: one.path for number, one in inputs.items()} for source, inputs in left.items()}
+        paths = {
+            source: {number: source_input.path for number, source_input in inputs.items()}
+            for source, inputs in remaining_inputs.items()
+        }
         records = _records_for(state.records, current, paths)
-        final = _with_inputs(final, {source: list(inputs.values()) for source, inputs in left.items()})
+        final = _with_inputs(final, {source: list(inputs.values()) for source, inputs in remaining_inputs.items()})
         if plan.settings.upgrade:
             records = [_for_program(record, current, final, plan.code.renamed, dropped) for record in records]
             records = [_with_new_rows(plan, record, current.program, final.program) for record in records]
@@ -105,7 +116,7 @@ def fit_state(plan: StreamPlan, wanted: Identity, recover: Recover) -> Identity:
 
 
 def _lost_partitions(plan: StreamPlan, records: Sequence[Record]) -> dict[int, PartitionCut]:
-    """Returns the last cut of each partition whose epochs cannot be read again, by its number."""
+    """Returns the last offsets of each partition that cannot be replayed, by partition number."""
     lost = lost_partitions(records, () if plan.settings.olddir is None else (plan.settings.olddir,))
     for number, code in plan.code.sources.items():
         if code.messages is None or not any(isinstance(record, Epoch) for record in records):
@@ -115,35 +126,46 @@ def _lost_partitions(plan: StreamPlan, records: Sequence[Record]) -> dict[int, P
         source = code.messages.source
         with contextlib.closing(source):
             listed = plan.outages.retry(", ".join(source.inputs), functools.partial(list_partitions, source))
-        lost |= positions.lost_partitions(records, {partition_name(number, url): one for url, one in listed.items()})
+        lost |= positions.lost_partitions(
+            records, {partition_name(number, url): partition for url, partition in listed.items()}
+        )
     return lost
 
 
 def _with_inputs(identity: Identity, inputs: Mapping[int, Sequence[Input]]) -> Identity:
-    sources = tuple([replace(one, places=tuple(inputs.get(one.number, one.places))) for one in identity.sources])
+    """Returns a copy of an identity with the given inputs, which are keyed by source number."""
+    sources = tuple(
+        [replace(source, places=tuple(inputs.get(source.number, source.places))) for source in identity.sources]
+    )
     texts = tuple([plain_text(os.fsdecode(place.path)) for source in sources for place in source.places])
     return replace(identity, inputs=texts, sources=sources)
 
 
 def _records_for(records: list[Record], before: Identity, now: Mapping[int, Mapping[int, bytes]]) -> list[Record]:
-    """Does what :func:`mrcore.connectors.files.changed_inputs.with_inputs` does, for each source."""
+    """Returns the journal records rewritten for the input paths ``now``.
+
+    See :func:`mrcore.connectors.files.changed_inputs.with_inputs`, which does this for one source.
+    """
     for source, paths in before.paths.items():
         if not records or dict(enumerate(paths)) == now[source]:
             continue
         if not isinstance(records[0], Snapshot):
             records = [Snapshot(0, (), 0, TIME_MIN, ()), *records]
-        own = [of_source(record, source) for record in records]
+        source_records = [of_source(record, source) for record in records]
         if is_url(paths[0]):
-            own = positions.with_inputs(own, [os.fsdecode(url) for url in now[source].values()])
+            source_records = positions.with_inputs(source_records, [os.fsdecode(url) for url in now[source].values()])
         elif now[source]:
-            own = with_inputs(own, paths, now[source])
+            source_records = with_inputs(source_records, paths, now[source])
         else:
-            own = [replace(record, partitions=(), found=b"") for record in own]
-        records = [with_source(record, source, changed) for record, changed in zip(records, own, strict=True)]
+            source_records = [replace(record, partitions=(), found=b"") for record in source_records]
+        records = [
+            with_source(record, source, changed) for record, changed in zip(records, source_records, strict=True)
+        ]
     return records
 
 
 def _upgraded(current: Identity, wanted: Identity) -> Identity:
+    """Returns the identity for a start with ``upgrade=True``: ``current`` with the program of ``wanted``."""
     sources = [
         source
         if current.began >= 3 or (source.schema and source.schema.rules)
@@ -160,16 +182,17 @@ def _upgraded(current: Identity, wanted: Identity) -> Identity:
     )
 
 
-def _kept(plan: StreamPlan, found: Identity, current: Identity, wanted: Identity) -> Identity:
-    """Returns the identity for a start without an upgrade, which keeps the program but for its functions."""
+def _kept(plan: StreamPlan, stored: Identity, current: Identity, wanted: Identity) -> Identity:
+    """Returns the identity for a start without an upgrade: the stored program with the new user functions."""
     schemas = {source.number: source.schema for source in wanted.sources if current.began >= 3}
     pairs = [(source.schema, schemas.get(source.number)) for source in current.sources]
     if any(old is not None and new is not None and old.arguments != new.arguments for old, new in pairs):
         _note(plan, "the stream keeps its original reader arguments. To apply the new ones, pass upgrade=True")
-    program = wanted.program if has_python_windows(current.program) else current.program  # which holds the budget
+    # A program with Python windows includes the memory budget, so take the new one.
+    program = wanted.program if has_python_windows(current.program) else current.program
     if program.has_functions and wanted.program.functions not in ("", program.functions):
         program = replace(program, functions=wanted.program.functions)
-        if found.version == wanted.version:  # the digests of earlier releases say nothing
+        if stored.version == wanted.version:  # digests from earlier releases are not comparable
             _note(plan, "its functions, or values that they use, have changed. Later rows use the new ones")
     sources = [replace(source, schema=old or new) for source, (old, new) in zip(current.sources, pairs, strict=True)]
     return replace(current, program=program, sources=tuple(sources), dropped=())
@@ -178,27 +201,30 @@ def _kept(plan: StreamPlan, found: Identity, current: Identity, wanted: Identity
 def _for_program(
     snapshot: Record, current: Identity, final: Identity, renamed: Mapping[str, str], dropped: Collection[str]
 ) -> Record:
-    """Returns the snapshot of an upgrade as the new program needs it. Its tables are read again."""
+    """Returns a checkpoint adapted to the upgraded program.
+
+    Operator state is renamed or dropped, and the table versions are cleared so that the tables are reloaded.
+    """
     assert isinstance(snapshot, Snapshot)
     program = final.program
     names = {old: new for old, new in renamed.items() if old not in dropped}
     names |= {functions_name(old): functions_name(new) for old, new in names.items()}
     names |= {f"numbers of {old} 0": f"numbers of {new} 0" for old, new in renamed.items()}
-    kept = {*program.named, *[source.ids_name for source in program.sources if program.clock_of_ids(source)]}
+    live_operators = {*program.named, *[source.ids_name for source in program.sources if program.clock_of_ids(source)]}
     runs = [
         replace(run, operator=names.get(run.operator, run.operator))
         for run in snapshot.runs
         if run.operator not in dropped
     ]
-    runs = [run for run in runs if run.operator in kept or run.operator.startswith("numbers of ")]
+    runs = [run for run in runs if run.operator in live_operators or run.operator.startswith("numbers of ")]
     cuts = list(snapshot.partitions)
-    if _clocks(final) != _clocks(current):  # a larger disorder must not take watermarks back, and reopen windows
+    if _clocks(final) != _clocks(current):  # a larger disorder= must not move watermarks back and reopen windows
         cuts = [replace(cut, times=(*cut.times[:2], max(cut.times[2], cut.watermark))) for cut in cuts]
     return replace(snapshot, partitions=tuple(cuts), runs=tuple(runs), tables=())
 
 
 def _with_new_rows(plan: StreamPlan, snapshot: Record, old: Program, new: Program) -> Record:
-    """Returns the snapshot of an upgrade in which the rows that wait for a ``process()`` have its new columns."""
+    """Returns the checkpoint with the rows buffered for each ``process()`` converted to its new columns."""
     assert isinstance(snapshot, Snapshot)
     runs = list(snapshot.runs)
     old_names = {now: before for before, now in plan.code.renamed.items()}
@@ -220,26 +246,32 @@ def _with_new_rows(plan: StreamPlan, snapshot: Record, old: Program, new: Progra
 
 
 def _clocks(identity: Identity) -> list[str]:
+    """Returns the text of the ``with_time()`` calls in a stream's steps."""
     return [call for call in calls_of(identity.steps) if "with_time(" in call]
 
 
 def _note(plan: StreamPlan, text: str) -> None:
+    """Prints a note prefixed with the state's path."""
     note(f"{shown(plan.state)}: {as_flags(text) if plan.is_command else text}")
 
 
 def _tell_upgrade(plan: StreamPlan, current: Identity, final: Identity, epoch: int, dropped: Collection[str]) -> None:
+    """Prints the changes made by an upgrade: the program, dropped state and output columns."""
     state = shown(plan.state)
     if final.program != current.program:
         changed = difference(calls_of(current.steps), calls_of(final.steps)) or "its functions or its columns"
         note(f"{state}: upgraded after epoch {epoch}: {changed}")
     if dropped:
         note(f"{state}: dropped the state of {', '.join(map(repr, dropped))} after epoch {epoch}")
-    if found := difference(columns_of_ends(current), columns_of_ends(final)):
-        note(f"{state}: later epochs have other columns: {found}. Read them separately from earlier ones")
+    if column_change := difference(columns_of_ends(current), columns_of_ends(final)):
+        note(f"{state}: later epochs have other columns: {column_change}. Read them separately from earlier ones")
 
 
 def _expecting(plan: StreamPlan, cause: str) -> StreamPlan:
-    """Returns the plan for a replay that may differ. The option that has led here also accepts repeated rows."""
+    """Returns a plan whose replay may differ from the journal because of ``cause``.
+
+    ``on_partial="fail"`` becomes ``"resend"``: the option that allowed this replay also accepts repeated rows.
+    """
     on_partial = "resend" if plan.settings.on_partial == "fail" else plan.settings.on_partial
     return plan._replace(replay_cause=cause, settings=plan.settings._replace(on_partial=on_partial))
 
@@ -253,14 +285,16 @@ def _recover(
     *,
     is_converted: bool = False,
 ) -> None:
-    """Ends the journal with a snapshot, with the old functions if they can be had."""
+    """Replays the journal and writes a checkpoint, using the old user functions if they are available."""
     program = current.program
     ends = [end._replace(compact=0) if isinstance(end, FolderEnd) else end for end in plan.ends]
-    sources = {  # the steps of their clocks belong to the new program
+    sources = {  # strip the clocks' steps, which belong to the new program
         number: source._replace(clock=source.clock and StreamClock(source.clock.max_ahead_us))
         for number, source in plan.code.sources.items()
     }
-    options = plan.options._replace(sources=tuple([one for one in plan.options.sources if one.number in current.paths]))
+    options = plan.options._replace(
+        sources=tuple([source for source in plan.options.sources if source.number in current.paths])
+    )
     plan = plan._replace(workers=1, ends=tuple(ends), code=plan.code._replace(sources=sources), options=options)
     if has_python_windows(program):
         recover(_expecting(plan, "mrcore 0.9.0 wrote these windows in another order"), current, records, final.program)
@@ -268,15 +302,16 @@ def _recover(
     new_program = _with_grace_of(final.program, program)
     is_unchanged = new_program == program and calls_of(final.steps) == calls_of(current.steps)
     functions = plan.code.functions
-    old, copies = (functions, {}) if is_unchanged else load_functions(plan.state, current, functions)
-    if old is not None or not program.has_functions:
-        with replaying(copies), contextlib.suppress(CorruptionError, UserCodeError):  # a file that they read is changed
-            code = plan.code._replace(functions=dict(old or {}))
+    old_functions, copies = (functions, {}) if is_unchanged else load_functions(plan.state, current, functions)
+    if old_functions is not None or not program.has_functions:
+        # The old functions may fail because a file that they read has changed.
+        with replaying(copies), contextlib.suppress(CorruptionError, UserCodeError):
+            code = plan.code._replace(functions=dict(old_functions or {}))
             recover(plan._replace(code=code, tables=(), has_fallback=True), current, records, program)
             return
     if not plan.settings.upgrade:
         recover(plan, current, records, program)
-        if is_converted:  # an earlier release has other digests for the same functions
+        if is_converted:  # an earlier release computed different digests for the same functions
             return
     elif final.paths.keys() != current.paths.keys() or plan.code.renamed or plan.settings.drop_state:
         raise UsageError(
@@ -290,7 +325,7 @@ def _recover(
 
 
 def _with_grace_of(new: Program, old: Program) -> Program:
-    """Returns a program for a replay, whose as-of joins take the same late rows as those that have run."""
+    """Returns ``new`` with the ``grace`` of the old as-of joins, so that a replay accepts the same late rows."""
     operators = []
     for operator in new.operators:
         before = getattr(old.named.get(operator.name), "step", None)

@@ -1,4 +1,4 @@
-"""Refuses a start of a stream that its state cannot survive, or that needs ``upgrade=True``."""
+"""Refuses a restart that is incompatible with the stream's state, or that needs ``upgrade=True``."""
 
 from __future__ import annotations
 
@@ -28,77 +28,88 @@ if TYPE_CHECKING:
 _ANEW = "use a new state and output"
 
 
-def check_start(plan: StreamPlan, found: Identity, wanted: Identity) -> tuple[dict[int, Match], list[str]]:
-    """Returns how the inputs of each stored source match those of the start, and the operators whose state goes.
+def check_start(plan: StreamPlan, stored: Identity, wanted: Identity) -> tuple[dict[int, Match], list[str]]:
+    """Checks that a stream with the identity ``wanted`` may resume from the stored state.
+
+    Returns:
+        The matched inputs of each stored source, and the names of the operators whose state is dropped.
 
     Raises:
         UsageError: the start is refused.
     """
-    if found.format != wanted.format or found.version not in READABLE:
-        raise _refusal(plan, f"its version is {found.version}", f"use the release of mrcore that wrote it, or {_ANEW}")
-    if not _has_same_ends(plan, found, wanted):
-        raise _refusal(plan, f"its output: {found.output} -> {wanted.output}")
-    matches = {number: _match(plan, found, wanted, number) for number in found.places}
+    if stored.format != wanted.format or stored.version not in READABLE:
+        raise _refusal(plan, f"its version is {stored.version}", f"use the release of mrcore that wrote it, or {_ANEW}")
+    if not _has_same_ends(plan, stored, wanted):
+        raise _refusal(plan, f"its output: {stored.output} -> {wanted.output}")
+    matches = {number: _match(plan, stored, wanted, number) for number in stored.places}
     if plan.settings.upgrade and (unnamed := _unnamed_column(wanted.program)) is not None:
         raise UsageError(f"no column {unnamed!r} in header=: add it there. The state is unchanged")
-    changed = difference(calls_of(found.steps), calls_of(wanted.steps))
+    changed = difference(calls_of(stored.steps), calls_of(wanted.steps))
     dropped: list[str] = []
     if changed or plan.settings.upgrade:
         steps = [f"its transformations: {changed}"] if changed else []
-        if problems := [*_changed_files(found.program, wanted.program), *_changed_views(plan, found, wanted)]:
+        if problems := [*_changed_files(stored.program, wanted.program), *_changed_views(plan, stored, wanted)]:
             raise _refusal(
                 plan, "; ".join(steps + problems), f"the state is incompatible with this: {_ANEW}, or revert the change"
             )
-        unfit = _unfit_states(plan, found, wanted)
-        dropped = _dropped(plan, found, unfit)
-        if left := {name: why for name, why in unfit.items() if name not in dropped}:
-            problems = [f"operator {name!r}: {why}" for name, why in left.items()]
-            drop = f"discard the state of the operator with drop_state={','.join([*dropped, *left])!r}"
+        incompatible = _unfit_states(plan, stored, wanted)
+        dropped = _dropped(plan, stored, incompatible)
+        if not_dropped := {name: reason for name, reason in incompatible.items() if name not in dropped}:
+            problems = [f"operator {name!r}: {reason}" for name, reason in not_dropped.items()]
+            drop = f"discard the state of the operator with drop_state={','.join([*dropped, *not_dropped])!r}"
             raise _refusal(
                 plan,
                 "; ".join(steps + problems),
                 f"the state is incompatible with this: {_ANEW}, revert the change, or {drop}",
             )
-    gone = [shown(match.inputs[number].path) for match in matches.values() for number in match.removed]
-    if not plan.settings.upgrade and (changed or gone):
+    removed_paths = [shown(match.inputs[number].path) for match in matches.values() for number in match.removed]
+    if not plan.settings.upgrade and (changed or removed_paths):
         added = [
-            shown(one.path) for number, match in matches.items() for one in match.inputs[len(found.places[number]) :]
+            shown(source_input.path)
+            for number, match in matches.items()
+            for source_input in match.inputs[len(stored.places[number]) :]
         ]
-        inputs = f"its inputs: {', '.join(gone)} -> {', '.join(added) or 'nothing'}"
-        what = f"its transformations: {changed}" if changed else inputs
-        raise _refusal(plan, what, f"revert the change, {_ANEW}, or keep offsets, state and output with upgrade=True")
+        inputs = f"its inputs: {', '.join(removed_paths)} -> {', '.join(added) or 'nothing'}"
+        change = f"its transformations: {changed}" if changed else inputs
+        raise _refusal(plan, change, f"revert the change, {_ANEW}, or keep offsets, state and output with upgrade=True")
     return matches, dropped
 
 
-def _refusal(plan: StreamPlan, what: str, remedy: str = f"{_ANEW}, or revert the change") -> UsageError:
-    return UsageError(f"state belongs to a different stream: {shown(plan.state)}: {what}: {remedy}")
+def _refusal(plan: StreamPlan, change: str, remedy: str = f"{_ANEW}, or revert the change") -> UsageError:
+    """Returns the error for a restart that does not match the stored stream."""
+    return UsageError(f"state belongs to a different stream: {shown(plan.state)}: {change}: {remedy}")
 
 
-# ---- inputs and ends
+# ---- inputs and sinks
 
 
-def _match(plan: StreamPlan, found: Identity, wanted: Identity, number: int) -> Match:
-    before = found.places[number]
+def _match(plan: StreamPlan, stored: Identity, wanted: Identity, number: int) -> Match:
+    """Matches the stored and new inputs of source ``number``, or raises UsageError if they are incompatible."""
+    before = stored.places[number]
     now = wanted.places.get(number, ())
     if number in plan.code.sources and plan.code.sources[number].listener is not None:
-        if [os.path.realpath(one.path) for one in before] != [one.resolved for one in now]:
-            raise _refusal(plan, f"its inputs: {', '.join(found.inputs)} -> {', '.join(wanted.inputs)}")
+        if [os.path.realpath(source_input.path) for source_input in before] != [
+            source_input.resolved for source_input in now
+        ]:
+            raise _refusal(plan, f"its inputs: {', '.join(stored.inputs)} -> {', '.join(wanted.inputs)}")
         return Match(before, ())  # its spool keeps the first spelling, which names its partition
     match = match_inputs(before, now)
     if is_url(before[0].path) or (now and is_url(now[0].path)):
         if now and is_url(before[0].path) != is_url(now[0].path):
-            raise _refusal(plan, f"its inputs: {', '.join(found.inputs)} -> {', '.join(wanted.inputs)}")
+            raise _refusal(plan, f"its inputs: {', '.join(stored.inputs)} -> {', '.join(wanted.inputs)}")
         return match
-    left = [one.path for at, one in enumerate(match.inputs) if at not in match.removed]
-    for path in [match.inputs[at].path for at in match.removed]:
-        if (file := shared_file(path, left)) is not None:
-            what = f"its input {shown(path)} is missing, but another input also matches {shown(file)}"
-            raise _refusal(plan, what, f"keep both inputs, so that no file is read twice, or {_ANEW}")
+    remaining_paths = [
+        source_input.path for index, source_input in enumerate(match.inputs) if index not in match.removed
+    ]
+    for path in [match.inputs[index].path for index in match.removed]:
+        if (file := shared_file(path, remaining_paths)) is not None:
+            problem = f"its input {shown(path)} is missing, but another input also matches {shown(file)}"
+            raise _refusal(plan, problem, f"keep both inputs, so that no file is read twice, or {_ANEW}")
     return match
 
 
 def _unnamed_column(program: Program) -> str | None:
-    """Returns a column that the program reads and that no file can have, because the reader names the fields."""
+    """Returns a column that the program reads but the CSV reader's ``header=`` does not list, or None."""
     for rows in [source.rows for source in program.sources if source.rows is not None]:
         for column in rows.columns if isinstance(rows.form, Csv) and rows.form.names is not None else ():
             if column.name not in (getattr(rows.form, "names", None) or ()) and not column.in_path:
@@ -106,16 +117,17 @@ def _unnamed_column(program: Program) -> str | None:
     return None
 
 
-def _has_same_ends(plan: StreamPlan, found: Identity, wanted: Identity) -> bool:
-    if found.output == wanted.output:
+def _has_same_ends(plan: StreamPlan, stored: Identity, wanted: Identity) -> bool:
+    """Returns whether the stored and the new stream have the same sinks, resolving symlinks in paths."""
+    if stored.output == wanted.output:
         return True
-    names = found.ends or ([found.output] if len(plan.ends) == 1 else found.output.split(", "))
+    names = stored.ends or ([stored.output] if len(plan.ends) == 1 else stored.output.split(", "))
     resolved = [os.path.realpath(name) if os.path.isabs(name) else name for name in names]
     return list(wanted.ends) in (resolved, list(names))
 
 
 def _changed_files(old: Program, new: Program) -> Iterator[str]:
-    """Yields the changes to the formats that are read and written."""
+    """Yields a description of each change to the input and output formats."""
     sources = {source.number: source for source in old.sources}
     for before, now in [(sources[source.number], source) for source in new.sources if source.number in sources]:
         if _format_of(before) != _format_of(now):
@@ -126,10 +138,14 @@ def _changed_files(old: Program, new: Program) -> Iterator[str]:
         if (files.ending, files.text) != (changed.ending, changed.text):
             yield f"the files of its output: {files.ending} -> {changed.ending}, or their escaping"
         merges = [
-            (number in one.added, one.has_rows) for one in (old.sink_of(number).output, new.sink_of(number).output)
+            (number in output.added, output.has_rows)
+            for output in (old.sink_of(number).output, new.sink_of(number).output)
         ]
         if merges[0] != merges[1]:
-            yield "only one of the two has a view that merges partial aggregates, which must end in agg() or count()"
+            yield (
+                "only one of the old and new programs has a view that merges partial aggregates, which must end in "
+                "agg() or count()"
+            )
 
 
 def _format_of(source: Source) -> str:
@@ -137,17 +153,18 @@ def _format_of(source: Source) -> str:
 
 
 def columns_of_ends(identity: Identity) -> list[str]:
-    """Returns the columns of each end. Lines of JSON name their own, so they may change unnoticed."""
+    """Returns each sink's columns as text; "" for JSON lines, which are self-describing and may change freely."""
     return [
         ""
         if files.ending.startswith("jsonl")
-        else f"({', '.join([f'{one.name} {one.type}' for one in files.columns])})"
+        else f"({', '.join([f'{column.name} {column.type}' for column in files.columns])})"
         for files in identity.program.ends
     ]
 
 
-def _changed_views(plan: StreamPlan, found: Identity, wanted: Identity) -> list[str]:
-    ends = zip(plan.ends, columns_of_ends(found), columns_of_ends(wanted), strict=True)
+def _changed_views(plan: StreamPlan, stored: Identity, wanted: Identity) -> list[str]:
+    """Returns a description of each view whose columns have changed."""
+    ends = zip(plan.ends, columns_of_ends(stored), columns_of_ends(wanted), strict=True)
     changed = [(end, old, new) for end, old, new in ends if isinstance(end, ServedEnd) and old != new]
     return [f"the columns of {end.name}: {old} -> {new}" for end, old, new in changed]
 
@@ -156,46 +173,54 @@ def _changed_views(plan: StreamPlan, found: Identity, wanted: Identity) -> list[
 
 
 def has_python_windows(program: Program) -> bool:
-    """Whether mrcore 0.9.0 has kept the rows of a program's windows, which any aggregate of the same steps can take."""
-    return any(isinstance(one, PythonAggregate) and one.kind == PYTHON_WINDOWS for one in program.operators)
+    """Returns whether a program has the Python windows of mrcore 0.9.0.
+
+    Their state is the raw rows, so any aggregate with the same steps can resume from it.
+    """
+    return any(
+        isinstance(operator, PythonAggregate) and operator.kind == PYTHON_WINDOWS for operator in program.operators
+    )
 
 
-def _unfit_states(plan: StreamPlan, found: Identity, wanted: Identity) -> dict[str, str]:
-    """Returns why the new program cannot go on with the state of an operator, by its stored name."""
-    old = describe_states(found.program)
+def _unfit_states(plan: StreamPlan, stored: Identity, wanted: Identity) -> dict[str, str]:
+    """Returns the reason for each operator state that the new program cannot resume, by stored operator name."""
+    old = describe_states(stored.program)
     new = describe_states(wanted.program)
-    if has_python_windows(found.program):
-        steps = difference(stateful_calls(found.steps), stateful_calls(wanted.steps))
+    if has_python_windows(stored.program):
+        steps = difference(stateful_calls(stored.steps), stateful_calls(wanted.steps))
         return dict.fromkeys(old, f"its steps: {steps}") if steps else {}
-    unfit = {}
+    reasons = {}
     for name, description in old.items():
         successor = plan.code.renamed.get(name, name)
         kind = kind_of_default(name)
-        counts = [[kind_of_default(one) for one in names].count(kind) for names in (old, new)]
+        counts = [[kind_of_default(operator_name) for operator_name in names].count(kind) for names in (old, new)]
         if successor not in new:
-            unfit[name] = "it is not in the new program"
+            reasons[name] = "it is not in the new program"
         elif kind is not None and counts[0] != counts[1] and name not in plan.code.renamed and min(counts) > 0:
-            unfit[name] = "the number of its kind has changed, so it cannot be told from the others: name the new ones"
+            reasons[name] = (
+                "the number of operators of its kind has changed, so it cannot be distinguished from the others: "
+                "name the new ones"
+            )
         elif changed := differences(description, new[successor]):
-            unfit[name] = "; ".join(changed)
-        elif retyped := retyped_columns(found.program.named.get(name), wanted.program.named.get(successor)):
-            unfit[name] = f"the types of the rows that wait for it: {retyped}"
-    return unfit
+            reasons[name] = "; ".join(changed)
+        elif retyped := retyped_columns(stored.program.named.get(name), wanted.program.named.get(successor)):
+            reasons[name] = f"the types of the rows that wait for it: {retyped}"
+    return reasons
 
 
-def _dropped(plan: StreamPlan, found: Identity, unfit: dict[str, str]) -> list[str]:
-    """Returns the operators whose state this start drops. A restart of the same command must not do that again."""
-    names = list(describe_states(found.program))
+def _dropped(plan: StreamPlan, stored: Identity, incompatible: dict[str, str]) -> list[str]:
+    """Returns the operators whose state this start drops. Repeating the same command does not drop it again."""
+    names = list(describe_states(stored.program))
     dropped = []
     for name in plan.settings.drop_state:
-        if name in found.dropped and name not in unfit:
+        if name in stored.dropped and name not in incompatible:
             note(
                 f"{shown(plan.state)}: the state of {name!r} was dropped at an earlier start, so it stays now: "
                 "to drop it again, start once without that option"
             )
         elif name not in names:
-            known = f"its operators with state are {', '.join(map(repr, names))}" if names else "it has none with state"
-            raise UsageError(f"drop_state=: the stream has no operator {name!r}{did_you_mean(name, names, known)}")
+            hint = f"its operators with state are {', '.join(map(repr, names))}" if names else "it has none with state"
+            raise UsageError(f"drop_state=: the stream has no operator {name!r}{did_you_mean(name, names, hint)}")
         else:
             dropped.append(name)
     return dropped

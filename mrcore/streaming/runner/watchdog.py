@@ -1,9 +1,9 @@
-"""Says what a stream waits for, in notes and in its status.
+"""Reports what a stream is blocked on, in warnings and in its status.
 
-A thread samples once a second what is under way, because the stream's own thread may be the one that is blocked. Each
-activity has a key that changes with any progress, so one whose key stays the same is a wait. Samples are counted, and
-no clock is read: a process that was suspended has waited for nobody. Servers that answer with errors are reported by
-:mod:`mrcore.connectors.outages`.
+A separate thread samples the activities in progress once a second, because the stream's own thread may be blocked. Each
+activity has a key that changes whenever it makes progress, so an unchanged key indicates a wait. Waits are measured in
+samples, not by the clock, so that time during which the process was suspended does not count. Servers that return
+errors are reported by :mod:`mrcore.connectors.outages`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.runner.loop import StreamLoop
 
 SAMPLE_S = 1.0
-# in samples
+# The number of samples before a wait appears in the status, before its first warning, and between warnings
 STATUS_AFTER = 3
 NOTE_AFTER = 10
 NOTE_EVERY = 60
@@ -37,11 +37,11 @@ _STAGE_TEXTS = {
 
 
 class Watchdog:
-    """A context manager around the whole life of a stream, which may wait before it has a loop.
+    """A context manager that reports long waits during a stream's whole life, even before its loop exists.
 
     Args:
-        running_loop: returns the stream's loop; None: it has none now.
-        on_sample: is called before each sample.
+        running_loop: returns the stream's loop, or None if none is running.
+        on_sample: called before each sample.
     """
 
     def __init__(
@@ -67,6 +67,7 @@ class Watchdog:
             self._sample()
 
     def _sample(self) -> None:
+        """Updates the age of each activity in progress, and reports those that have stalled."""
         activities = self._outages.unanswered()
         if (loop := self._running_loop()) is not None:
             activities |= self._activities_of(loop, is_explained=any(key in self._ages for key in activities))
@@ -81,14 +82,16 @@ class Watchdog:
             loop.waits = tuple(waits)
 
     def _activities_of(self, loop: StreamLoop, *, is_explained: bool) -> dict[Hashable, str]:
-        """Returns the texts of a loop's activities by their keys; empty for those that are not to be reported."""
+        """Returns a description of each of the loop's activities by key; "" for those not to be reported."""
         turn = loop.meter.watch.last_turn
         stage, _ = turn
-        if stage != IDLE and turn in self._ages:  # its thread is blocked, and so it hears no worker
+        if stage != IDLE and turn in self._ages:  # the loop's thread is blocked, so it cannot poll the workers
             return {turn: "" if is_explained else _STAGE_TEXTS.get(STAGES[stage], "the end of an epoch")}
         activities: dict[Hashable, str] = {turn: ""}
-        for worker, pid, heard in loop.awaited_workers():
-            activities["worker", pid, heard] = f"worker {worker} (process {pid}), which is busy, blocked or suspended"
+        for worker, pid, message_count in loop.awaited_workers():
+            activities["worker", pid, message_count] = (
+                f"worker {worker} (process {pid}), which is busy, blocked or suspended"
+            )
         stalled = [name for names in loop.stalled for name in names]
         if stalled and not self._outages.current:
             others = f" and {len(stalled) - 1:,} more" if len(stalled) > 1 else ""
@@ -98,5 +101,5 @@ class Watchdog:
         for number, (source, _) in loop.source.sources.items():
             if isinstance(reason := getattr(source, "held_back", ""), str) and reason:
                 activities[number, reason] = f"the input: {reason}"
-                activities.pop("stalled", None)  # which this explains
+                activities.pop("stalled", None)  # this reason explains the stall
         return activities

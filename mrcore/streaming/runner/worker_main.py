@@ -1,7 +1,7 @@
-"""A worker process of a stream: it reads and groups rows, and does what the coordinator in its parent wants.
+"""A stream's worker process: reads and groups rows, and performs the actions sent by the coordinator.
 
-:mod:`mrcore.executors.local.dedicated_workers` has a worker call :func:`serve`. Between two messages, it reads.
-When there is nothing to read, it waits for a message, or until a file grows.
+:mod:`mrcore.executors.local.dedicated_workers` calls :func:`serve` in the worker. The worker reads input between
+messages. When there is no input, it waits for a message or for a file to grow.
 """
 
 from __future__ import annotations
@@ -39,17 +39,17 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 WAIT_MS = 100
-"""How long to wait when there is nothing to read, if the system tells when a file grows."""
+"""How long to wait for input if the OS reports file growth."""
 STALE_S = 0.2
-"""If the last look at the files is older, somebody has stopped this process, and there may be rows."""
+"""If the last read is older than this, the process was suspended, and new rows may have arrived."""
 TELL_S = 0.25
-"""How often a worker says where its time has gone."""
+"""The interval at which a worker sends its stopwatch measurements."""
 WORKERS_MAX = 64
-"""The system passes on at most 253 descriptors at once."""
+"""The maximum number of workers. Each needs a descriptor, and the OS passes at most 253 in one message."""
 
 
 class Gone(Exception):
-    """The coordinator has ended."""
+    """The coordinator has closed the connection."""
 
 
 class Link:
@@ -59,33 +59,33 @@ class Link:
         self._peer = peer
         self._frames = FrameDecoder()
         self._inbox = collections.deque[Any]()
-        self.fds: list[int] = []  # that have come with messages
+        self.fds: list[int] = []  # descriptors received with messages
 
     def send(self, message: object) -> None:
-        """Sends a message. The coordinator always reads."""
+        """Sends a message. This cannot deadlock, because the coordinator always reads."""
         self._peer.sendall(encode_message(message))
 
     def take(self) -> Any:
-        """Returns the next message, for which it waits.
+        """Waits for the next message and returns it.
 
         Raises:
-            Gone: there will be none.
+            Gone: the coordinator has exited.
         """
         while not self._inbox:
             self._receive()
         return self._inbox.popleft()
 
     def ask(self, message: object) -> bool:
-        """Sends a question, and returns the answer. Messages that come before it wait."""
+        """Sends a request and returns its answer. Other messages that arrive first stay queued."""
         self.send(message)
-        while not any(isinstance(one, Answer) for one in self._inbox):
+        while not any(isinstance(received, Answer) for received in self._inbox):
             self._receive()
-        answer = next(one for one in self._inbox if isinstance(one, Answer))
+        answer = next(received for received in self._inbox if isinstance(received, Answer))
         self._inbox.remove(answer)
         return answer.value
 
     def has_come(self, wait_ms: int, watched: Sequence[int]) -> bool:
-        """Whether there is a message. It waits for one, or until a descriptor can be read."""
+        """Waits up to ``wait_ms`` for a message or a readable ``watched`` fd. Returns whether a message arrived."""
         if self._inbox:
             return True
         poll = select.poll()
@@ -107,7 +107,7 @@ class Link:
 
 
 class Process:
-    """Serves the coordinator."""
+    """The main loop of a worker process, which alternates between handling messages and reading input."""
 
     def __init__(self, link: Link) -> None:
         self._link = link
@@ -128,7 +128,7 @@ class Process:
         self._read_s = 0.0
 
     def serve(self) -> None:
-        """Works until the coordinator ends."""
+        """Handles messages and reads input until the coordinator exits."""
         wait_ms = 0
         while True:
             while self._is_to_hear(wait_ms):
@@ -137,20 +137,25 @@ class Process:
             wait_ms = self._read()
 
     def _is_to_hear(self, wait_ms: int) -> bool:
-        """Whether a message comes before the next read. It waits so long for one."""
+        """Returns whether to handle a message before the next read, waiting up to ``wait_ms`` for one."""
         self._watch.turn(BLOCKED if not self._may_read else IDLE if wait_ms else SOURCE)
         if time.monotonic() - self._told_s >= TELL_S:
             self._tell_spent()
         return not self._may_read or self._link.has_come(wait_ms, self._sources.descriptors() if wait_ms else ())
 
     def _tell_spent(self) -> None:
+        """Sends the coordinator the stopwatch measurements since the previous report."""
         before = self._told
         self._told = self._watch.read()
         self._told_s = time.monotonic()
         self._link.send(self._told.plus(before, -1))
 
     def _read(self) -> int:
-        """Reads a piece, writes one of a snapshot, and says so. Returns for how many milliseconds to wait then."""
+        """Reads some input, continues any checkpoint in progress, and reports both to the coordinator.
+
+        Returns:
+            The milliseconds to wait before the next read.
+        """
         self._sources.clear()
         report = self._worker.read()
         self._read_s = time.monotonic()
@@ -176,7 +181,7 @@ class Process:
                 self._may_read = True
             case Cut(_, _, until):
                 if self._may_read and until is None and time.monotonic() - self._read_s > STALE_S:
-                    self._read()  # else partitions would count as idle that are not
+                    self._read()  # otherwise partitions with new rows would count as idle
                 self._may_read = False
                 self._tell_spent()  # this epoch may be the last one
                 self._sources.rest()
@@ -185,11 +190,13 @@ class Process:
                 self._answer(message)
 
     def _answer(self, action: Any) -> None:
+        """Performs an action, and sends the reply if there is one."""
         answer = self._worker.handle(action)
         if answer is not None:
             self._link.send(answer)
 
     def _tell(self, source: int, note: Any, asks: bool) -> bool:
+        """Sends a message to a source's enumerator. Returns its answer if ``asks`` is set, and otherwise True."""
         if asks:
             return self._link.ask(Told(source, note, True))
         self._link.send(Told(source, note, False))
@@ -197,7 +204,7 @@ class Process:
 
 
 def _loaded(dumped: bytes, begin: Begin) -> Any:
-    """Loads objects of the user."""
+    """Unpickles user objects, after making the user's modules and script classes importable."""
     from mrcore.engine.udf.module_files import find_modules
     from mrcore.engine.udf.pickling import load_program
     from mrcore.engine.udf.user_main import stand_in
@@ -208,7 +215,7 @@ def _loaded(dumped: bytes, begin: Begin) -> Any:
 
 
 def serve(control: socket.socket) -> None:
-    """Works for the coordinator at the other end of a connection, until it ends."""
+    """Runs a worker for the coordinator on ``control`` until the coordinator exits, and reports any failure."""
     link = Link(control)
     with contextlib.suppress(Gone, BrokenPipeError, ConnectionResetError):
         try:
@@ -222,4 +229,4 @@ def serve(control: socket.socket) -> None:
         except Exception as error:
             traceback.print_exc()
             link.send(Failed("MrcoreError", f"a stream worker failed: {error!r}"))
-        link.take()  # the parent ends this process
+        link.take()  # block until the coordinator kills this process

@@ -1,6 +1,6 @@
-"""What the coordinator of a stream and its worker processes tell each other, besides actions and events of the ledger.
+"""Messages between a stream's coordinator and its workers, other than the ledger's actions and events.
 
-Both ends are this program, and one has started the other. So messages are pickled, one in a frame.
+The peers are parent and child and run the same code, so messages are pickled, one per frame.
 """
 
 from __future__ import annotations
@@ -22,13 +22,14 @@ if TYPE_CHECKING:
 
 
 class Begin(NamedTuple):
-    """The first message to a worker. With it come the descriptors of an
-    :class:`mrcore.streaming.worker.exchange.Exchange`.
+    """The first message to a worker.
+
+    It carries the descriptors of an :class:`mrcore.streaming.worker.exchange.Exchange`.
 
     Attributes:
-        sources: by their numbers. If they may have code of the user, they are dumped as the functions are.
-        functions: as :func:`mrcore.engine.udf.pickling.dump_program` returns them; empty: the program has none.
-        places: where their modules are; see :func:`mrcore.engine.operators.program.find_modules`.
+        sources: the sources by number. If they may contain user code, they are pickled like ``functions``.
+        functions: the result of :func:`mrcore.engine.udf.pickling.dump_program`; empty if there are none.
+        places: the locations of the user's modules; see :func:`mrcore.engine.udf.module_files.find_modules`.
         script_classes: see :func:`mrcore.engine.udf.by_value.dump_script_classes`.
     """
 
@@ -41,21 +42,21 @@ class Begin(NamedTuple):
 
 
 class Given(NamedTuple):
-    """A partition, with its handle; see :mod:`mrcore.connectors.partitions`."""
+    """Assigns a partition to a worker, with the handle to open it; see :mod:`mrcore.connectors.partitions`."""
 
     assign: Assign
     handle: Any
 
 
 class Sent(NamedTuple):
-    """A message of the enumerator of a source."""
+    """A message from a source's enumerator to a worker."""
 
     source: int
     message: Any
 
 
 class Answer(NamedTuple):
-    """The answer to a :class:`Told` that asks."""
+    """The reply to a :class:`Told` message that has ``asks`` set."""
 
     value: bool
 
@@ -64,7 +65,7 @@ class Answer(NamedTuple):
 
 
 class Told(NamedTuple):
-    """What a worker says to the enumerator of a source, and whether it waits for an answer."""
+    """A message from a worker to a source's enumerator. ``asks`` is whether the worker waits for a reply."""
 
     source: int
     note: Any
@@ -72,11 +73,11 @@ class Told(NamedTuple):
 
 
 class Failed(NamedTuple):
-    """The worker cannot go on, and another one could not do so either.
+    """Reports a fatal worker error, which a replacement worker would hit too.
 
     Attributes:
-        kind: name of a class in :mod:`mrcore.errors`.
-        user_traceback: of a function of the user that has failed.
+        kind: the name of a class in :mod:`mrcore.errors`.
+        user_traceback: the traceback of the failed user function, if any.
     """
 
     kind: str
@@ -84,7 +85,7 @@ class Failed(NamedTuple):
     user_traceback: str = ""
 
     def error(self) -> errors.MrcoreError:
-        """Returns the error, to be raised in the process of the stream."""
+        """Rebuilds the exception, for the coordinator to raise."""
         error: errors.MrcoreError = getattr(errors, self.kind)(self.text)
         if isinstance(error, errors.UserCodeError):
             error.user_traceback = self.user_traceback

@@ -1,7 +1,7 @@
-"""The worker processes of a stream, as its coordinator sees them.
+"""The coordinator's side of a stream's worker processes.
 
-Each has a socket pair with the coordinator, and they share the files of an exchange. They know nothing of each other,
-so none waits for another one that was stopped or has died.
+Each worker has a socket pair with the coordinator, and all share the exchange files. Workers never communicate
+directly, so none can block on a worker that was suspended or has died.
 """
 
 from __future__ import annotations
@@ -45,22 +45,22 @@ MODULE = "mrcore.streaming.runner.worker_main"
 
 
 def start_supply() -> DedicatedWorkers:
-    """Returns the supply of a stream's processes, which begins to load their code."""
+    """Starts and returns a pool of stream worker processes, which begins to import their code."""
     return DedicatedWorkers(MODULE, ("streaming.runner.worker_main",))
 
 
 class _Worker:
-    """One process, and the messages to and from it."""
+    """One worker process and the connection to it."""
 
     def __init__(
         self, process: WorkerProcess, begin: Begin, files: list[int], watch: Callable[[int, int], None]
     ) -> None:
         self.process = process
         self.heard_count = 0
-        self.last_action: Action | None = None  # None: it has answered, and waits for the others
+        self.last_action: Action | None = None  # None once it has replied and waits for the other workers
         frame = encode_message(begin)
         sent = 0
-        with contextlib.suppress(OSError):  # it is dead already, which will be heard
+        with contextlib.suppress(OSError):  # it has died already, which receive() will detect
             sent = socket.send_fds(self.process.control, [frame], files)
         self.link = LocalConnection(self.process.control, watch)
         self._frames = FrameDecoder()
@@ -71,26 +71,26 @@ class _Worker:
         self.send_bytes(encode_message(message))
 
     def send_bytes(self, data: bytes) -> None:
-        """Sends bytes, unless there are none."""
+        """Sends raw bytes, if any, ignoring a broken connection."""
         if data:
-            with contextlib.suppress(OSError):  # its end will be heard
+            with contextlib.suppress(OSError):  # receive() will detect that it has died
                 self.link.send(data)
 
     def receive(self) -> list[Any] | None:
-        """Returns the messages that have come; None: the process has ended."""
+        """Returns the messages that have arrived, or None if the process has exited."""
         data = self.link.receive()
-        return None if data == b"" else [decode_message(one) for one in self._frames.feed(data or b"")]
+        return None if data == b"" else [decode_message(frame) for frame in self._frames.feed(data or b"")]
 
 
 class WorkerProcesses:
-    """See :class:`mrcore.streaming.runner.loop.Workers`.
+    """Implements :class:`mrcore.streaming.runner.loop.Workers` with one process per worker.
 
     Args:
-        supply: of the processes; see :func:`start_supply`.
-        settings: of each worker.
-        sources: hand their partitions over.
-        hear_spent: takes the number of a worker, and where its time has gone.
-        functions: that the operators call.
+        supply: the pool of processes; see :func:`start_supply`.
+        settings: the settings of each worker.
+        sources: supply the handles of assigned partitions.
+        hear_spent: called with a worker's number and its stopwatch measurements.
+        functions: the user functions that the operators call.
     """
 
     def __init__(
@@ -108,11 +108,13 @@ class WorkerProcesses:
         self._ready = dict[int, int]()
         self._workers = list[_Worker]()
         self._laid = dict[int, Laid]()
-        sent = _to_send(dict(sources.sources), functions)
+        code_fields = _to_send(dict(sources.sources), functions)
         files = open_files(settings[0].state, len(settings))
         try:
-            for one in settings:
-                self._workers.append(_Worker(supply.take(), Begin(program, one, *sent), files, self._watch))
+            for worker_settings in settings:
+                self._workers.append(
+                    _Worker(supply.take(), Begin(program, worker_settings, *code_fields), files, self._watch)
+                )
         except BaseException:
             self.close()
             raise
@@ -121,6 +123,7 @@ class WorkerProcesses:
                 os.close(file)
 
     def _watch(self, fd: int, events: int) -> None:
+        """Sets the poll events for a descriptor; 0 unregisters it."""
         if events:
             self._poll.register(fd, events)
         else:
@@ -128,7 +131,7 @@ class WorkerProcesses:
                 self._poll.unregister(fd)
 
     def perform(self, action: Action) -> None:
-        """Has a worker do what the ledger wants. Its answer is heard later."""
+        """Sends an action to its worker. The reply is returned later by :meth:`hear`."""
         worker = self._workers[action.worker]
         worker.last_action = action
         if isinstance(action, Assign):
@@ -140,18 +143,18 @@ class WorkerProcesses:
             worker.send(action)
 
     def wait(self, watched: Sequence[int], patience_s: float) -> None:
-        """Waits until a worker says something, or there may be something else to do."""
+        """Waits up to ``patience_s`` seconds for a worker's message or a readable ``watched`` fd."""
         for fd in watched:
             self._poll.register(fd, select.POLLIN)
         self._ready = dict(self._poll.poll(1 + int(1000 * patience_s)))
 
     def hear(self) -> list[Event]:
-        """Returns what workers have said.
+        """Returns the events that the workers have sent.
 
         Raises:
-            MrcoreError: one of them cannot go on.
+            MrcoreError: a worker reported a fatal error.
         """
-        found: list[Event] = []
+        events: list[Event] = []
         for number, worker in enumerate(self._workers):
             mask = self._ready.get(worker.link.fd, 0)
             if mask & select.POLLOUT:
@@ -160,14 +163,14 @@ class WorkerProcesses:
                 continue
             messages = worker.receive()
             if messages is None:
-                return [*found, Lost(number)]  # all will be ended
+                return [*events, Lost(number)]  # all workers will be restarted
             for message in messages:
-                found += self._take(number, message)
+                events += self._take(number, message)
         self._ready = {}
-        return found
+        return events
 
     def _take(self, number: int, message: Any) -> list[Event]:
-        """Takes a message of a worker. Returns what the ledger has to know."""
+        """Handles a message from worker ``number``, and returns the events for the ledger."""
         worker = self._workers[number]
         worker.heard_count += 1
         if isinstance(message, Sealed if isinstance(worker.last_action, Seal) else (CutDone, Laid, Staged)):
@@ -187,23 +190,23 @@ class WorkerProcesses:
             worker.send(Answer(answer))
         return []
 
-    def _merge(self, laid: Laid) -> None:
-        """Has workers make rows when all have laid down their records."""
-        self._laid[laid.worker] = laid
+    def _merge(self, report: Laid) -> None:
+        """Records that a worker has written its exchange data. Once all have, tells them to merge it into rows."""
+        self._laid[report.worker] = report
         if len(self._laid) == len(self._workers):
-            all_laid = [self._laid[number] for number in range(len(self._workers))]
+            reports = [self._laid[number] for number in range(len(self._workers))]
             self._laid = {}
-            for merge in merges_of(all_laid, len(self._workers)):
+            for merge in merges_of(reports, len(self._workers)):
                 self.perform(merge)
 
     def awaited(self) -> list[tuple[int, int, int]]:
-        """Returns the workers that owe a report or an answer."""
+        """Returns (worker number, process ID, messages received) for each worker whose reply is outstanding."""
         workers = enumerate(self._workers)
         return [(number, worker.process.pid, worker.heard_count) for number, worker in workers if worker.last_action]
 
     def close(self) -> None:
-        """Ends all processes, and waits for that."""
-        for worker in self._workers:  # all at once, because large processes take long to die
+        """Kills all worker processes and waits for them to exit."""
+        for worker in self._workers:  # signal all first, because large processes are slow to exit
             worker.process.begin_kill()
         for worker in self._workers:
             worker.process.close()
@@ -213,7 +216,7 @@ class WorkerProcesses:
 def _to_send(
     sources: dict[int, ReadSource], functions: Functions
 ) -> tuple[dict[int, ReadSource] | bytes, bytes, tuple[bytes, ...], dict[str, bytes]]:
-    """Returns the last fields of :class:`mrcore.streaming.runner.worker_messages.Begin`.
+    """Returns the ``sources``, ``functions``, ``places`` and ``script_classes`` fields of a ``Begin`` message.
 
     Raises:
         SerializationError: something cannot be pickled; the error names it.

@@ -1,4 +1,4 @@
-"""Notices when a stream has read all that there is, so that its view can take the place of an older one."""
+"""Detects when a stream has caught up with its input, so that its view can replace an older version."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ if TYPE_CHECKING:
 
 
 class CatchingUp:
-    """Listens to the events of a stream's ledger.
+    """Tracks the ledger's events to determine whether all workers have run out of input.
 
-    A report that a worker has found nothing may be older than its newest partition. So such reports only ask for a cut,
-    and the answers to the cut decide: a worker gives these after all that it was told before.
+    A worker's report of no input may predate its newest partition. Such reports therefore only trigger a cut (the end
+    of an epoch), and the replies to the cut decide: a worker sends these after handling all earlier messages.
 
     Attributes:
-        has_asked: whether such a cut is under way.
+        has_asked: whether such a cut is in progress.
     """
 
     def __init__(self, workers: int) -> None:
@@ -25,7 +25,7 @@ class CatchingUp:
         self.has_asked = False
 
     def note(self, event: Event) -> None:
-        """Takes an event."""
+        """Records from an event whether a worker is out of input, or whether the sources were scanned."""
         if isinstance(event, Reported | CutDone):
             self._is_silent[event.worker] = event.silence_us > 0
         elif isinstance(event, Found | Lost):
@@ -33,5 +33,5 @@ class CatchingUp:
 
     @property
     def is_at_end(self) -> bool:
-        """Whether no worker had anything to read when it was last heard."""
+        """Whether the sources were scanned and every worker last reported having no input."""
         return self._has_looked and all(self._is_silent)

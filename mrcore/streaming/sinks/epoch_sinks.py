@@ -1,7 +1,7 @@
-"""Where the rows of a stream go: what each of its ends does with an epoch.
+"""The interfaces of a stream's sinks, and the object that publishes each epoch to all of them.
 
-Workers write the rows of an epoch into files in the folder ``staged`` of each end. The journal gets the epoch, and then
-the end shows the rows to its readers, whatever these are.
+Workers write an epoch's rows to files in each sink's ``staged`` directory. The coordinator journals the epoch, and then
+each sink makes the rows visible to its readers. In identifiers, an "end" is the description of a sink.
 """
 
 from __future__ import annotations
@@ -31,77 +31,77 @@ if TYPE_CHECKING:
 
 
 class EpochSink(Protocol):
-    """Shows the rows of epochs to the readers of an end.
+    """An open sink, which makes the rows of each epoch visible to its readers.
 
-    It gets the epochs in their order. After a crash it gets those behind the last snapshot once more, because
-    nobody else knows which of them its readers have. The same happens when only a worker has died.
+    It receives epochs in order. After a crash, or the death of a worker, it receives the epochs after the last
+    checkpoint again, because only the sink knows which of them its readers already have.
     """
 
     staged: bytes
-    """Takes the folders of epochs that are not shown yet. A new sink has an empty one."""
+    """The directory for epochs that are not published yet. It is empty when the sink is opened."""
     is_finished: bool | None
-    """Whether :meth:`finish` was called for the end, perhaps in an earlier run; None: nothing remembers that."""
+    """Whether :meth:`finish` was called, perhaps in an earlier run; None if the sink does not record that."""
 
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
-        """Shows the rows of an epoch, unless readers have them already.
+        """Publishes the rows of an epoch, unless readers already have them.
 
         Args:
-            outputs: the files in ``staged`` that have them.
-            watermark: windows that end up to this time have closed.
+            outputs: the epoch's files in ``staged``.
+            watermark: windows that end at or before this time have closed.
         """
 
     def reconcile(self, epoch: int, journalled: Sequence[Output], outputs: Sequence[Output]) -> Sequence[Output] | None:
-        """Returns the staged files to publish for a replayed epoch; None: readers keep the version that they have.
+        """Returns the staged files to publish for a replayed epoch, or None to keep the published version.
 
         Args:
-            journalled: the files that the epoch had at first.
-            outputs: those of the replay, which may differ or be none.
+            journalled: the epoch's original files, as recorded in the journal.
+            outputs: the files of the replay, which may differ or be empty.
         """
 
     def retract(self, epoch: int) -> None:
-        """Takes back the epochs behind one, which a power failure has taken from the journal."""
+        """Retracts the epochs after ``epoch``, which the journal lost in a power failure."""
 
     def keep(self, epoch: int) -> tuple[str, ...]:
-        """Writes down what the end needs to go on behind an epoch.
+        """Saves the state that the sink needs to resume after ``epoch``.
 
         Returns:
-            The names of these files, in the folder for runs. The snapshot of this epoch keeps them.
+            The names of the files written to the runs directory, which that epoch's checkpoint retains.
         """
 
     def sync(self) -> None:
-        """Makes durable what was published so far. Any thread may call this."""
+        """Syncs all published rows to disk. Any thread may call this."""
 
     def finish(self) -> None:
-        """Says that nothing will follow."""
+        """Marks the output as complete: no more epochs will follow."""
 
     def leave(self) -> None:
-        """Lets go of everything, and removes what was not published."""
+        """Releases all resources, and removes unpublished files."""
 
 
 class SinkPlace(NamedTuple):
-    """What a sink must know of its stream.
+    """The information about its stream that a sink is opened with.
 
     Attributes:
-        stream: id of the stream.
-        number: of the end.
-        state: folder of the state.
-        runs: the folder in it for what snapshots keep.
-        kept: what :meth:`EpochSink.keep` has returned for the last snapshot, of all ends.
-        epoch: that of the snapshot; 0: there is none yet.
-        published: the last epoch that had rows for this end, or that of the snapshot.
-        files: what the files of its rows are like.
-        memory: bytes that it may hold.
-        sync: as of :class:`mrcore.dataflow.streams.StreamOptions`.
-        settled: returns the last epoch up to which none is published again, whatever dies.
-        do_beside: as of :class:`mrcore.streaming.runner.state_folder.StateFolder`.
-        added: the program, if the end also gets what each epoch has added to a key.
-        columns_since: the epochs up to this one have other columns than ``files``.
-        outages: repeats its calls to a server.
-        is_first_start: whether the stream has never run, so that a server that does not answer is likely mistyped.
-        journalled: the epochs behind the snapshot that have rows for this end, each with its files.
-        check_held: as of :class:`mrcore.streaming.runner.state_folder.StateFolder`.
-        on_partial: as of :class:`mrcore.dataflow.streams.StreamOptions`.
-        refusals: takes the rows that a server refuses.
+        stream: the stream's ID.
+        number: the sink's index.
+        state: the state directory.
+        runs: its subdirectory for checkpoint files.
+        kept: the names that :meth:`EpochSink.keep` returned for the last checkpoint, for all sinks.
+        epoch: the epoch of that checkpoint; 0 if there is none yet.
+        published: the last epoch that had rows for this sink, or else the checkpoint's epoch.
+        files: the format of the staged files.
+        memory: the sink's memory budget in bytes.
+        sync: see :class:`mrcore.dataflow.streams.StreamOptions`.
+        settled: returns the epoch up to which nothing is published again, even after a crash.
+        do_beside: runs a function on the state's background thread, before the next journal compaction.
+        added: the program, if the sink also receives each epoch's partial aggregates per key.
+        columns_since: epochs up to this one have different columns from ``files``.
+        outages: retries calls to a server.
+        is_first_start: whether the stream has never run. An unreachable server then probably has a mistyped address.
+        journalled: the epochs after the checkpoint that have rows for this sink, each with its files.
+        check_held: see :class:`mrcore.streaming.runner.state_folder.StateFolder`.
+        on_partial: see :class:`mrcore.dataflow.streams.StreamOptions`.
+        refusals: records the rows that a server refuses.
     """
 
     stream: str
@@ -127,11 +127,11 @@ class SinkPlace(NamedTuple):
 
 
 class StreamEnd(Protocol):
-    """An end of a stream that can be run.
+    """The description of a stream's sink, which is opened for each run.
 
     Attributes:
-        name: what it is, and where, as text. A stream that goes on must have the same ends.
-        paths: that it writes, for people.
+        name: its kind and location, as text. A restarted stream must have the same sinks.
+        paths: the paths that it writes, for display.
     """
 
     @property
@@ -141,21 +141,21 @@ class StreamEnd(Protocol):
     def paths(self) -> tuple[str, ...]: ...
 
     def open(self, place: SinkPlace) -> EpochSink:
-        """Returns what takes its rows."""
+        """Opens the sink and returns it."""
 
 
 class EpochSinks:
-    """All ends of a stream.
+    """Opens all sinks of a stream, and forwards the calls of :class:`EpochSink` to each.
 
     Args:
-        ends: to open.
-        state: of the stream.
-        memory: bytes that each end may hold.
-        sync, outages, refusals, on_partial: as of :class:`SinkPlace`.
+        ends: the sinks to open.
+        state: the stream's state directory.
+        memory: each sink's memory budget in bytes.
+        sync, outages, refusals, on_partial: see :class:`SinkPlace`.
 
     Raises:
         UsageError: the stream was drained.
-        MrcoreError: as of the ends.
+        MrcoreError: a sink failed to open.
     """
 
     def __init__(
@@ -171,28 +171,30 @@ class EpochSinks:
     ) -> None:
         self._sinks = list[EpochSink]()
         self._names = [end.name for end in ends]
-        self._groups = list[str]()  # the commit group of each
+        self._groups = list[str]()  # the commit group of each sink
         self._check_held = state.check_recent
         self._outages = outages
         # Files and views are too quick to gain from a thread, and ForEachEpoch promises that the stream pauses.
         is_external = {end.is_external for end in ends if hasattr(end, "is_external")}
         self._thread = PublishingThread(self._outages) if is_external == {True} else None
-        epochs = [one for one in state.records if isinstance(one, Epoch)]
-        kept = state.snapshot.kept
-        last = state.snapshot.epoch
+        epochs = [record for record in state.records if isinstance(record, Epoch)]
+        checkpoint_files = state.snapshot.kept
+        checkpoint_epoch = state.snapshot.epoch
         try:
             for number, (end, files) in enumerate(zip(ends, state.program.ends, strict=True)):
-                own = [(one.epoch, tuple([file for file in one.outputs if file.end == number])) for one in epochs]
-                journalled = tuple([(epoch, outputs) for epoch, outputs in own if outputs])
+                sink_outputs = [
+                    (record.epoch, tuple([file for file in record.outputs if file.end == number])) for record in epochs
+                ]
+                journalled = tuple([(epoch, outputs) for epoch, outputs in sink_outputs if outputs])
                 published = [epoch for epoch, _ in journalled]
-                place = SinkPlace(
+                context = SinkPlace(
                     state.id,
                     number,
                     state.path,
                     state.runs,
-                    kept,
-                    last,
-                    max(published, default=last),
+                    checkpoint_files,
+                    checkpoint_epoch,
+                    max(published, default=checkpoint_epoch),
                     files,
                     memory,
                     sync,
@@ -207,7 +209,7 @@ class EpochSinks:
                     on_partial,
                     refusals,
                 )
-                self._call(functools.partial(self._open, end, place))
+                self._call(functools.partial(self._open, end, context))
             if {sink.is_finished for sink in self._sinks} - {None} == {True}:
                 name = shown(ends[0].name)
                 raise UsageError(f"the stream was drained and cannot restart: {name}: use a new state and output")
@@ -220,7 +222,7 @@ class EpochSinks:
         self._groups.append(end.sink.commit_group if hasattr(end, "sink") else "")
 
     def _call(self, call: Callable[[], None]) -> None:
-        """Runs a call in the thread of the sinks, and waits for it."""
+        """Runs a function on the publishing thread, if there is one, and waits for it."""
         if self._thread is None:
             call()
         else:
@@ -233,57 +235,60 @@ class EpochSinks:
 
     @property
     def sinks(self) -> Sequence[EpochSink]:
-        """The sink of each end."""
+        """The open sinks, in the order of the plan."""
         return self._sinks
 
     @property
     def views(self) -> dict[str, ServedSink]:
-        """The views among them, by name."""
+        """The sinks that are views, by name."""
         return {sink.end.rows.view: sink for sink in self._sinks if isinstance(sink, ServedSink)}
 
     @property
     def is_behind(self) -> bool:
-        """Whether a view waits for the stream to have read all there is, to replace an older one."""
+        """Whether a view is waiting for the stream to catch up before it replaces an older version."""
         return any(isinstance(sink, ServedSink) and sink.live and sink.live.is_behind for sink in self._sinks)
 
     def take_over(self) -> None:
-        """Lets those views replace the older ones."""
+        """Makes each view that was catching up replace its older version."""
         for sink in self.views.values():
             if sink.live is not None:
                 sink.live.take_over()
 
     @property
     def staged(self) -> tuple[bytes, ...]:
-        """The folder of each end for epochs that are not shown yet."""
+        """Each sink's directory for unpublished epochs."""
         return tuple([sink.staged for sink in self._sinks])
 
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
-        """Shows the rows of an epoch; see :class:`EpochSink`, as for the other methods."""
+        """Publishes an epoch to all sinks, and waits until they have it."""
         self._call(lambda: self._publish(epoch, outputs, watermark))
 
     def begin_publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> Future[None]:
-        """Does the same in the background. Until its end, call only ``prepare``, ``sync`` and ``abandon``."""
+        """Starts to publish an epoch in the background, and returns the future.
+
+        Until it completes, call only ``prepare``, ``sync`` and ``abandon``.
+        """
         assert self._thread is not None
         return self._thread.submit(lambda: self._publish(epoch, outputs, watermark))
 
     def prepare(self, outputs: Sequence[Output]) -> None:
-        """Uses the wait for the epoch in flight to begin the merge of the next one."""
+        """Starts to merge the next epoch's files while the previous epoch is still being published."""
         for number, sink in enumerate(self._sinks):
-            if hasattr(sink, "prepare") and (own := [one for one in outputs if one.end == number]):
-                sink.prepare(own)
+            if hasattr(sink, "prepare") and (sink_outputs := [output for output in outputs if output.end == number]):
+                sink.prepare(sink_outputs)
 
     def abandon(self, grace_s: float) -> None:
-        """Waits for the epoch in flight of a stream that has failed; for its servers, only for some seconds."""
+        """Waits for a failed stream's epoch in flight, giving up on unavailable servers after ``grace_s``."""
         if self._thread is not None:
             self._thread.abandon(grace_s)
 
     def _publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
-        self._check_held()  # an epoch of a replay has no new journal entry that would tell of a takeover
+        self._check_held()  # a replayed epoch writes no journal entry, which would detect a takeover
         commits: list[tuple[str, Callable[[], None]]] = []
         for number, sink in enumerate(self._sinks):
-            found = [one for one in outputs if one.end == number]
-            if found:
-                publish = functools.partial(sink.publish, epoch, found, watermark)
+            sink_outputs = [output for output in outputs if output.end == number]
+            if sink_outputs:
+                publish = functools.partial(sink.publish, epoch, sink_outputs, watermark)
                 watched = functools.partial(
                     self._outages.watched, self._names[number], f"commit epoch {epoch}", publish
                 )
@@ -295,7 +300,7 @@ class EpochSinks:
                 commit()
 
     def clear(self) -> None:
-        """Removes what was staged and not published, because a worker has died."""
+        """Removes all staged, unpublished files after a worker has died."""
         for folder in self.staged:
             with writing(folder):
                 remove_tree(folder)
@@ -306,6 +311,7 @@ class EpochSinks:
             sink.retract(epoch)
 
     def keep(self, epoch: int) -> tuple[str, ...]:
+        """Saves each sink's state for the checkpoint of ``epoch``, and returns the file names."""
         return tuple([name for sink in self._sinks for name in sink.keep(epoch)])
 
     def sync(self) -> None:
