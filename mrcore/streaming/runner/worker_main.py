@@ -138,7 +138,10 @@ class Process:
 
     def _is_to_hear(self, wait_ms: int) -> bool:
         """Returns whether to handle a message before the next read, waiting up to ``wait_ms`` for one."""
-        self._watch.turn(BLOCKED if not self._may_read else IDLE if wait_ms else SOURCE)
+        if self._may_read:
+            self._watch.turn(IDLE if wait_ms else SOURCE)
+        else:
+            self._watch.turn(BLOCKED)
         if time.monotonic() - self._told_s >= TELL_S:
             self._tell_spent()
         return not self._may_read or self._link.has_come(wait_ms, self._sources.descriptors() if wait_ms else ())
