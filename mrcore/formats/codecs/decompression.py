@@ -1,9 +1,9 @@
-"""Decompresses input. This is the one home of the libraries that know the formats.
+"""Decompresses input. All use of the decompression libraries goes through this module.
 
-gzip comes from ``isal`` if that is installed (the extra ``fast``), which is faster than the standard
-library. zstd needs ``backports.zstd`` (the same extra) before Python 3.14. All formats may have several members or
-frames, one after the other, as ``cat a.gz b.gz`` makes them. Nothing that follows the last one is left out silently.
-Text that begins with a byte order mark of UTF-16 or UTF-32 comes out as UTF-8, whether it was compressed or not.
+gzip uses ``isal`` if it is installed (the extra ``fast``), because it is faster than the standard library. zstd needs
+``backports.zstd`` (the same extra) before Python 3.14. A file of any format may hold concatenated members or frames, as
+``cat a.gz b.gz`` produces. Data after the last frame is never silently ignored. Text that starts with a UTF-16 or
+UTF-32 byte order mark is transcoded to UTF-8, whether or not it was compressed.
 """
 
 from __future__ import annotations
@@ -57,34 +57,35 @@ MEMORY = {
     "utf-16": 1 << 20,
     "utf-32": 1 << 20,
 }
-"""By format, the bytes of memory that its library takes for what common tools write with any of their levels."""
+"""For each format, the memory in bytes needed to decompress the output of common tools at any compression level."""
 
 WINDOW_FREE = 128 << 20
-"""Bytes of a window that is allowed where no plan has made room for it, as zstd's own tool does without an option."""
+"""The largest window in bytes that is allowed unless the plan reserved more. The zstd tool has the same default."""
 
-_ZSTD_WINDOW_MAX = 1 << 31  # of the library
-_BESIDE_WINDOW = 8 << 20  # bytes of memory
+_ZSTD_WINDOW_MAX = 1 << 31  # the library's limit
+_BESIDE_WINDOW = 8 << 20  # bytes that a decompressor needs in addition to its window
 _BGZF = rb"\x1f\x8b\x08\x04.{6}\x06\0BC\x02\0(..)"  # the header of a block, with the offset of its last byte
-_BGZF_MAX = 1 << 16  # bytes of a block
+_BGZF_MAX = 1 << 16  # the maximum block size in bytes
 _HELD_LINE_MAX = 64 << 20
-_SMALL_FILE = 256 << 10  # most compressed bytes that are decompressed in one call
-_FIRST_BYTES = 96 << 10  # of text asked for at first: libraries allocate that much, and a larger buffer is a mapping
+_SMALL_FILE = 256 << 10  # the largest compressed size that is decompressed in one call
+# The output size to request first. Libraries allocate that much, and a larger buffer would need an mmap.
+_FIRST_BYTES = 96 << 10
 _FRAMED = ("gzip", "zstd", "lz4", "bzip2", "xz", "lzma", "deflate")
 _PIECE = 128 << 10  # compressed bytes read at a time
 _CHECKS = {"gzip": "gzip -t", "bzip2": "bzip2 -t", "zstd": "zstd -t", "lz4": "lz4 -t", "xz": "xz -t", "lzma": "xz -t"}
 CR_LINES = " with CR line ends"
-"""Ends the encoding of CSV as Excel for Mac saves it."""
+"""A suffix on an encoding name for CSV whose lines end in a bare CR, as Excel for Mac saves it."""
 ERRORS = ":"
-"""Stands between an encoding and a handler of errors other than ``strict``, as in ``utf-8:replace``."""
+"""Separates an encoding from an error handler other than ``strict``, as in ``utf-8:replace``."""
 DOCUMENTS = "json"
-"""In the place of an encoding: the text has arrays of JSON or objects over several lines, which become lines."""
+"""A pseudo-encoding for text with JSON arrays or multi-line objects, which is converted to one object per line."""
 
 
-_Errors = tuple[Any, ...]  # classes of errors; one library types its own as an object
+_Errors = tuple[Any, ...]  # exception classes; Any, because one library annotates its class as an object
 
 
 class _OtherBytesError(Exception):
-    """What follows a frame is no other one."""
+    """The bytes after a frame do not start another frame."""
 
 
 class _NoEndBlockError(EOFError):
@@ -92,19 +93,21 @@ class _NoEndBlockError(EOFError):
 
 
 def memory_of(packing: str) -> int:
-    """Returns the bytes of memory that it takes to read input of a packing; 0 if it is none."""
+    """Returns the memory in bytes needed to decode input with this codec, or 0 for plain input."""
     window = large_window(packing)
     return window + _BESIDE_WINDOW if window else MEMORY.get(packing, 0)
 
 
 def window_error(path: bytes, packing: str, remedy: str) -> BudgetError:
-    """Returns the error for sound data whose window does not fit into the memory."""
+    """Returns the error for valid compressed data whose window does not fit in the memory budget."""
     window = show_size(large_window(packing))
-    return BudgetError(f"{kind_of(packing)} data with a window of {window}: {show_input(path)}: {remedy}")
+    return BudgetError(
+        f"not enough memory for {kind_of(packing)} data with a window of {window}: {show_input(path)}: {remedy}"
+    )
 
 
 class Reading(Protocol):
-    """Reads bytes into a buffer, and returns how many; 0 at the end."""
+    """A function that reads into a buffer and returns the number of bytes read, or 0 at the end."""
 
     def __call__(self, view: memoryview, /) -> int: ...
 
@@ -129,14 +132,15 @@ class Decompressor:
 
     Args:
         read: reads the compressed bytes.
-        packing: see :mod:`mrcore.formats.codecs.compressed`.
-        path: of the file, for errors.
-        may_grow: somebody may still write. Then data that ends too early is no error, and reading goes on behind it.
-        looks: the first bytes of the text decide whether it is recoded or refused. False in the middle of a file, and
-            where the user states the encoding.
+        packing: the codec; see :mod:`mrcore.formats.codecs.compressed`.
+        path: the path of the file, for error messages.
+        may_grow: another process may still be writing. Truncated data is then not an error, and reading can resume when
+            more arrives.
+        looks: inspect the first decompressed bytes, to transcode UTF-16 and UTF-32 and to reject nested formats. False
+            when starting in the middle of a file, or if the user specified the encoding.
 
     Attributes:
-        is_cut: whether the data that is there ends too early.
+        is_cut: whether the data available so far is truncated.
 
     Raises:
         InputError: a library for the format is missing.
@@ -162,12 +166,12 @@ class Decompressor:
             self._text = HadoopBlocks(self._source.read, packing.partition("-")[2])
             self._errors = (ValueError, OSError)
         else:
-            make, self._errors = _frame_of(self._kind, self._window)
+            new_frame, self._errors = _frame_of(self._kind, self._window)
             if self._kind == "zstd":
-                self._text = _ZstdFrames(self._source, make)
+                self._text = _ZstdFrames(self._source, new_frame)
             else:
-                self._text = _Frames(self._source, make, b"\x1f\x8b" if packing == "gzip" else b"")
-        self._head = b""  # first bytes of the text that were looked at and not yet read
+                self._text = _Frames(self._source, new_frame, b"\x1f\x8b" if packing == "gzip" else b"")
+        self._head = b""  # the first bytes of the text, inspected but not yet returned
         self._recoder: _Recoder | None = None
         self._looks = looks
 
@@ -177,11 +181,11 @@ class Decompressor:
         return self._source.total
 
     def readinto(self, view: memoryview) -> int:
-        """Fills a part of the buffer; returns how many bytes, 0 at the end.
+        """Decompresses into the buffer. Returns the number of bytes written, or 0 at the end.
 
         Raises:
-            InputError: the data is damaged, or ends too early.
-            BudgetError: a frame has a larger window than the packing allows.
+            InputError: the data is corrupt or truncated.
+            BudgetError: a frame has a larger window than memory was reserved for.
         """
         if self._looks:
             self._look()
@@ -192,7 +196,10 @@ class Decompressor:
         return count
 
     def _look(self) -> None:
-        """Reads the first bytes of the text, and decides what they are as soon as that can be told."""
+        """Inspects the first decompressed bytes, to set up UTF-16/32 transcoding or to reject a nested binary format.
+
+        If a growing file is still too short to decide, the next read tries again.
+        """
         view = memoryview(bytearray(HEAD_BYTES))
         while len(self._head) < HEAD_BYTES and (count := self._unpack(view[len(self._head) :])):
             self._head += view[len(self._head) : len(self._head) + count]
@@ -203,10 +210,11 @@ class Decompressor:
         if encoding := self._kind if self._kind in UNICODE else unicode_of(self._head):
             self._recoder = _Recoder(self._read, encoding, self._path, may_grow=self._may_grow, is_marked=True)
         elif (inner := content_of(b"", self._head)) in TABLES or self._head.startswith(b"\x1f\x8b\x08"):
-            what = f"{inner or 'gzip'} data inside {self._kind} data"
-            raise InputError(f"{what}: {show_input(self._path)}: decompress it first")
+            problem = f"cannot read {inner or 'gzip'} data inside {self._kind} data"
+            raise InputError(f"{problem}: {show_input(self._path)}: decompress it first")
 
     def _read(self, view: memoryview) -> int:
+        """Reads decompressed bytes into the buffer, starting with those that were read ahead. Returns the count."""
         if not self._head:
             return self._unpack(view)
         count = min(len(view), len(self._head))
@@ -215,6 +223,7 @@ class Decompressor:
         return count
 
     def _unpack(self, view: memoryview) -> int:
+        """Reads from the decompression library and translates its errors. Returns the number of bytes read."""
         try:
             count: int = self._text.readinto(view)
             if not count and len(view) and self._source.lacks_end_block():
@@ -231,37 +240,37 @@ class Decompressor:
             raise self.damaged(error) from error
 
     def _check_window(self) -> None:
-        """Raises the right error if the library has refused a sound frame for its window."""
+        """Raises ``BudgetError`` if the library rejected a valid frame because its window is too large."""
         window = window_of(self._kind, self._text.head) if isinstance(self._text, _Frames) else 0
         if self._window < window <= _ZSTD_WINDOW_MAX:
             program = "zstd -dc --long=31" if self._kind == "zstd" else "xz -dc"
-            remedy = f"memory was reserved for the window of the first frame: decompress it with {program}"
+            remedy = f"memory was reserved only for the window of the first frame: decompress it with {program}"
             raise window_error(self._path, f"{self._kind}:{-(-window >> 20)}", remedy)
 
     def damaged(self, error: Exception) -> InputError:
-        """Returns what to say of an error of the library; an EOFError: the data ends too early."""
+        """Translates a decompression library's error into an ``InputError``. An ``EOFError`` means truncated data."""
         place = f"{show_input(self._path)}, in the {self._source.total:,} bytes read so far"
         if isinstance(error, EOFError) and self._source.lacks_end_block():
             remedy = "copy the file again; if it is known to be complete, pipe it through zcat"
             return InputError(f"truncated BGZF data, without its end-of-file block: {place}: {remedy}")
         if isinstance(error, EOFError):
-            remedy = "copy the file again, or remove any trailing bytes"  # one library does not tell which
+            remedy = "copy the file again, or remove any trailing bytes"  # one library cannot distinguish the two
             return InputError(f"truncated {self._kind} data: {place}: {remedy}")
         if isinstance(error, _OtherBytesError):
             return InputError(f"trailing bytes after {self._kind} data: {place}: remove them")
         if isinstance(self._text, _ZstdFrames) and self._text.lacks_dictionary:
             remedy = "decompress it with zstd -d -D DICTIONARY"
-            return InputError(f"zstd data that needs a dictionary from another file: {place}: {remedy}")
+            return InputError(f"the zstd data needs a dictionary from another file: {place}: {remedy}")
         check = _CHECKS.get(self._kind, "hadoop fs -text")
         return InputError(f"damaged {self._kind} data: {place}: {error}: copy the file again; {check} checks it")
 
 
 class _Recoder:
-    """Reads text of another encoding as UTF-8.
+    """Transcodes text from another encoding to UTF-8 while it is read.
 
     Args:
-        may_grow: the end of the bytes may be inside a character.
-        is_marked: a byte order mark has told the encoding, and not the user.
+        may_grow: the input may end in the middle of a character.
+        is_marked: the encoding comes from a byte order mark, not from the user.
     """
 
     def __init__(
@@ -284,20 +293,22 @@ class _Recoder:
         return bool(self._decoder.getstate()[0])
 
     def readinto(self, view: memoryview) -> int:
-        """Fills a part of the buffer; returns how many bytes, 0 at the end.
+        """Transcodes into the buffer. Returns the number of bytes written, or 0 at the end.
 
         Raises:
             BadRecordError: the text is not in the encoding.
         """
         while not self._left:
             count = self._read(memoryview(self._buffer))
-            held = len(self._decoder.getstate()[0])  # bytes of a character that the end of the last piece cut
+            partial_bytes = len(self._decoder.getstate()[0])  # an incomplete character at the end of the previous read
             try:
                 text = self._decoder.decode(self._buffer[:count], final=not count and not self._may_grow)
                 self._left = memoryview(text.encode())
             except UnicodeError as error:
-                start = error.start if isinstance(error, UnicodeDecodeError) else 0  # else there is no mark
-                raise self._error(self._at - held + start, has_mark=isinstance(error, UnicodeDecodeError)) from error
+                start = error.start if isinstance(error, UnicodeDecodeError) else 0  # otherwise the BOM is missing
+                raise self._error(
+                    self._at - partial_bytes + start, has_mark=isinstance(error, UnicodeDecodeError)
+                ) from error
             self._at += count
             if not count:
                 break
@@ -306,24 +317,27 @@ class _Recoder:
         self._left = self._left[count:]
         return count
 
-    def _error(self, at: int, *, has_mark: bool) -> BadRecordError:
+    def _error(self, offset: int, *, has_mark: bool) -> BadRecordError:
+        """Returns the error for bytes at ``offset`` that are invalid in the encoding, with a suitable remedy."""
         if self._is_marked:
-            remedy = f"its byte order mark says so: copy the file again; or read its raw bytes: {AS_BYTES}"
-        elif self._encoding in UNICODE and not (has_mark and at):
+            remedy = (
+                f"its byte order mark declares this encoding: copy the file again; or read its raw bytes: {AS_BYTES}"
+            )
+        elif self._encoding in UNICODE and not (has_mark and offset):
             remedy = f"use {self._encoding}-le"
         else:
             remedy = "give another encoding, or add --errors replace"
-        return BadRecordError(f"not {self._encoding}: {shown(shown_name(self._path))}, byte {at}: {remedy}")
+        return BadRecordError(f"not {self._encoding}: {shown(shown_name(self._path))}, byte {offset}: {remedy}")
 
 
 def text_reader(read: Reading, packing: str, path: bytes, encoding: str = "", *, is_growing: bool = False) -> Reading:
-    """Returns what reads the text of bytes that may be compressed, and in another encoding than UTF-8.
+    """Wraps a reader of raw bytes in a reader that decompresses them and transcodes them to UTF-8, as needed.
 
     Args:
-        packing: see :mod:`mrcore.formats.codecs.compressed`; other strings mean that the bytes are plain.
-        encoding: what the user states, which wins over a byte order mark; or :data:`DOCUMENTS`. With
-            :data:`CR_LINES` behind it, lines may end in CR alone.
-        is_growing: the bytes may end anywhere, and the text ends with its last complete line.
+        packing: the codec; see :mod:`mrcore.formats.codecs.compressed`. Any other string means plain bytes.
+        encoding: the user's encoding, which overrides a byte order mark, or :data:`DOCUMENTS`. With the suffix
+            :data:`CR_LINES`, lines may end in a bare CR.
+        is_growing: the bytes may end anywhere, so the text stops after its last complete line.
     """
     text = _text_reader(read, packing, path, encoding.removesuffix(CR_LINES), may_grow=is_growing)
     text = _with_line_feeds(text) if encoding.endswith(CR_LINES) else text
@@ -331,9 +345,10 @@ def text_reader(read: Reading, packing: str, path: bytes, encoding: str = "", *,
 
 
 def _text_reader(read: Reading, packing: str, path: bytes, encoding: str, *, may_grow: bool) -> Reading:
-    is_stated = encoding.partition(ERRORS)[0] not in ("", "utf-8", DOCUMENTS)
-    if kind_of(packing) in READABLE or (packing in UNICODE and not is_stated):
-        read = Decompressor(read, packing, path, may_grow=may_grow, looks=not is_stated).readinto
+    """Adds decompression, and then transcoding or conversion of JSON documents to lines, to a reader as needed."""
+    has_explicit_encoding = encoding.partition(ERRORS)[0] not in ("", "utf-8", DOCUMENTS)
+    if kind_of(packing) in READABLE or (packing in UNICODE and not has_explicit_encoding):
+        read = Decompressor(read, packing, path, may_grow=may_grow, looks=not has_explicit_encoding).readinto
     if encoding == DOCUMENTS:
         from mrcore.formats.json.json_documents import LinesOfDocuments
 
@@ -342,24 +357,24 @@ def _text_reader(read: Reading, packing: str, path: bytes, encoding: str, *, may
 
 
 def planned_text(fd: int, file: Planned, encoding: str = "") -> Reading:
-    """Returns what reads the text of an open input as :func:`text_reader` does, up to the size that was planned.
+    """Returns a reader of an open input's decoded text, which stops at the size that the file had at planning.
 
-    Before the cut of a stream, NUL bytes at the beginning are no text, as they are none for the stream.
+    For a log that a stream follows, leading NUL bytes are skipped, as the stream also skips them.
     """
-    is_cut = is_followed_log(file)
-    if is_cut and not memory_of(file.packing):
-        with contextlib.suppress(OSError):  # then the hole is read
+    is_followed = is_followed_log(file)
+    if is_followed and not memory_of(file.packing):
+        with contextlib.suppress(OSError):  # if seeking fails, the hole is read instead
             os.lseek(fd, 0, os.SEEK_DATA)
     if file.raw and not encoding and kind_of(file.packing) in READABLE:
         return Decompressor(reader_of(fd, file.state), file.packing, file.path, looks=False).readinto
     text = text_reader(reader_of(fd, file.state), file.packing, file.path, encoding, is_growing=file.is_growing)
-    return _without_padding(text) if is_cut else text
+    return _without_padding(text) if is_followed else text
 
 
 def planned_decompressor(
     fd: int, file: Planned, encoding: str, *, may_be_cut: bool, is_start: bool = True
 ) -> tuple[Reading, Decompressor | None]:
-    """Returns what :func:`planned_text` does, and the decompressor if that alone makes the text."""
+    """Returns a reader like :func:`planned_text`, and its decompressor, or None unless that is the only layer."""
     if encoding or file.is_growing or is_followed_log(file) or not memory_of(file.packing):
         return planned_text(fd, file, encoding), None
     read = reader_of(fd, file.state)
@@ -370,21 +385,21 @@ def planned_decompressor(
 def small_text(file: Planned, path: bytes, limit: int) -> bytes | None:
     """Returns the text of a small compressed file, at a fraction of the fixed cost of a :class:`Decompressor`.
 
-    Returns None unless the file is sound and its text is ordinary and shorter than ``limit``. The caller then reads it
-    with :func:`planned_text`, which handles every other case and reports every error.
+    Returns None unless the file is valid, and its text needs no further decoding and is shorter than ``limit``. The
+    caller then falls back to :func:`planned_text`, which handles every other case and reports every error.
 
     Args:
-        path: of the file, or of a copy.
+        path: the path of the file, or of a copy.
     """
     if file.packing not in _FRAMED or file.is_growing or file.state is None or file.state.size > _SMALL_FILE:
         return None
     data = read_unchanged(path, file.state.size, file.state)
     if not data or (data.startswith(b"\x1f\x8b\x08\x04") and not data.endswith(bytes(4))):  # perhaps truncated BGZF
         return None
-    make, errors = _frame_of(file.packing, WINDOW_FREE)
+    new_frame, errors = _frame_of(file.packing, WINDOW_FREE)
     text = b""
     while data:
-        frame = make()
+        frame = new_frame()
         try:
             text += frame.decompress(data, min(_FIRST_BYTES, limit - len(text)))
             if not frame.eof and len(text) < limit:
@@ -399,12 +414,13 @@ def small_text(file: Planned, path: bytes, limit: int) -> bytes | None:
 
 
 def is_followed_log(file: Planned) -> bool:
-    """Whether an input is a followed file, whose text is taken as a stream takes it."""
+    """Whether an input is a text file that a stream follows, and must be read by the stream's rules."""
     is_followed = file.is_growing if file.state is None else file.state.mtime_ns == GROWS  # inference drops the state
     return is_followed and not file.raw
 
 
 def _without_padding(read: Reading) -> Reading:
+    """Returns a reader that skips the NUL bytes at the start of the text."""
     has_begun = False
 
     def read_text(view: memoryview) -> int:
@@ -421,38 +437,38 @@ def _without_padding(read: Reading) -> Reading:
 
 
 def _complete_lines(read: Reading) -> Reading:
-    """Returns what reads a text up to its last newline. It holds one line in memory."""
-    # `ready`: how many of these bytes are in complete lines
-    held = bytearray()
-    ready = 0
+    """Returns a reader that omits the text after the last newline. It buffers one line in memory."""
+    # The first `complete_bytes` bytes of `pending` are complete lines.
+    pending = bytearray()
+    complete_bytes = 0
 
     def read_lines(view: memoryview) -> int:
-        nonlocal ready
-        while not ready:
+        nonlocal complete_bytes
+        while not complete_bytes:
             if not (count := read(view)):
                 return 0
-            held.extend(view[:count])
-            ready = held.rfind(b"\n", len(held) - count) + 1
-            if len(held) > _HELD_LINE_MAX:
-                raise BudgetError("a line of more than 64 MiB in a growing compressed file: decompress the file first")
-        count = min(ready, len(view))
-        view[:count] = held[:count]
-        del held[:count]
-        ready -= count
+            pending.extend(view[:count])
+            complete_bytes = pending.rfind(b"\n", len(pending) - count) + 1
+            if len(pending) > _HELD_LINE_MAX:
+                raise BudgetError("a growing compressed file has a line of more than 64 MiB: decompress the file first")
+        count = min(complete_bytes, len(view))
+        view[:count] = pending[:count]
+        del pending[:count]
+        complete_bytes -= count
         return count
 
     return read_lines
 
 
 def _with_line_feeds(read: Reading) -> Reading:
-    """Returns what reads a text with LF in place of CR and of CR LF."""
-    is_behind_cr = False
+    """Returns a reader that converts CR and CR LF line endings to LF."""
+    is_after_cr = False
 
     def read_lines(view: memoryview) -> int:
-        nonlocal is_behind_cr
+        nonlocal is_after_cr
         while count := read(view):
-            text = bytes(view[is_behind_cr and view[0] == ord("\n") : count])
-            is_behind_cr = text.endswith(b"\r")
+            text = bytes(view[is_after_cr and view[0] == ord("\n") : count])
+            is_after_cr = text.endswith(b"\r")
             if text := text.replace(b"\r\n", b"\n").replace(b"\r", b"\n"):
                 view[: len(text)] = text
                 return len(text)
@@ -462,7 +478,7 @@ def _with_line_feeds(read: Reading) -> Reading:
 
 
 class _Source:
-    """The compressed bytes, as the libraries want to read them."""
+    """A file-like view of the compressed bytes for the libraries. It counts the bytes, and detects truncated BGZF."""
 
     def __init__(self, read: Reading) -> None:
         self._read = read
@@ -470,6 +486,7 @@ class _Source:
         self._tail: bytes | None = b""  # the last bytes, as long as the data may be BGZF
 
     def readinto(self, view: memoryview) -> int:
+        """Reads compressed bytes and returns their count. Remembers the last block if the data may be BGZF."""
         count = self._read(view)
         if self._tail is not None:
             self._tail = self._tail[-_BGZF_MAX:] + view[max(0, count - _BGZF_MAX) : count]
@@ -479,10 +496,13 @@ class _Source:
         return count
 
     def lacks_end_block(self) -> bool:
-        """Whether the bytes so far end with a block of BGZF that has text."""
+        """Whether the bytes read so far end with a non-empty BGZF block instead of the empty end-of-file block."""
         if not self._tail or self._tail.endswith(bytes(4)):
             return False
-        ends = [at.start() + int.from_bytes(at[1], "little") + 1 for at in re.finditer(_BGZF, self._tail, re.DOTALL)]
+        ends = [
+            header.start() + int.from_bytes(header[1], "little") + 1
+            for header in re.finditer(_BGZF, self._tail, re.DOTALL)
+        ]
         return len(self._tail) in ends
 
     def read(self, size: int = -1) -> bytes:
@@ -498,9 +518,12 @@ class _Source:
 
 
 class _Frames:
-    """Reads members or frames, one after the other, by the interface that the standard library has for each.
+    """Reads concatenated members or frames, each with a new decompressor that has the standard library's interface.
 
-    Each begins with ``mark``. A library may wait for a whole head, and so take a few other bytes for half a frame.
+    Args:
+        make: creates the decompressor for one frame.
+        mark: the magic bytes that start each frame. This class checks them, because a library may wait for a complete
+            header and so mistake a few trailing bytes for a truncated frame.
     """
 
     def __init__(self, source: _Source, make: Callable[[], Any], mark: bytes) -> None:
@@ -508,13 +531,17 @@ class _Frames:
         self._make = make
         self._mark = mark
         self._frame: Any = None
-        # the latter: the first bytes of the present frame
         self._data = b""
+        # The first bytes of the current frame.
         self.head = b""
 
     def readinto(self, view: memoryview) -> int:
+        """Decompresses into the buffer and returns the count, or 0 at the end.
+
+        Raises EOFError for a truncated frame.
+        """
         while True:
-            is_spent = False
+            is_input_exhausted = False
             if self._frame is None or self._frame.eof:
                 self._data = self._next_frame(b"" if self._frame is None else self._frame.unused_data or b"")
                 if not self._data:
@@ -525,20 +552,24 @@ class _Frames:
                 self._frame = self._new_frame()
             elif self._frame.needs_input:
                 self._data = self._source.read()
-                is_spent = not self._data  # a library may ask for input and still hold output, so it is asked once more
-            made = self._frame.decompress(self._data, len(view))
+                # A library may ask for input while it still holds output, so call it once more.
+                is_input_exhausted = not self._data
+            output = self._frame.decompress(self._data, len(view))
             self._data = b""
-            if made:
-                view[: len(made)] = made
-                return len(made)
-            if is_spent and not self._frame.eof:
+            if output:
+                view[: len(output)] = output
+                return len(output)
+            if is_input_exhausted and not self._frame.eof:
                 raise EOFError
 
     def _new_frame(self) -> Any:
         return self._make()
 
     def _next_frame(self, data: bytes) -> bytes:
-        """Returns data that begins with a frame. Zeros between frames are padding, as of xz files and of tapes."""
+        """Skips zero padding, as in xz files and on tapes.
+
+        Returns the next frame's first bytes, or empty at the end.
+        """
         while not (data := data.lstrip(b"\0")):
             data = self._source.read()
             if not data:
@@ -547,7 +578,7 @@ class _Frames:
 
 
 class _ZstdFrames(_Frames):
-    """Decompresses each frame with the last dictionary that the data has brought, as ``.warc.zst`` files do."""
+    """Reads zstd frames, each with the most recent dictionary embedded in the data, as in ``.warc.zst`` files."""
 
     def __init__(self, source: _Source, make: Callable[..., Any]) -> None:
         super().__init__(source, make, b"")
@@ -556,7 +587,7 @@ class _ZstdFrames(_Frames):
 
     @property
     def lacks_dictionary(self) -> bool:
-        """Whether the header of the present frame names a dictionary, and the data has brought none."""
+        """Whether the current frame refers to a dictionary, but the data has not embedded one."""
         from mrcore.formats.codecs.zstd_dictionary import names_dictionary
 
         return self._dictionary is None and names_dictionary(self.head)
@@ -573,23 +604,24 @@ class _ZstdFrames(_Frames):
 
 
 def _open_gzip(source: _Source) -> tuple[Any, _Errors]:
-    made: Any
+    """Returns a gzip file object, from ``isal`` if it is installed, and the exception classes that it raises."""
+    reader: Any
     file: Any = source
     try:
         from isal import igzip, isal_zlib
 
-        made = igzip.IGzipFile(fileobj=file, mode="rb")  # type: ignore[no-untyped-call]
-        return made, (OSError, isal_zlib.error)
+        reader = igzip.IGzipFile(fileobj=file, mode="rb")  # type: ignore[no-untyped-call]
+        return reader, (OSError, isal_zlib.error)
     except ImportError:
         import gzip
         import zlib
 
-        made = gzip.GzipFile(fileobj=file, mode="rb")
-        return made, (OSError, zlib.error)
+        reader = gzip.GzipFile(fileobj=file, mode="rb")
+        return reader, (OSError, zlib.error)
 
 
 def _frame_of(kind: str, window: int) -> tuple[Callable[[], Any], _Errors]:
-    """Returns what makes an object that decompresses one frame, and the errors that this object has."""
+    """Returns a factory of single-frame decompressors for a format, and the exception classes that they raise."""
     match kind:
         case "gzip":
             return _gzip_member()
@@ -613,6 +645,7 @@ def _frame_of(kind: str, window: int) -> tuple[Callable[[], Any], _Errors]:
 
 
 def _gzip_member() -> tuple[Callable[[], Any], _Errors]:
+    """Returns a factory of gzip member decompressors, from ``isal`` if installed, and their exception classes."""
     try:
         from isal import igzip_lib
 
@@ -624,10 +657,10 @@ def _gzip_member() -> tuple[Callable[[], Any], _Errors]:
 
 
 class _GzipMember:
-    """Decompresses a member of gzip data by the interface that the standard library has for all other formats.
+    """Adapts zlib to the decompressor interface that the standard library has for its other formats.
 
     Args:
-        bits: as zlib takes them: by default 15 bits of window, and the header of gzip.
+        bits: zlib's ``wbits``. The default selects a 15-bit window and a gzip header.
     """
 
     def __init__(self, bits: int = 31) -> None:
@@ -653,6 +686,7 @@ class _GzipMember:
 
 
 def _zstd_frame(window: int) -> tuple[Callable[..., Any], _Errors]:
+    """Returns a factory of zstd decompressors for windows up to ``window`` bytes, and their exception classes."""
     zstd = _zstd_library()
     options = {int(zstd.DecompressionParameter.window_log_max): (min(window, _ZSTD_WINDOW_MAX) - 1).bit_length()}
     return lambda dictionary=None: zstd.ZstdDecompressor(dictionary, options), (zstd.ZstdError,)
@@ -672,9 +706,9 @@ def _zstd_library() -> Any:
 
 
 class Head(NamedTuple):
-    """A descriptor from which the first bytes of a text can be read, how many there are, and whether that is all.
+    """The start of a file's decoded text: a descriptor to read it from, its size, and whether it is the whole text.
 
-    ``cut`` is the error of compressed data that ends too early. Then the complete lines are all that a job can read.
+    ``cut`` is the error message if the compressed data is truncated. A job can then read only the complete lines.
     """
 
     fd: int
@@ -684,12 +718,20 @@ class Head(NamedTuple):
 
 
 def expect_heads(inputs: Iterable[Input], size: int) -> contextlib.AbstractContextManager[None]:
-    """Fetches in parallel about so many first bytes of the text of objects, for a body that reads them in order."""
-    return expect_samples((one.path, 0, max(_PIECE, size // 2) if one.packing else size + _PIECE) for one in inputs)
+    """Returns a context that prefetches about ``size`` bytes of text from each remote input, in parallel.
+
+    The body of the ``with`` statement should read the inputs in order.
+    """
+    return expect_samples(
+        (source.path, 0, max(_PIECE, size // 2) if source.packing else size + _PIECE) for source in inputs
+    )
 
 
 def without_guess(source: Input) -> Input:
-    """Returns an input with the packing that its first bytes show. It keeps a packing if its name gave it one."""
+    """Replaces an input's guessed codec with the one that its first bytes show.
+
+    A plain file whose name suggested compression gets ``RECODED``, so that its ``packing`` stays non-empty.
+    """
     if not source.is_guess:
         return source
     packing = packing_of(source.path, sample(source.copy, 0, HEAD_BYTES))
@@ -698,67 +740,69 @@ def without_guess(source: Input) -> Input:
 
 @contextlib.contextmanager
 def open_packed(source: Input) -> Iterator[int]:
-    """Yields a descriptor for the bytes of a file as they are."""
+    """Opens an input and yields a descriptor for its raw bytes, without decompression."""
     with open_input(source.path, source.state) as fd, reading(source.path):
         yield fd
 
 
 @contextlib.contextmanager
 def open_text(source: Input, encoding: str = "") -> Iterator[Reading]:
-    """Yields what reads the text of a file as :func:`text_reader` does, from its beginning."""
+    """Opens an input and yields a reader of its decompressed UTF-8 text, from the start."""
     with open_packed(source) as fd:
         yield planned_text(fd, without_guess(source), encoding)
 
 
 @contextlib.contextmanager
-def open_head(source: Input, least: int, encoding: str = "") -> Iterator[Head]:
-    """Opens the first bytes of a file's text, for a look at them; if it is not compressed, that is the whole file.
+def open_head(source: Input, size_min: int, encoding: str = "") -> Iterator[Head]:
+    """Opens the start of a file's decoded text for sampling. For a plain file, this is the whole file.
 
     Args:
-        least: how many bytes of a stream or of compressed text to read, and then up to the end of a line.
+        size_min: how many bytes to read from a stream or a compressed file. The sample ends at a line boundary.
     """
     source = without_guess(source)
     if source.size is not None and not source.packing and not encoding:
         with open_input(source.path, source.state) as fd:
             yield Head(fd, source.size, True)
         return
-    if not encoding and (small := small_text(source, source.path, min(least, _SMALL_FILE))) is not None:
+    if not encoding and (small := small_text(source, source.path, min(size_min, _SMALL_FILE))) is not None:
         with streams.memory_file() as text:
             text.write(small)
             yield Head(text.fileno(), len(small), True)
         return
-    # `lines`: bytes up to the last end of a line
+    # `lines_end` is the offset after the last newline.
     buffer = bytearray(_PIECE)
     size = 0
-    lines = 0
+    lines_end = 0
     is_stream = source.is_stream
-    unpacker = None
+    decompressor = None
     with contextlib.ExitStack() as opened:
-        if memory_of(source.packing) and not (is_stream or encoding or is_followed_log(source)):  # it may be cut
+        if memory_of(source.packing) and not (is_stream or encoding or is_followed_log(source)):  # may be truncated
             fd = opened.enter_context(open_packed(source))
-            unpacker = Decompressor(reader_of(fd), source.packing, source.path, may_grow=True)
-            read: Reading = unpacker.readinto
+            decompressor = Decompressor(reader_of(fd), source.packing, source.path, may_grow=True)
+            read: Reading = decompressor.readinto
         else:
-            made = _open_stream_head(source, least, encoding) if is_stream else open_text(source, encoding)
-            read = opened.enter_context(made)
+            text_context = _open_stream_head(source, size_min, encoding) if is_stream else open_text(source, encoding)
+            read = opened.enter_context(text_context)
         text = opened.enter_context(streams.memory_file())
         while count := read(memoryview(buffer)):
-            lines = size + found if (found := buffer.rfind(b"\n", 0, count) + 1) else lines
+            lines_end = size + newline_end if (newline_end := buffer.rfind(b"\n", 0, count) + 1) else lines_end
             text.write(memoryview(buffer)[:count])
             size += count
-            if size >= least and lines:
+            if size >= size_min and lines_end:
                 break
-        cut = str(unpacker.damaged(EOFError())) if unpacker is not None and unpacker.is_cut else ""
+        truncation_error = (
+            str(decompressor.damaged(EOFError())) if decompressor is not None and decompressor.is_cut else ""
+        )
         is_whole = not count and not (is_stream and not streams.look(source.path, 0).is_whole)
-        if cut or not is_whole:
-            size = text.truncate(lines)
-        yield Head(text.fileno(), size, is_whole, cut)
+        if truncation_error or not is_whole:
+            size = text.truncate(lines_end)
+        yield Head(text.fileno(), size, is_whole, truncation_error)
 
 
 @contextlib.contextmanager
-def _open_stream_head(source: Input, least: int, encoding: str, *, line: bool = True) -> Iterator[Reading]:
-    """Yields what reads the text of a stream as far as its first bytes go, which stay there for the job."""
-    stream = streams.look(source.path, max(least, HEAD_BYTES), line=line)
+def _open_stream_head(source: Input, size_min: int, encoding: str, *, line: bool = True) -> Iterator[Reading]:
+    """Yields a reader of the text in the first bytes of a stream, without consuming them: the job reads them again."""
+    stream = streams.look(source.path, max(size_min, HEAD_BYTES), line=line)
     read = io.BytesIO(stream.head).readinto
     packing = "" if source.raw else packing_of_rows(source.path, stream.head[:HEAD_BYTES])
     if not packing and not encoding:
@@ -778,32 +822,32 @@ def _open_stream_head(source: Input, least: int, encoding: str, *, line: bool = 
 
 
 @contextlib.contextmanager
-def open_start(source: Input, most: int) -> Iterator[Reading]:
-    """Yields what reads the text from its beginning, and just ends where compressed data ends too early.
+def open_start(source: Input, stream_bytes: int) -> Iterator[Reading]:
+    """Yields a reader of an input's text from the start, which treats truncated compressed data as the end.
 
     Args:
-        most: about how many bytes of a stream are read and kept for the job, whether a line ends there or not.
+        stream_bytes: roughly how many bytes of a stream to read and buffer for the job, regardless of line boundaries.
     """
     source = without_guess(source)
     if source.is_stream:
-        with _open_stream_head(source, most, "", line=False) as read:
+        with _open_stream_head(source, stream_bytes, "", line=False) as read:
             yield read
         return
     if is_followed_log(source):
         with open_text(source) as read:
             yield read
         return
-    if (small := small_text(source, source.path, min(most, _SMALL_FILE))) is not None:
+    if (small := small_text(source, source.path, min(stream_bytes, _SMALL_FILE))) is not None:
         yield io.BytesIO(small).readinto
         return
     with open_packed(source) as fd:
         read = reader_of(fd)
-        is_packed = memory_of(source.packing) > 0
-        yield Decompressor(read, source.packing, source.path, may_grow=True).readinto if is_packed else read
+        is_compressed = memory_of(source.packing) > 0
+        yield Decompressor(read, source.packing, source.path, may_grow=True).readinto if is_compressed else read
 
 
 def reader_of(fd: int, state: FileState | None = None) -> Reading:
-    """Returns what reads a file from where its descriptor stands: to its end, or to the size that it has in a state."""
+    """Returns a reader from the descriptor's current position to the end of the file, or to ``state.size`` if given."""
     if state is None:
         return reader_from(fd) or (lambda view: os.readv(fd, [view]))
     return reader_from(fd) or (lambda view: os.readv(fd, [view[: max(0, state.size - os.lseek(fd, 0, os.SEEK_CUR))]]))

@@ -1,11 +1,11 @@
 """Reads the framing in which Hadoop's SnappyCodec and Lz4Codec write files::
 
     file  := block*
-    block := text_size chunk*       until the chunks have made so many bytes of text
+    block := text_size chunk*       the chunks decompress to text_size bytes in total
     chunk := size bytes             a raw block of Snappy or LZ4
 
-Sizes have four bytes, big-endian. There is no checksum and no end mark, so a file that is cut between two blocks looks
-complete.
+Sizes are 4 bytes, big-endian. There is no checksum and no end marker, so a file that is truncated between two blocks
+looks complete.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 CHUNK_MAX = 8 << 20
-"""Bytes of a chunk, compressed or not. Hadoop's default is 256 KiB."""
+"""The maximum size of a chunk in bytes, compressed or not. Hadoop's default is 256 KiB."""
 
 
 class HadoopBlocks:
-    """Reads the text of a file. After an EOFError it can go on, if the file has grown.
+    """Decompresses a file in Hadoop's block format. After an EOFError, reading can resume if the file has grown.
 
     Args:
-        read: returns some more bytes of the file; none at its end.
+        read: returns the next bytes of the file, or empty at its end.
         codec: ``snappy`` or ``lz4``.
     """
 
@@ -31,14 +31,14 @@ class HadoopBlocks:
         self._decompress = _snappy if codec == "snappy" else _lz4
         self._data = bytearray()
         self._text = memoryview(b"")
-        self._left = 0  # bytes of text that the present block still has
+        self._left = 0  # uncompressed bytes remaining in the current block
 
     def readinto(self, view: memoryview) -> int:
-        """Fills a part of the buffer; returns how many bytes, 0 at the end.
+        """Decompresses into the buffer. Returns the number of bytes written, or 0 at the end.
 
         Raises:
             EOFError: the data ends within a block.
-            ValueError: it is damaged.
+            ValueError: the data is corrupt.
         """
         while not self._text:
             if not self._has(4):
@@ -51,7 +51,7 @@ class HadoopBlocks:
                 del self._data[:4]
                 continue
             if not 0 < size <= CHUNK_MAX:
-                raise ValueError(f"a chunk of {size:,} bytes")
+                raise ValueError(f"invalid chunk size of {size:,} bytes")
             if not self._has(4 + size):
                 raise EOFError
             self._text = memoryview(self._decompress(bytes(self._data[4 : 4 + size]), min(self._left, CHUNK_MAX)))
@@ -63,35 +63,38 @@ class HadoopBlocks:
         return count
 
     def _has(self, size: int) -> bool:
+        """Reads until at least ``size`` bytes are buffered. Returns False if the input ends first."""
         while len(self._data) < size and (more := self._read()):
             self._data += more
         return len(self._data) >= size
 
 
 def snappy_size(chunk: bytes) -> int:
-    """Returns how many bytes of text a raw block of Snappy says that it has; -1 if it does not say."""
+    """Returns the uncompressed size in the header of a raw Snappy block, or -1 if the header is invalid."""
     size = 0
-    for at, byte in enumerate(chunk[:5]):
-        size |= (byte & 0x7F) << 7 * at
+    for index, byte in enumerate(chunk[:5]):
+        size |= (byte & 0x7F) << 7 * index
         if byte < 0x80:
             return size
     return -1
 
 
-def _snappy(chunk: bytes, most: int) -> bytes:
+def _snappy(chunk: bytes, size_max: int) -> bytes:
+    """Decompresses a raw Snappy block. Raises ValueError if it declares more than ``size_max`` bytes."""
     from mrcore.formats.arrow.arrow_library import import_pyarrow
 
-    if not 0 <= (size := snappy_size(chunk)) <= most:
-        raise ValueError(f"a chunk with {size:,} bytes of text, where {most:,} fit")
+    if not 0 <= (size := snappy_size(chunk)) <= size_max:
+        raise ValueError(f"a chunk declares {size:,} bytes of text, but at most {size_max:,} fit in its block")
     text: bytes = import_pyarrow("Snappy").decompress(chunk, size, codec="snappy", asbytes=True)
     return text
 
 
-def _lz4(chunk: bytes, most: int) -> bytes:
+def _lz4(chunk: bytes, size_max: int) -> bytes:
+    """Decompresses a raw LZ4 block of at most ``size_max`` bytes of text. Raises ValueError if it is invalid."""
     import lz4.block
 
     try:
-        text: bytes = lz4.block.decompress(chunk, uncompressed_size=most)
+        text: bytes = lz4.block.decompress(chunk, uncompressed_size=size_max)
     except lz4.block.LZ4BlockError as error:
-        raise ValueError("a chunk that is not an LZ4 block") from error
+        raise ValueError("a chunk is not an LZ4 block") from error
     return text

@@ -1,10 +1,10 @@
-"""Reads the dictionary that zstd data brings along (IIPC, Zstandard Compression for WARC Files 1.0).
+"""Reads a dictionary that is embedded in zstd data (IIPC, Zstandard Compression for WARC Files 1.0).
 
 ::
 
     frame := 5D 2A 4D 18, size as 4 bytes little-endian, (dictionary | a frame of zstd whose text is the dictionary)
 
-To zstd itself this is a skippable frame (RFC 8878, section 3.1.2), and one with any other content is skipped here too.
+To zstd this is a skippable frame (RFC 8878, section 3.1.2). If it holds anything else, it is skipped here too.
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ _HEADER_BYTES = 8
 
 
 class DictionaryFrame:
-    """Takes such a frame by the interface of the standard library's decompressors, and yields no text.
+    """Parses a frame with an embedded zstd dictionary. It acts as a standard decompressor that produces no output.
 
     Args:
-        zstd: the library's module.
-        on_dictionary: is given the ``ZstdDict`` at the end of the frame.
+        zstd: the zstd module.
+        on_dictionary: called with the ``ZstdDict`` at the end of the frame.
     """
 
     needs_input = True
@@ -45,11 +45,11 @@ class DictionaryFrame:
 
     @property
     def unused_data(self) -> bytes:
-        """What was given behind its end."""
+        """The input bytes after the end of the frame."""
         return bytes(self._skipper.unused_data)
 
     def decompress(self, data: bytes, max_length: int) -> bytes:
-        """Takes the next bytes, or raises ``ZstdError``."""
+        """Consumes more of the frame and returns no output. Raises ``ZstdError`` if the frame is invalid."""
         self._skipper.decompress(data)
         if len(self._frame) < _HEADER_BYTES + DICTIONARY_MAX:
             self._frame += data
@@ -58,6 +58,7 @@ class DictionaryFrame:
         return b""
 
     def _load(self, size: int) -> None:
+        """Passes the dictionary in the buffered frame to the callback, decompressed. Ignores other content."""
         content = bytes(self._frame[_HEADER_BYTES : _HEADER_BYTES + size])
         self._frame.clear()
         if content.startswith(_FRAME):
@@ -65,7 +66,7 @@ class DictionaryFrame:
         if not content.startswith(_DICTIONARY):
             return
         if max(size, len(content)) > DICTIONARY_MAX:
-            raise self._zstd.ZstdError(f"a dictionary of more than {DICTIONARY_MAX >> 20} MiB")
+            raise self._zstd.ZstdError(f"the data embeds a dictionary of more than {DICTIONARY_MAX >> 20} MiB")
         try:
             self._on_dictionary(self._zstd.ZstdDict(content))
         except ValueError as error:
@@ -73,5 +74,5 @@ class DictionaryFrame:
 
 
 def names_dictionary(head: bytes) -> bool:
-    """Whether a frame that begins so has the ID of a dictionary (RFC 8878, section 3.1.1.1.1.6)."""
+    """Whether a zstd frame header contains a dictionary ID (RFC 8878, section 3.1.1.1.1.6)."""
     return head.startswith(_FRAME) and len(head) > len(_FRAME) and head[len(_FRAME)] & 3 != 0

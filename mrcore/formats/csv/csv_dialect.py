@@ -1,7 +1,7 @@
-"""Decides how CSV files hold their rows, once, at planning: by what the user states, else by their first MiB.
+"""Determines the dialect of CSV files once, at planning, from the user's options and the files' first MiB.
 
-:mod:`mrcore.formats.csv.csv_layout` finds delimiter and header. Quoting and number formats are decided by trial: the
-kernel reads the sample in each way that may apply, and the plain way stays unless another has fewer faults.
+:mod:`mrcore.formats.csv.csv_layout` finds the delimiter and the header. Quoting and number formats are chosen by trial:
+the kernel parses the sample with each plausible dialect, and the default wins unless another has fewer errors.
 """
 
 from __future__ import annotations
@@ -29,17 +29,18 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
-_FAULTS_MAX = 200  # after which a trial ends
+_FAULTS_MAX = 200  # a trial parse stops after this many errors
 _IMPLIED = {b".csv": ",", b".tsv": "\t", b".tab": "\t"}
 _HASH_COMMENTS = {"comment": "#", "keeps_complete_rows": True}
-# A header of TSV whose quotes prove that its writer quotes. A name with both TAB and LF is rather two rows.
+# Matches a TSV header whose quotes prove that the writer uses quoting. A quoted name with both a TAB and an LF is more
+# likely two rows.
 _QUOTED_NAME = rb'(?:"(?>[^"\t]|"")*+"|"(?>[^"\n]|"")*+"|[^"\t\n]*+)'
 _QUOTED_NAMES = rb"%b(?>\t%b)*+" % (_QUOTED_NAME, _QUOTED_NAME)
 _QUOTE_FAULTS = ("bare quote", "after quote")
 
 
 class CsvOptions(NamedTuple):
-    """What the user states; see :func:`mrcore.read_csv`. What is None is detected."""
+    """The user's CSV options; see :func:`mrcore.read_csv`. Options that are None are detected."""
 
     header: bool | tuple[str, ...] | None = None
     delimiter: str | None = None
@@ -60,7 +61,7 @@ class CsvOptions(NamedTuple):
 
 
 class Text(NamedTuple):
-    """The first bytes of a file's text, and whether these are all."""
+    """The first bytes of a file's text, and whether they are the whole file."""
 
     path: bytes
     head: bytes
@@ -68,11 +69,11 @@ class Text(NamedTuple):
 
 
 class Detection(NamedTuple):
-    """The form of files, and what else was seen in the one that decides: the first that has rows.
+    """The detected dialect, with details of the file that it was detected from: the first file that has rows.
 
     Attributes:
-        first_line: the number of lines in its text before those that the layout counts.
-        other_delimiter: one that may be meant, and was not chosen; else empty.
+        first_line: the number of lines in the file before the line at which ``layout`` starts counting.
+        other_delimiter: a plausible delimiter that was not chosen, or empty.
     """
 
     form: Csv
@@ -83,7 +84,7 @@ class Detection(NamedTuple):
 
 
 def stated_form(options: CsvOptions, paths: Sequence[bytes]) -> Csv:
-    """Returns the form that options and the names of files give.
+    """Validates the user's options, and returns the dialect that they and the file names imply, without detection.
 
     Raises:
         UsageError: an option is invalid.
@@ -92,21 +93,26 @@ def stated_form(options: CsvOptions, paths: Sequence[bytes]) -> Csv:
     if type(skip_lines) is not int or skip_lines < 0:
         raise UsageError(f"invalid number of lines to skip: {skip_lines!r}: give an integer")
     are_tsv = {_suffix_of(path) for path in paths} == {b".tsv"}
-    usual = {"delimiter": "\t" if are_tsv else ",", "quote": '"', "escape": "", "comment": "", "decimal": "."}
-    chosen: dict[str, Any] = {}
-    for what in (*usual, "thousands"):
-        byte = usual.get(what, "") if getattr(options, what) is None else getattr(options, what)
-        chosen[what] = byte
-        least = what in ("delimiter", "decimal")
-        if not isinstance(byte, str) or not least <= len(byte) <= 1 or not byte.isascii() or byte in tuple("\r\n\0"):
-            raise UsageError(f"{what} must be one ASCII character, got {byte!r}")
-    if chosen["thousands"] == "." and options.decimal is None:
-        chosen["decimal"] = ","
-    if chosen["delimiter"] == chosen["quote"]:
-        raise UsageError(f"delimiter and quote are both {chosen['quote']!r}: choose another, or an empty quote")
-    for one, other in (("decimal", "thousands"), ("delimiter", "escape"), ("delimiter", "comment")):
-        if chosen[one] == chosen[other]:
-            raise UsageError(f"{one} and {other} are both {chosen[one]!r}: choose another")
+    defaults = {"delimiter": "\t" if are_tsv else ",", "quote": '"', "escape": "", "comment": "", "decimal": "."}
+    characters: dict[str, Any] = {}
+    for option in (*defaults, "thousands"):
+        byte = defaults.get(option, "") if getattr(options, option) is None else getattr(options, option)
+        characters[option] = byte
+        is_required = option in ("delimiter", "decimal")
+        if (
+            not isinstance(byte, str)
+            or not is_required <= len(byte) <= 1
+            or not byte.isascii()
+            or byte in tuple("\r\n\0")
+        ):
+            raise UsageError(f"{option} must be one ASCII character, got {byte!r}")
+    if characters["thousands"] == "." and options.decimal is None:
+        characters["decimal"] = ","
+    if characters["delimiter"] == characters["quote"]:
+        raise UsageError(f"delimiter and quote are both {characters['quote']!r}: choose another, or an empty quote")
+    for first, second in (("decimal", "thousands"), ("delimiter", "escape"), ("delimiter", "comment")):
+        if characters[first] == characters[second]:
+            raise UsageError(f"{first} and {second} are both {characters[first]!r}: choose another")
     names = options.header if isinstance(options.header, tuple) else None
     if names is not None and (len(set(names)) < len(names) or not all(isinstance(name, str) for name in names)):
         raise UsageError(f"column names must be distinct strings: {names!r}")
@@ -119,17 +125,21 @@ def stated_form(options: CsvOptions, paths: Sequence[bytes]) -> Csv:
         lazy_quotes=bool(options.lazy_quotes),
         skip_spaces=bool(options.skip_spaces),
         drop_empty_rows=bool(options.drop_empty_rows),
-        **chosen,
+        **characters,
     )
 
 
 def _suffix_of(name: bytes) -> bytes:
+    """Returns the lower-case suffix of a file name, ignoring a compression suffix."""
     plain = os.path.splitext(name)[0] if has_packed_name(name) else name
     return b"." + plain.lower().rpartition(b".")[2]
 
 
 def _checked(encoding: str, errors: str) -> str:
-    """Returns the name of an encoding with its handler of errors; empty for strict UTF-8, with or without a mark."""
+    """Validates an encoding and returns its canonical name with its error handler, or empty for strict UTF-8.
+
+    UTF-8 with a byte order mark and ASCII count as UTF-8.
+    """
     try:
         b"a".decode(encoding, "ignore")
         name = codecs.lookup(encoding).name
@@ -143,39 +153,41 @@ def _checked(encoding: str, errors: str) -> str:
 
 
 def detect(form: Csv, options: CsvOptions, texts: Sequence[Text], names: Collection[str]) -> Detection:
-    """Returns the form of files that another program may have written, without the separators of their numbers.
+    """Detects the dialect of CSV files from any program. Decimal and thousands separators are detected elsewhere.
 
     Args:
-        form: as stated.
-        names: of the columns whose types the user states.
+        form: the dialect from the user's options.
+        names: the columns whose types the user declared.
     """
     form = msgspec.structs.replace(form, is_tolerant=True)
-    stated = form
+    initial_form = form
     first = next((text for text in texts if b"\n" in text.head.strip()), texts[0])
     start = behind_lines(first.head, len(BOM) if first.head.startswith(BOM) else 0, form.skip_lines)
     if start < 0:
         return Detection(form, first)
-    header_in(first.head, first.path, form, is_whole=True)  # which refuses what is no CSV
-    named, start = sep_line(first.head, start)
+    header_in(first.head, first.path, form, is_whole=True)  # raises if the file is not CSV
+    # The delimiter comes from the options, from a `sep=` line, or from the content.
+    declared_delimiter, start = sep_line(first.head, start)
     lines = _lines_of(first, start, form)
-    delimiter = named or form.delimiter
+    delimiter = declared_delimiter or form.delimiter
     other_delimiter = ""
-    if options.delimiter is None and not named:
+    if options.delimiter is None and not declared_delimiter:
         has_header = options.header in (None, True) and options.skip_lines is None
         suffixes = {_suffix_of(text.path) for text in texts}
-        implied = _IMPLIED.get(suffixes.pop(), "") if len(suffixes) == 1 else ""
-        delimiter, other_delimiter = find_delimiter(lines, Split.of(form), implied, has_header=has_header)
+        suffix_delimiter = _IMPLIED.get(suffixes.pop(), "") if len(suffixes) == 1 else ""
+        delimiter, other_delimiter = find_delimiter(lines, Split.of(form), suffix_delimiter, has_header=has_header)
     if options.delimiter is None and delimiter not in (form.quote, form.escape, form.comment):
         form = with_detected(form, delimiter=delimiter)
+    # Find the header, or establish that there is none.
     if options.header is False and form.names is None:
         form = msgspec.structs.replace(form, names=_numbered(form, lines))
     layout = find_layout(lines, Split.of(form), form.names, finds_header=options.skip_lines is None)
     may_skip_lines = options.comment is None or not layout.header_line  # above rows, only comments are skipped
     if layout.is_row and options.header is None and may_skip_lines and _lack_header(texts, layout, form, names):
-        # The form keeps the first row as its header, for streams that began with that.
+        # Keep the first row in `header`, for streams that began with that row as their header.
         first_row = _first_row(lines[layout.header_line :], form, comment="", trailing=layout.trailing)
         form = with_detected(msgspec.structs.replace(form, header=first_row), names=numbered_names(len(first_row)))
-        if layout.header_line and len(layout.header) == 1:  # above one column, each comment is a complete row
+        if layout.header_line and len(layout.header) == 1:  # with one column, a comment looks like a complete row
             form = with_detected(form, comment="#")
         layout = find_layout(lines, Split.of(form), form.names, finds_header=False)._replace(
             header=layout.header, is_row=True
@@ -183,17 +195,18 @@ def detect(form: Csv, options: CsvOptions, texts: Sequence[Text], names: Collect
     else:
         layout = layout._replace(is_row=False)
     form = _with_layout(form, options, layout, lines)
+    # Refine the dialect by parsing each sample.
     for text in texts:
         form = _by_trial(form, options, text)
-    if stated.quote and not form.quote and form.delimiter == "\t":  # the layout has taken stray quotes for real ones
-        return detect(with_detected(stated, quote=""), options, texts, names)
-    return Detection(form, first, layout, form.skip_lines + bool(named), other_delimiter)
+    if initial_form.quote and not form.quote and form.delimiter == "\t":  # the layout mistook stray quotes for quoting
+        return detect(with_detected(initial_form, quote=""), options, texts, names)
+    return Detection(form, first, layout, form.skip_lines + bool(declared_delimiter), other_delimiter)
 
 
 def detect_own(form: Csv, options: CsvOptions, texts: Sequence[Text]) -> Csv:
-    """Returns the form of the parts of mrcore's output, which differ from plain CSV at most in their delimiter."""
+    """Detects the dialect of mrcore's own part files, which differ from plain CSV at most in their delimiter."""
     if options.delimiter is None and _suffix_of(texts[0].path) not in _IMPLIED and form.quote != "\t":
-        commas = msgspec.structs.replace(form, is_tolerant=True)  # the wrong delimiter may give equal names
+        commas = msgspec.structs.replace(form, is_tolerant=True)  # the wrong delimiter may give duplicate names
         tabs = msgspec.structs.replace(commas, delimiter="\t")
         has_tabs = re.match(rb'(?>"[^"]*+"|[^"\t\n])*+\t', texts[0].head) is not None  # in the header, outside quotes
         preferred, other = (tabs, commas) if has_tabs else (commas, tabs)
@@ -206,25 +219,29 @@ def detect_own(form: Csv, options: CsvOptions, texts: Sequence[Text]) -> Csv:
 
 
 def _lines_of(text: Text, start: int, form: Csv) -> list[str]:
-    """Returns the lines to look at from an offset on. Those that the user declares comments are blank."""
+    """Returns the lines to sample from offset ``start``, with comment lines replaced by blank lines."""
     lines = first_lines(text.head[start:], is_whole=text.is_whole)
     return ["\n" if line.startswith(form.comment) else line for line in lines] if form.comment else lines
 
 
 def layout_of(text: Text, form: Csv) -> Layout:
-    """Returns what the first lines of a further file say, if it may have a header and titles of its own."""
+    """Detects the layout of an additional file, which may have its own header and title lines."""
     start = behind_lines(text.head, len(BOM) if text.head.startswith(BOM) else 0, form.skip_lines)
     if start < 0:
         return Layout()
-    stated = form if not form.keeps_complete_rows else msgspec.structs.replace(form, comment="")
-    lines = _lines_of(text, sep_line(text.head, start)[1], stated)
+    user_form = form if not form.keeps_complete_rows else msgspec.structs.replace(form, comment="")
+    lines = _lines_of(text, sep_line(text.head, start)[1], user_form)
     return find_layout(lines, Split.of(form), None, finds_header=True)
 
 
 def _lack_header(texts: Sequence[Text], layout: Layout, form: Csv, names: Collection[str]) -> bool:
-    """Whether a first line that is like a row is one: the user expects no other names, and not all files have it."""
+    """Whether the files have no header, given that the first line looks like data.
+
+    They do have one if the user refers to columns by name, or if different files all start with the same line.
+    """
     numbered = numbered_names(len(layout.header))
-    if any(name not in numbered and os.fsencode(f"{name}=") not in texts[0].path for name in names):  # or a folder's
+    # A name may also be that of a partition directory.
+    if any(name not in numbered and os.fsencode(f"{name}=") not in texts[0].path for name in names):
         return False
     may_be_labels = layout.are_outliers and set(names).isdisjoint(numbered)
     if may_be_labels and all(layout_of(text, form).are_outliers for text in texts):
@@ -234,30 +251,31 @@ def _lack_header(texts: Sequence[Text], layout: Layout, form: Csv, names: Collec
 
 
 def _first_row(lines: Sequence[str], form: Csv, **changes: Any) -> tuple[str, ...]:
-    """Returns the names that lines would give their columns, in a form with some changes."""
+    """Parses the first record of ``lines`` as column names, using the dialect with ``changes`` applied."""
     form = msgspec.structs.replace(form, skip_lines=0, **changes)
     header = header_in("".join(lines).encode(), b"", form, is_whole=True)
     return header.names if header else ()
 
 
 def numbered_names(count: int) -> tuple[str, ...]:
-    """Returns the names of columns without a header."""
+    """Returns the default column names ``c1``, ``c2`` and so on, for files without a header."""
     return tuple([f"c{number + 1}" for number in range(count)])
 
 
 def with_detected(form: Csv, **found: Any) -> Csv:
-    """Returns a form with other fields, which it lists as detected."""
+    """Returns the dialect with the given fields replaced, and records those that changed as detected."""
     changed = [name for name, value in found.items() if getattr(form, name) != value]
     return msgspec.structs.replace(form, **found, detected=tuple(dict.fromkeys([*form.detected, *changed])))
 
 
 def _numbered(form: Csv, lines: Sequence[str]) -> tuple[str, ...]:
-    """Returns the names of the columns of lines that the user declares to have no header."""
+    """Returns ``c1``, ``c2`` and so on for the fields of the first row, for a file declared to have no header."""
     rows = [line for line in lines if not line.startswith("# ")] or lines
     return numbered_names(len(_first_row(rows, form)))
 
 
 def _with_layout(form: Csv, options: CsvOptions, layout: Layout, lines: Sequence[str]) -> Csv:
+    """Returns the dialect updated with the detected title lines, comments, padding and header."""
     form = with_detected(form, title_lines=layout.header_line, trailing=layout.trailing)
     if options.comment is None and layout.has_comments and not form.comment and form.delimiter != "#":
         form = with_detected(form, **_HASH_COMMENTS)
@@ -267,14 +285,14 @@ def _with_layout(form: Csv, options: CsvOptions, layout: Layout, lines: Sequence
         return form
     form = with_detected(form, leading=layout.leading, row_names=layout.has_row_names)
     header = _first_row(lines[layout.header_line :], form, comment=options.comment or "")
-    # Further files are searched for a header only if it cannot be one of their rows.
+    # Search other files for this header only if it cannot be mistaken for one of their rows.
     is_searched = options.skip_lines is None and (layout.is_distinctive or not layout.resembles_rows)
     names = header if is_searched or layout.header_line or form.comment else ()
     return msgspec.structs.replace(form, header=names, repeats_header=layout.is_distinctive)
 
 
 class _Trial(NamedTuple):
-    """What the kernel made of a text: its faults, how far it came, and the number of sound rows."""
+    """The result of a trial parse: the errors, the offset at which it last resumed, and the number of valid rows."""
 
     faults: tuple[str, ...]
     end: int
@@ -282,32 +300,34 @@ class _Trial(NamedTuple):
 
     @property
     def badness(self) -> tuple[int, int]:
+        """A sort key in which lower is better: fewer errors, and at the error limit, more progress."""
         return len(self.faults), -self.end if len(self.faults) >= _FAULTS_MAX else 0
 
 
 def _try(form: Csv, text: Text) -> _Trial:
+    """Parses a sample with a candidate dialect, resuming after each error, and returns the errors and the row count."""
     head = text.head
     faults = list[str]()
     rows = 0
     try:
         header = header_in(head, text.path, form, is_whole=True)
-    except BadRecordError:  # a name has a CR, which needs its quotes; reading the file reports all else
+    except BadRecordError:  # a name contains a CR and needs quoting; the real read reports any other error
         return _Trial(("header",) * _FAULTS_MAX, 0, 0)
     if header is None or not header.names:
         return _Trial((), 0, 0)
     reader = reader_of(form, header, Columns(()), ())
-    at = header.end
-    while at < len(head) and len(faults) < _FAULTS_MAX:
-        reader.begin(head, at)
-        while found := reader.read(len(head), len(head), text.is_whole):
-            rows += found
+    offset = header.end
+    while offset < len(head) and len(faults) < _FAULTS_MAX:
+        reader.begin(head, offset)
+        while count := reader.read(len(head), len(head), text.is_whole):
+            rows += count
         if not reader.fault:
             break
         if reader.fault != "few fields" or not form.fills:
             faults.append(reader.fault)
-        at = reader.fault_end or head.find(b"\n", reader.next) + 1 or len(head)
+        offset = reader.fault_end or head.find(b"\n", reader.next) + 1 or len(head)
     reader.end()
-    return _Trial(tuple(faults), at, rows)
+    return _Trial(tuple(faults), offset, rows)
 
 
 def _count_faults(form: Csv, texts: Sequence[Text]) -> int:
@@ -315,24 +335,26 @@ def _count_faults(form: Csv, texts: Sequence[Text]) -> int:
 
 
 def _by_trial(form: Csv, options: CsvOptions, text: Text) -> Csv:
-    """Returns the form that reads a text with the fewest faults."""
+    """Tries variations of a dialect, and returns the one that parses the sample with the fewest errors."""
     best = _try(form, text)
-    others: list[dict[str, Any]] = []
-    if "many fields" in best.faults or "unnamed" in best.faults:  # the edges have values further down
-        others += [dict.fromkeys(names, 0) for names in (("leading",), ("trailing",), ("leading", "trailing"))]
+    candidates: list[dict[str, Any]] = []
+    if "many fields" in best.faults or "unnamed" in best.faults:  # later rows have values in the edge columns
+        candidates += [dict.fromkeys(names, 0) for names in (("leading",), ("trailing",), ("leading", "trailing"))]
     if best.faults and options.comment is None and not form.comment and b"\n#" in text.head and form.delimiter != "#":
-        others.append(_HASH_COMMENTS)
+        candidates.append(_HASH_COMMENTS)
     may_be_stray = options.quote is None and options.lazy_quotes is None and bool(form.quote)
     is_tsv = may_be_stray and form.delimiter == "\t"
     if best.faults and options.escape is None and form.quote and b"\\" + form.quote.encode() in text.head:
-        others.append({"escape": "\\", "lazy_quotes": bool(options.lazy_quotes)})
+        candidates.append({"escape": "\\", "lazy_quotes": bool(options.lazy_quotes)})
     if is_tsv and b'"' in text.head:
-        is_escaped = any("escape" in one and not _try(_changed(form, one), text).faults for one in others)
-        if not is_escaped and (found := _quoting_of_tsv(form, text)) is not None:
-            return found
+        is_escaped = any(
+            "escape" in candidate and not _try(_changed(form, candidate), text).faults for candidate in candidates
+        )
+        if not is_escaped and (tsv_form := _quoting_of_tsv(form, text)) is not None:
+            return tsv_form
     if may_be_stray and any(fault in _QUOTE_FAULTS or (is_tsv and fault == "open quote") for fault in best.faults):
-        others += [{"lazy_quotes": True}, {"quote": "", "lazy_quotes": False}]
-    for change in others:
+        candidates += [{"lazy_quotes": True}, {"quote": "", "lazy_quotes": False}]
+    for change in candidates:
         changed = _changed(form, change)
         if (trial := _try(changed, text)).badness < best.badness:
             if not trial.faults:
@@ -343,7 +365,10 @@ def _by_trial(form: Csv, options: CsvOptions, text: Text) -> Csv:
 
 
 def _quoting_of_tsv(form: Csv, text: Text) -> Csv | None:
-    """Returns the form in which quotes are text, or count as in CSV, if a text with quotes shows which they do."""
+    """Decides whether quotes in a TSV sample are CSV quoting or literal text.
+
+    Returns the dialect, or None if unclear.
+    """
     detected = (*[name for name in form.detected if name not in ("lazy_quotes", "quote")], "quote")
     quoted = msgspec.structs.replace(form, lazy_quotes=False, detected=detected)
     strict = _try(quoted, text)
@@ -363,17 +388,23 @@ def _quoting_of_tsv(form: Csv, text: Text) -> Csv | None:
 
 
 def _are_lines_of_values(rows: bytes, count: int, lines: int) -> bool:
-    """Whether the further lines of so many rows of TSV belong to quoted values, although they have all fields."""
-    if rows.count(b"\n\t") >= lines - count:  # they are indented
+    """Whether a TSV sample has multi-line quoted values, even though each line also parses as a complete row.
+
+    Args:
+        count: the number of rows if quotes are honoured.
+        lines: the number of rows if quotes are literal text.
+    """
+    if rows.count(b"\n\t") >= lines - count:  # the continuation lines are indented
         return True
-    if re.search(rb'[^\t\n"]""|""[^\t\r\n"]', rows):  # only a writer that quotes doubles quotes
+    if re.search(rb'[^\t\n"]""|""[^\t\r\n"]', rows):  # doubled quotes prove that the writer uses quoting
         return True
-    # A column of numbers has none in these lines.
+    # Look for a column that has one number per row, and so none in the continuation lines.
     columns = itertools.zip_longest(*[line.split(b"\t") for line in rows.splitlines()], fillvalue=b"")
     return any(sum(bool(re.fullmatch(rb"-?\d[\d.]*", cell)) for cell in column) == count for column in columns)
 
 
 def _changed(form: Csv, change: dict[str, Any]) -> Csv:
+    """Applies a detected change to a dialect, and clears the saved header if new edge columns invalidate it."""
     form = with_detected(form, **change)
     gains_unnamed_columns = "leading" in change or "trailing" in change
     if form.header and form.names is None and gains_unnamed_columns:
@@ -382,27 +413,27 @@ def _changed(form: Csv, change: dict[str, Any]) -> Csv:
 
 
 def describe(form: Csv, *, only_detected: bool = False) -> dict[str, str | int | bool]:
-    """Returns how a form differs from plain CSV, by the names of the options."""
+    """Returns the settings in which a dialect differs from plain CSV, keyed by their user-facing names."""
     plain = Csv()
-    found = {}
+    settings = {}
     for field, name in _SHOWN.items():
         if (value := getattr(form, field)) != getattr(plain, field) and (field in form.detected or not only_detected):
-            found[name] = value
+            settings[name] = value
     if "names" in form.detected:
-        found["header"] = False
-    if form.encoding.endswith(CR_LINES) and "encoding" in found:
-        del found["encoding"]
-        found["line end"] = "\r"
+        settings["header"] = False
+    if form.encoding.endswith(CR_LINES) and "encoding" in settings:
+        del settings["encoding"]
+        settings["line end"] = "\r"
         if encoding := form.encoding.removesuffix(CR_LINES):
-            found["encoding"] = encoding
-    if form.delimiter == "\t" and "lazy_quotes" in form.detected:  # which is the default for TSV
-        found.pop("lazy_quotes", None)
-    return found
+            settings["encoding"] = encoding
+    if form.delimiter == "\t" and "lazy_quotes" in form.detected:  # the default for TSV
+        settings.pop("lazy_quotes", None)
+    return settings
 
 
-def show_dialect(described: Mapping[str, object]) -> str:
-    """Returns the same as text."""
-    return ", ".join([f"{name}={value!r}" for name, value in described.items()])
+def show_dialect(settings: Mapping[str, object]) -> str:
+    """Formats the settings from :func:`describe` as comma-separated ``name=value`` pairs."""
+    return ", ".join([f"{name}={value!r}" for name, value in settings.items()])
 
 
 _SHOWN = {
