@@ -1,4 +1,4 @@
-"""Takes all steps on the rows that a task reads, batch by batch, and holds the rows with which lookups join them."""
+"""Runs a task's native row steps batch by batch, and provides the hash tables that its broadcast joins probe."""
 
 from __future__ import annotations
 
@@ -56,18 +56,21 @@ if TYPE_CHECKING:
         | CrossProduct
     )
 
-IDS_SHARE = 4  # ids of events that come again may take a quarter of the memory that tables leave
+IDS_SHARE = 4  # the event ids kept for deduplication may use a quarter of the memory that join tables leave
 
 
 class RowPipeline:
-    """Takes steps on batches of rows.
+    """Applies a sequence of steps to batches of rows.
+
+    Consecutive filters and projections are fused into one pipeline stage, a ``RowProgram``. Every other step is a stage
+    of its own.
 
     Args:
-        columns: of the rows that are read.
-        tables: the rows that the lookups among the steps need, by the number of their side.
-        together: rows do not come once for each of their windows; see
+        columns: the columns of the input rows.
+        tables: the hash tables of the joins among the steps, indexed by build side.
+        together: whether to emit each row once, rather than once per window; see
             :class:`mrcore.kernels.streaming.windows.Windows`.
-        closed: they only come for windows for which they are late, but kept.
+        closed: whether to emit a row only for windows for which it is late, but within the allowed lateness.
     """
 
     def __init__(
@@ -81,20 +84,22 @@ class RowPipeline:
     ) -> None:
         self._plan = (columns, steps, tables)
         self._pushdown = cast("Pushdown | None", None)
-        self._filtered: type[Columns] | None = None  # the type of batches that have passed the scan's conditions
-        self._rest: RowProgram  # which replaces the first stage for these
+        # The class of the batches to which the scan has already applied the pushed-down predicates.
+        self._filtered: type[Columns] | None = None
+        self._rest: RowProgram  # replaces the first stage for such batches
         self._stages: list[RowProgram | _Stage] = []
-        self._times: dict[int, tuple[str, int]] = {}  # name and index of the column of each clock, by its stage
-        self._clocks: dict[int, Clock] = {}  # and its step
-        for is_plain, group in itertools.groupby(steps, lambda step: isinstance(step, Where | Select)):
-            taken = tuple(group)
-            if is_plain:
-                self._stages.append(RowProgram(columns, taken))
-                columns = columns_after(columns, taken)
+        # The name and index of the event time column, by the index of the clock's stage.
+        self._times: dict[int, tuple[str, int]] = {}
+        self._clocks: dict[int, Clock] = {}  # the Clock step, by the index of its stage
+        for is_fusable, group in itertools.groupby(steps, lambda step: isinstance(step, Where | Select)):
+            group_steps = tuple(group)
+            if is_fusable:
+                self._stages.append(RowProgram(columns, group_steps))
+                columns = columns_after(columns, group_steps)
                 continue
-            for step in taken:
+            for step in group_steps:
                 if isinstance(step, Clock):
-                    self._times[len(self._stages)] = step.time, [one.name for one in columns].index(step.time)
+                    self._times[len(self._stages)] = step.time, [column.name for column in columns].index(step.time)
                     self._clocks[len(self._stages)] = step
                 self._stages.append(_stage(columns, step, tables, together=together, closed=closed))
                 columns = columns_after(columns, (step,))
@@ -106,11 +111,13 @@ class RowPipeline:
         sorted_by: tuple[str, ...] = (),
         top: TopFilter | None = None,
     ) -> None:
-        """Lets a reader of Parquet apply conditions and the keys of joins; see :mod:`mrcore.engine.scan.pushdown`.
+        """Pushes predicates and join key filters down into a Parquet reader; see :mod:`mrcore.engine.scan.pushdown`.
 
         Args:
-            results: the columns that are read after the steps; None: something else may read the reader's batches.
-            sorted_by, top: the columns by which the rows are sorted after the steps, and the filter for the limit.
+            results: the columns that are needed after the steps, or None if other code may also read the reader's
+                batches.
+            sorted_by: the columns by which the rows are sorted after the steps.
+            top: the top-k filter for a limit on the sorted rows.
         """
         columns, steps, tables = self._plan
         if top is None and not any(isinstance(step, Where | Lookup) for step in steps):
@@ -121,34 +128,36 @@ class RowPipeline:
 
             self._pushdown = Pushdown(columns, steps, tables, sorted_by)
             if self._pushdown.has_exact_conditions:
-                rest = itertools.takewhile(lambda step: isinstance(step, Where | Select), self._pushdown.steps)
+                residual_steps = itertools.takewhile(
+                    lambda step: isinstance(step, Where | Select), self._pushdown.steps
+                )
                 self._filtered = FilteredColumns
-                self._rest = RowProgram(columns, tuple(rest))
+                self._rest = RowProgram(columns, tuple(residual_steps))
         if self._pushdown:
             unused = () if results is None else self._pushdown.unused(results)
             cast("ParquetReader", reader).push_down(self._pushdown, unused, top)
 
     def begin_task(self, task: int) -> None:
-        """Begins a task. Numbers of tasks ascend as their input does."""
-        self.counters()  # of a task that failed
+        """Resets the pipeline for a new task. Task numbers ascend in input order."""
+        self.counters()  # discard any counts left by a failed task
         for stage in self._stages:
             if isinstance(stage, sessions.Pieces):
                 stage.begin(task)
 
     def begin(self, path: bytes | None = None, *, continues: bool = False) -> None:
-        """Begins a file, or a part of one. If it continues the last one, its watermark and ids stay."""
-        for at, stage in enumerate(self._stages):
+        """Starts a file or a span of one. With ``continues``, the previous watermark and seen event ids are kept."""
+        for stage_index, stage in enumerate(self._stages):
             if isinstance(stage, windows.Clock):
-                stage.begin(*self._clocks[at].horizons_of(path), continues=continues)
+                stage.begin(*self._clocks[stage_index].horizons_of(path), continues=continues)
 
     @property
     def may_fail(self) -> bool:
-        """Whether :meth:`run` raises for some values."""
+        """Whether any input value can make :meth:`run` raise an error."""
         return self.explodes or any(isinstance(stage, RowProgram) and stage.may_fail for stage in self._stages)
 
     @property
     def explodes(self) -> bool:
-        """Whether a step takes lists apart."""
+        """Whether any step explodes a list column into rows."""
         return any(isinstance(step, Explode) for step in self._plan[1])
 
     @property
@@ -158,8 +167,8 @@ class RowPipeline:
         return self.explodes or any(a.may_split and b.may_fail for a, b in itertools.combinations(programs, 2))
 
     def fails_on(self, columns: Columns) -> bool:
-        """Whether :meth:`run` raises for a batch. No step may depend on earlier rows."""
-        with Findings(), contextlib.suppress(OverflowError):  # nobody is told twice of values that become null
+        """Returns whether :meth:`run` raises an error for a batch, by a dry run. All steps must be stateless."""
+        with Findings(), contextlib.suppress(OverflowError):  # the real run reports values that become null
             for _ in self.run(columns):
                 pass
             return False
@@ -167,21 +176,21 @@ class RowPipeline:
 
     @property
     def clock(self) -> windows.Clock:
-        """The stage that knows the time of rows. There must be one."""
+        """The stage that assigns event times and watermarks. The pipeline must have one."""
         return next(stage for stage in self._stages if isinstance(stage, windows.Clock))
 
     @property
     def windows(self) -> windows.Windows:
-        """The stage that puts rows into windows. There must be one."""
+        """The stage that assigns rows to windows. The pipeline must have one."""
         return next(stage for stage in self._stages if isinstance(stage, windows.Windows))
 
     @property
     def pieces(self) -> sessions.Pieces:
-        """The stage that makes pieces of sessions. There must be one."""
+        """The stage that assigns rows to partial sessions. The pipeline must have one."""
         return next(stage for stage in self._stages if isinstance(stage, sessions.Pieces))
 
     def hold_ids(self, memory: int, folder: bytes) -> None:
-        """Says how much memory the ids of events that come again may take. The rest goes into a folder."""
+        """Limits the event ids kept for deduplication to ``memory`` bytes. Further ids spill into ``folder``."""
         for stage in self._stages:
             if isinstance(stage, windows.Clock) and stage.seen is not None:
                 from mrcore.storage.filesystem.mapped_out import map_out
@@ -190,7 +199,7 @@ class RowPipeline:
                 stage.seen.store = functools.partial(map_out, folder=folder)
 
     def counters(self) -> tuple[tuple[str, int], ...]:
-        """Returns how many rows had no time, were late, or came again, since the last call."""
+        """Returns and resets the nonzero counts of rows without an event time, late rows and duplicate rows."""
         untimed = 0
         late = 0
         repeated = 0
@@ -206,20 +215,21 @@ class RowPipeline:
             elif isinstance(stage, windows.Windows):
                 late = late + stage.late
                 stage.late = 0
-        if not (untimed or late or repeated):  # a stream asks while readers wait for the rows of a window
+        if not (untimed or late or repeated):  # fast path: a stream calls this while consumers wait for a window's rows
             return ()
-        found = ("rows_untimed", untimed), ("rows_late", late), ("rows_repeated", repeated)
-        return tuple([one for one in found if one[1]])
+        counts = ("rows_untimed", untimed), ("rows_late", late), ("rows_repeated", repeated)
+        return tuple([one for one in counts if one[1]])
 
     def run(self, columns: Columns, first: int = 0) -> Iterator[Columns]:
-        """Yields the new columns of a batch, in one batch or several, each valid until the next one.
+        """Runs the pipeline on a batch and yields the output batches. Each is valid until the next is yielded.
 
         Args:
-            first: the stage of the pipeline with which it begins.
+            first: the index of the first stage to run.
 
         Raises:
-            OverflowError: an int left its range; the text names the expression.
+            OverflowError: an integer overflowed. The message names the expression.
         """
+        # The scan has already filtered this batch, so the residual program replaces the first stage.
         if type(columns) is self._filtered and not first:
             parts = self._rest.run_in_parts(columns)
             if not isinstance(parts, Columns):
@@ -231,36 +241,44 @@ class RowPipeline:
         if first == len(self._stages):
             yield columns
             return
-        for stage in self._stages[first:]:  # stages that give one batch need no stack of iterators
-            at = first
+        # Fast path: while each stage returns a single batch, no stack of iterators is needed.
+        for stage in self._stages[first:]:
+            stage_index = first
             first = first + 1
-            made = stage.run_in_parts(columns) if type(stage) is RowProgram else self._run_stage(stage, at, columns)
-            if not isinstance(made, Columns):
+            output = (
+                stage.run_in_parts(columns)
+                if type(stage) is RowProgram
+                else self._run_stage(stage, stage_index, columns)
+            )
+            if not isinstance(output, Columns):
                 break
-            columns = made
+            columns = output
         else:
             yield columns
             return
-        left = [iter(made)]  # the batches that each stage has yet to get
-        while left:
-            batch = next(left[-1], None)
-            at = first + len(left) - 1
+        # A stage has returned several batches. Push each through the remaining stages depth first, before its buffers
+        # are reused. pending[i] yields the input of stage first + i.
+        pending = [iter(output)]
+        while pending:
+            batch = next(pending[-1], None)
+            stage_index = first + len(pending) - 1
             if batch is None:
-                left.pop()
-            elif at == len(self._stages):
+                pending.pop()
+            elif stage_index == len(self._stages):
                 yield batch
             else:
-                made = self._run_stage(self._stages[at], at, batch)
-                left.append(iter((made,) if isinstance(made, Columns) else made))
+                output = self._run_stage(self._stages[stage_index], stage_index, batch)
+                pending.append(iter((output,) if isinstance(output, Columns) else output))
 
-    def _run_stage(self, stage: RowProgram | _Stage, at: int, batch: Columns) -> Columns | Iterable[Columns]:
+    def _run_stage(self, stage: RowProgram | _Stage, stage_index: int, batch: Columns) -> Columns | Iterable[Columns]:
+        """Runs one stage on a batch, and returns either a single batch or an iterable of batches."""
         if isinstance(stage, RowProgram):
             return stage.run_in_parts(batch)
-        return run_clock(stage, batch, *self._times[at]) if type(stage) is windows.Clock else stage.run(batch)
+        return run_clock(stage, batch, *self._times[stage_index]) if type(stage) is windows.Clock else stage.run(batch)
 
 
 def memory_of_ids(steps: Sequence[RowStep], memory: int) -> int:
-    """Returns how much of a memory ids of events may take that come again; 0: no step needs any."""
+    """Returns the bytes of ``memory`` reserved for deduplicating event ids, or 0 if no step deduplicates."""
     return memory // IDS_SHARE if any(isinstance(step, Clock) and step.ids for step in steps) else 0
 
 
@@ -273,11 +291,12 @@ def pipeline_of(
     *,
     together: bool = False,
 ) -> RowPipeline:
-    """Returns a pipeline, which the tasks of a process share: it takes some milliseconds to make.
+    """Returns a pipeline that is cached for later tasks of this process, because building it takes milliseconds.
 
     Args:
-        sides, tables: as of :func:`tables_of`.
-        together: as of :class:`RowPipeline`.
+        sides: the build sides of the joins among the steps.
+        tables: their hash tables, from :func:`tables_of`.
+        together: whether to emit each row once, rather than once per window.
     """
     return env.share(
         "pipeline", (columns, steps, sides, together), lambda: RowPipeline(columns, steps, tables, together=together)
@@ -287,12 +306,13 @@ def pipeline_of(
 def _stage(
     columns: tuple[Column, ...], step: RowStep, tables: Sequence[LookupTable], *, together: bool, closed: bool
 ) -> _Stage:
+    """Returns the native operator for a step that is neither a filter nor a projection."""
     types = [column.type for column in columns]
     names = [column.name for column in columns]
     if isinstance(step, Clock):
-        seen = SeenIds([names.index(name) for name in step.ids], step.within) if step.ids else None
+        seen_ids = SeenIds([names.index(name) for name in step.ids], step.within) if step.ids else None
         return windows.Clock(
-            types, names.index(step.time), step.multiply, step.divide, step.disorder, step.future, seen
+            types, names.index(step.time), step.multiply, step.divide, step.disorder, step.future, seen_ids
         )
     if isinstance(step, Explode):
         from mrcore.kernels.expr.explode import Exploder
@@ -304,15 +324,15 @@ def _stage(
         return windows.LateForDays(types, times, _days_of(step.windows), step.windows.grace)
     if isinstance(step, Windows | Pieces):
         times = [names.index(name) for name in TIMES]
-        kept = [at for at, name in enumerate(names) if name not in (*TIMES, *BOUNDS)]
+        passthrough_columns = [index for index, name in enumerate(names) if name not in (*TIMES, *BOUNDS)]
         if isinstance(step, Pieces):
-            # Both keep a session open to rows for longer, which is all that pieces need to know.
-            return sessions.Pieces(types, times, kept, step.gap, step.grace + step.close_delay)
+            # The allowed lateness and the close delay both keep a session open longer, so only their sum matters here.
+            return sessions.Pieces(types, times, passthrough_columns, step.gap, step.grace + step.close_delay)
         days = _days_of(step) if step.zone else None
         return windows.Windows(
             types,
             times,
-            kept,
+            passthrough_columns,
             step.size,
             step.every,
             step.offset,
@@ -328,6 +348,7 @@ def _stage(
 
 
 def _days_of(step: Windows) -> DayTable:
+    """Returns the table of window bounds for windows that follow the calendar days of a time zone."""
     from mrcore.engine.operators.time_zones import days_of
     from mrcore.windowing.calendar_days import DayTable
 
@@ -335,23 +356,23 @@ def _days_of(step: Windows) -> DayTable:
 
 
 def tables_of(steps: tuple[RowStep, ...], sides: tuple[RowSource, ...], memory: int, env: TaskEnv) -> list[LookupTable]:
-    """Returns the tables for the lookups among some steps. The tasks of a process share them.
+    """Returns the hash tables of the broadcast joins among ``steps``, cached for later tasks of this process.
 
     Args:
-        sides: where their rows are.
-        memory: bytes that the task may hold.
+        sides: the sources of the build sides.
+        memory: the task's memory budget in bytes.
 
     Raises:
-        BudgetError: the rows do not fit the memory.
+        BudgetError: the tables do not fit into the budget.
     """
-    wanted = [step for step in steps if isinstance(step, Lookup)]
-    if not wanted:
-        return env.share("tables", None, list)  # which frees those of an earlier stage
+    joins = [step for step in steps if isinstance(step, Lookup)]
+    if not joins:
+        return env.share("tables", None, list)  # this frees the tables of an earlier stage
 
     def make() -> list[LookupTable]:
         from mrcore.engine.rows.broadcast_tables import open_tables
 
-        env.share("pipeline", None, lambda: None)  # the last one holds the tables before
-        return open_tables(wanted, sides, memory, env)
+        env.share("pipeline", None, lambda: None)  # drop the cached pipeline, which references the previous tables
+        return open_tables(joins, sides, memory, env)
 
-    return env.share("tables", (tuple(wanted), sides), make)
+    return env.share("tables", (tuple(joins), sides), make)

@@ -1,6 +1,6 @@
-"""Chooses the splitters of range partitions for groups of rows, from a few samples of the input.
+"""Chooses the splitters for range-partitioning rows by their group keys, from a small sample of the input.
 
-As in :mod:`mrcore.engine.shuffle.sampling`, the splitters decide only how even the partitions are.
+As in :mod:`mrcore.engine.shuffle.sampling`, the splitters affect only the balance of the partitions.
 """
 
 from __future__ import annotations
@@ -33,10 +33,12 @@ if TYPE_CHECKING:
 
     from mrcore.kernels.values.columns import Columns
 
+# The memory budget of the reader, and of the table that collects the sampled keys.
 MEMORY = 32 << 20
-TEXT_BYTES = 32 << 10  # most text that is sampled from a batch
-ROW_GROUPS = 8  # least to look into, if files have so many; each costs some milliseconds
-_PASSED = (Doubt, InputError, BudgetError)  # of rows that are no sample; a task may have room for a longer one
+TEXT_BYTES = 32 << 10  # the maximum bytes of text sampled from one batch
+ROW_GROUPS = 8  # the minimum number of row groups to sample, if available; each costs a few milliseconds
+# Errors that only exclude rows from the sample; a task may have the memory for a longer row.
+_PASSED = (Doubt, InputError, BudgetError)
 
 
 class SampledFile(NamedTuple):
@@ -55,17 +57,17 @@ class SampledFile(NamedTuple):
 
 
 class RowKeys(msgspec.Struct, frozen=True):
-    """Keys that are to be divided into ranges: those of groups, or those in the text of the only column.
+    """A request for splitters, on either the group keys of rows or the keys in their only text column.
 
     Attributes:
-        files: that have the rows: each the values of an :class:`mrcore.formats.discovery.inputs.Input`.
-        partitions: at most so many ranges are wanted.
-        rows: how to read them; without spans.
-        grouping: the groups; None: the keys are those of a text.
-        text: which keys the text has.
-        memory: bytes that the rows may hold with which steps join others.
-        folder: of the job's files.
-        values: the sample, if the files are partitions of messages.
+        files: the input files.
+        partitions: the maximum number of key ranges.
+        rows: how to read the rows. Its spans are empty.
+        grouping: the grouping whose keys are sampled, or None if the keys are extracted from text.
+        text: how keys are extracted from the text.
+        memory: the budget in bytes for the hash tables of joins among the steps.
+        folder: the directory of the job's files.
+        values: the sampled message values, if the inputs are message partitions.
     """
 
     files: tuple[SampledFile, ...]
@@ -78,51 +80,54 @@ class RowKeys(msgspec.Struct, frozen=True):
     values: tuple[bytes, ...] = ()
 
 
-def plan_row_splitters(wanted: RowKeys) -> tuple[bytes, ...]:
-    """Returns at most ``partitions - 1`` ascending keys that divide the others about evenly.
+def plan_row_splitters(request: RowKeys) -> tuple[bytes, ...]:
+    """Returns at most ``partitions - 1`` ascending splitters that divide the keys about evenly.
 
-    Reads 24 places of 8 KiB, spread evenly over the bytes of the files, or the first rows of some row groups. Faulty
-    rows are left out.
+    Samples 24 ranges of 8 KiB, spread evenly over the bytes of the files, or the first rows of several row groups.
+    Malformed rows are ignored.
     """
-    inputs = [Input(*file) for file in wanted.files]
-    if wanted.partitions < 2 or not any(source.bytes for source in inputs):
+    inputs = [Input(*file) for file in request.files]
+    if request.partitions < 2 or not any(source.bytes for source in inputs):
         return ()
-    is_text = not isinstance(wanted.rows.form, Columnar)
-    if not is_text and wanted.grouping is not None and wanted.grouping.by and not wanted.rows.steps:
-        wanted = _with_keys_only(wanted, wanted.grouping)
+    is_text = not isinstance(request.rows.form, Columnar)
+    if not is_text and request.grouping is not None and request.grouping.by and not request.rows.steps:
+        request = _with_keys_only(request, request.grouping)
     if (messages := inputs[0].messages) is not None:
         from mrcore.engine.scan.message_reader import MessageReader
 
-        batches = MessageReader(wanted.rows, messages.source, MEMORY).sample_of(wanted.values)
+        batches = MessageReader(request.rows, messages.source, MEMORY).sample_of(request.values)
     else:
-        batches = _sample(inputs, wanted.rows, min(PLACES, max(ROW_GROUPS, wanted.partitions)))
+        batches = _sample(inputs, request.rows, min(PLACES, max(ROW_GROUPS, request.partitions)))
     with expect_samples(sampled_ranges(inputs if is_text else (), PLACES, PLACE_BYTES + LOOK_AHEAD, LOOK_BEHIND + 1)):
-        if wanted.grouping is not None:
-            return splitters_of(_group_keys(wanted, wanted.grouping, batches), wanted.partitions)
-        assert wanted.text is not None
-        return splitters_of(keys_in(_texts_of(batches), wanted.text), wanted.partitions)
+        if request.grouping is not None:
+            return splitters_of(_group_keys(request, request.grouping, batches), request.partitions)
+        assert request.text is not None
+        return splitters_of(keys_in(_texts_of(batches), request.text), request.partitions)
 
 
-def _with_keys_only(wanted: RowKeys, grouping: Grouping) -> RowKeys:
-    """Returns the question without the columns that only aggregates need."""
+def _with_keys_only(request: RowKeys, grouping: Grouping) -> RowKeys:
+    """Returns the request with only its key columns, so that sampling does not read the aggregated columns."""
     keys = sorted({grouping.index_of(name) for name in grouping.by})
-    read, grouped = [tuple([one.columns[index] for index in keys]) for one in (wanted.rows, grouping)]
+    source_keys, grouping_keys = [tuple([one.columns[index] for index in keys]) for one in (request.rows, grouping)]
     replace = msgspec.structs.replace
-    return replace(wanted, rows=replace(wanted.rows, columns=read), grouping=Grouping(grouped, grouping.by, ()))
+    return replace(
+        request, rows=replace(request.rows, columns=source_keys), grouping=Grouping(grouping_keys, grouping.by, ())
+    )
 
 
-def _group_keys(wanted: RowKeys, grouping: Grouping, batches: Iterator[Columns]) -> Iterable[bytes]:
+def _group_keys(request: RowKeys, grouping: Grouping, batches: Iterator[Columns]) -> Iterable[bytes]:
+    """Runs the source's steps on the sampled batches, and returns the distinct group keys of the output."""
     env = TaskEnv()
-    env.folder = wanted.folder
-    tables = tables_of(wanted.rows.steps, wanted.rows.sides, wanted.memory, env)
-    pipeline = RowPipeline(wanted.rows.columns, wanted.rows.steps, tables)
-    by = [grouping.index_of(name) for name in grouping.by]
+    env.folder = request.folder
+    tables = tables_of(request.rows.steps, request.rows.sides, request.memory, env)
+    pipeline = RowPipeline(request.rows.columns, request.rows.steps, tables)
+    key_columns = [grouping.index_of(name) for name in grouping.by]
     layout = layout_of(grouping)
-    table = GroupTable(by, States(layout.states), MEMORY, apart=bool(layout.series))
+    table = GroupTable(key_columns, States(layout.states), MEMORY, apart=bool(layout.series))
     for columns in batches:
-        pipeline.begin()  # batches come from all over the files
-        for made in pipeline.run(columns):
-            table.add(made)
+        pipeline.begin()  # reset the watermark, because the sampled batches are not consecutive
+        for output_batch in pipeline.run(columns):
+            table.add(output_batch)
     return table.keys()
 
 
@@ -138,7 +143,7 @@ def _texts_of(batches: Iterator[Columns]) -> Iterator[bytes]:
 
 
 def _chunks_of(inputs: list[Input], rows: RowSource, places: int) -> Iterator[tuple[bytes, int, int]]:
-    """Yields the ranges of Parquet objects that are sampled."""
+    """Yields the (path, start, stop) byte ranges that sampling will read from remote Parquet files."""
     if isinstance(rows.form, Parquet):
         from mrcore.engine.scan.parquet_rows import sampled_chunks
         from mrcore.formats.parquet.parquet_footer import TAIL_BYTES
@@ -146,20 +151,21 @@ def _chunks_of(inputs: list[Input], rows: RowSource, places: int) -> Iterator[tu
         objects = [source for source in inputs if source.copy]
         with expect_samples([(source.path, source.bytes - TAIL_BYTES, source.bytes) for source in objects]):
             chunks = [sampled_chunks(source.path, rows.columns, places) for source in objects]
-        yield from [one for some in chunks for one in some]
+        yield from [chunk for file_chunks in chunks for chunk in file_chunks]
 
 
 def _sample(inputs: list[Input], rows: RowSource, row_groups: int) -> Iterator[Columns]:
+    """Yields sample batches: from about ``row_groups`` row groups of columnar files, or from spaced ranges of text."""
     if isinstance(rows.form, Columnar):
-        chosen = inputs[:: -(-len(inputs) // PLACES)]
-        places = -(-row_groups // len(chosen))
-        with expect_samples(_chunks_of(chosen, rows, places)):
-            for source in chosen:
-                yield from reader_of(rows, MEMORY).sample(source.path, places)
+        sampled_inputs = inputs[:: -(-len(inputs) // PLACES)]
+        row_groups_per_file = -(-row_groups // len(sampled_inputs))
+        with expect_samples(_chunks_of(sampled_inputs, rows, row_groups_per_file)):
+            for source in sampled_inputs:
+                yield from reader_of(rows, MEMORY).sample(source.path, row_groups_per_file)
         return
     reader = reader_of(rows, MEMORY)
     for _, source, offsets in sampled_offsets(inputs, PLACES):
-        if source.packing:  # only its beginning can be read: as much of it as there are places
+        if source.packing:  # a compressed file is not seekable, so read its whole share of the sample from its start
             size = len(offsets) * PLACE_BYTES
             with contextlib.suppress(*_PASSED), open_head(source, size, rows.form.encoding) as text:
                 file = b"/proc/self/fd/%d" % text.fd
@@ -167,5 +173,5 @@ def _sample(inputs: list[Input], rows: RowSource, row_groups: int) -> Iterator[C
             continue
         for offset in offsets:
             span = Span(source.path, offset, min(offset + PLACE_BYTES, source.bytes), source.bytes, raw=True)
-            with contextlib.suppress(*_PASSED):  # a task will find the fault, if there is one
+            with contextlib.suppress(*_PASSED):  # if the row is really malformed, a task will report it
                 yield from reader.batches(span)

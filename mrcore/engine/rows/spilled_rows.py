@@ -1,6 +1,6 @@
-"""Keeps the right rows of one join key in a temporary file, if they exceed their share of the memory.
+"""Spills the right rows of one join key to a temporary file if they exceed their share of the memory budget.
 
-They are read again for each left row. That keeps the order of the rows, and reads no more than the join writes.
+The file is read again for each left row. This preserves the row order, and reads no more than the join writes.
 """
 
 from __future__ import annotations
@@ -18,15 +18,18 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.budget import DiskBudget
     from mrcore.storage.intermediate.runfile import RunReader, RunWriter
 
-HELD_SHARE = 16  # of a reduce task's memory, for the right rows of a key
-BLOCK_ROWS = 16  # of Python rows
-# objects take about so many times their pickle, and so much more for each row
+HELD_SHARE = 16  # the right rows of one key may use 1/16 of a reduce task's memory
+BLOCK_ROWS = 16  # the number of Python rows that are pickled together
+# The memory of Python rows is estimated as OBJECT_FACTOR times their pickled size, plus ROW_BYTES per row.
 OBJECT_FACTOR = 3
 ROW_BYTES = 512
 
 
 class SpilledRows:
-    """Blocks that are all added first, and then read any number of times; a context manager that removes the file."""
+    """A spill file whose blocks are all written first, and can then be read any number of times.
+
+    As a context manager, it removes the file on exit.
+    """
 
     def __init__(self, path: bytes, disk: DiskBudget | None) -> None:
         self._path = path
@@ -36,7 +39,7 @@ class SpilledRows:
         self._records = 0
 
     def add(self, block: bytes, records: int) -> None:
-        """Appends a block of so many records."""
+        """Appends a block that contains ``records`` records."""
         from mrcore.storage.intermediate.runfile import RunWriter
 
         if self._writer is None:
@@ -47,12 +50,12 @@ class SpilledRows:
         self._records += records
 
     def blocks(self) -> Iterator[bytes | memoryview]:
-        """Returns the blocks from the first on."""
+        """Returns an iterator over all blocks. The first call finishes writing the file."""
         from mrcore.storage.intermediate.runfile import RunReader
 
         assert self._writer is not None
         if self._reader is None:
-            # it removes the file if it fails
+            # Detach the writer while it finishes: on failure it removes the file itself, and clear() must not.
             writer = self._writer
             self._writer = None
             with writer:
@@ -62,7 +65,7 @@ class SpilledRows:
         return self._reader.blocks(self._reader.segment(0))
 
     def clear(self) -> None:
-        """Removes the file."""
+        """Removes the file and releases its share of the disk budget."""
         writer = self._writer
         reader = self._reader
         self._writer = None
@@ -84,7 +87,7 @@ class SpilledRows:
 
 
 class HeldRows:
-    """The same for the rows of Python functions. It measures a list of them as it grows, and spills it if necessary."""
+    """Tracks the size of a growing list of Python rows with one join key, and spills it above ``bytes_max``."""
 
     def __init__(self, spill: SpilledRows, bytes_max: int) -> None:
         self._spill = spill
@@ -93,7 +96,7 @@ class HeldRows:
         self.is_spilled = False
 
     def measure(self, rows: list[Any]) -> None:
-        """Takes a list that has grown by ``BLOCK_ROWS`` rows. It may move all of them to the file."""
+        """Accounts for the last ``BLOCK_ROWS`` rows of the list. Once over budget, moves all its rows to the file."""
         if not self.is_spilled:
             self._bytes += OBJECT_FACTOR * len(dumps(rows[-BLOCK_ROWS:])) + ROW_BYTES * BLOCK_ROWS
             self.is_spilled = self._bytes > self._bytes_max
@@ -103,19 +106,19 @@ class HeldRows:
             rows.clear()
 
     def before(self, rows: list[Any]) -> Iterator[Any]:
-        """Yields the rows in the file, and then those of the list."""
+        """Yields the spilled rows, followed by the in-memory ``rows``."""
         for block in self._spill.blocks():
             yield from loads(bytes(block))
         yield from rows
 
     def clear(self) -> None:
-        """Forgets the rows."""
+        """Discards the spilled rows and resets the size estimate."""
         self._spill.clear()
         self._bytes = 0
         self.is_spilled = False
 
 
 class HoldsRows:
-    """A step of a program that holds rows. A reduce task sets ``held``; otherwise all rows stay in memory."""
+    """A mixin for program steps that buffer rows. They can spill only if the reduce task sets ``held``."""
 
     held: HeldRows | None = None

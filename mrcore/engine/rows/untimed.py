@@ -1,4 +1,4 @@
-"""What the user is told about rows that are in no window, and the error of a ``with_time`` that reads no time."""
+"""Warnings about rows that belong to no window, and the error for a ``with_time`` column without any valid time."""
 
 from __future__ import annotations
 
@@ -13,7 +13,10 @@ if TYPE_CHECKING:
     from mrcore.kernels.values.columns import Columns
 
 PARSED = "\0parsed"
-"""Begins the name of the hidden column with the times of a text column. Of bounded input, its name follows."""
+"""The name prefix of the hidden column with the times parsed from a text column.
+
+For bounded input, the text column's name follows the prefix.
+"""
 _TIMED = "timed"
 _UNTIMED = "untimed"
 LATE = Kind(
@@ -26,52 +29,66 @@ UNTIMED = Kind("rows_untimed", "rows left out, because their with_time() column 
 
 
 def left_out_of_windows(counters: Mapping[str, int], *, has_keyed: bool = False) -> list[Finding]:
-    """Returns what the user is told about the rows that the counters say are in no window, or no keyed operator."""
+    """Returns the warnings for the late rows and the rows without an event time that ``counters`` records.
+
+    Args:
+        has_keyed: whether the job has keyed operators, for which rows can also be late.
+    """
     late = Kind(LATE.counter, LATE_FOR_OPERATORS, LATE.advice) if has_keyed else LATE
     return [Finding(kind, counters[kind.counter]) for kind in (late, UNTIMED) if counters.get(kind.counter)]
 
 
 def report_timed(column: str) -> None:
-    """Tells the driver that a clock has read a time in its column."""
+    """Reports to the driver that the event time column had at least one valid time."""
     report(Kind(_TIMED, column, is_told=False), 0)
 
 
 def report_untimed(column: str, example: Callable[[], str]) -> None:
-    """Tells the driver that a clock has met a row without a time. The example is empty if the value is null."""
+    """Reports to the driver that a row had no valid event time. ``example`` returns its value, or "" for null."""
     report(Kind(_UNTIMED, column, is_told=False), 0, example)
 
 
 def run_clock(clock: Clock, columns: Columns, name: str, index: int) -> Columns:
-    """Runs a native clock on a batch, and tells the driver what it has met in the column of this name and index."""
-    before = clock.left_out
-    made = clock.run(columns)
-    if clock.left_out - before < columns.rows:
+    """Assigns event times to a batch, and reports to the driver whether any row had a valid time.
+
+    Args:
+        name, index: the name and index of the event time column.
+    """
+    left_out_before = clock.left_out
+    timed_batch = clock.run(columns)
+    if clock.left_out - left_out_before < columns.rows:
         report_timed(name)
     elif columns.rows:
-        report_untimed(name, lambda: next((example_of(one) for one in columns.values(index) if one is not None), ""))
-    return made
+        report_untimed(
+            name, lambda: next((example_of(value) for value in columns.values(index) if value is not None), "")
+        )
+    return timed_batch
 
 
 def check_times(findings: Sequence[Finding]) -> None:
-    """Checks that each clock of a job has read a time, if it has met a row.
+    """Checks that each ``with_time`` of a job that received rows found at least one valid time.
 
     Raises:
-        InputError: one has not.
+        InputError: a ``with_time`` column had no valid time in any row.
     """
-    timed = [one.kind.what for one in findings if one.kind.counter == _TIMED]
-    for one in findings:
-        if one.kind.counter == _UNTIMED and one.kind.what not in timed:
-            name = one.kind.what.removeprefix(f"{PARSED} ")
-            raise InputError(f"with_time({name!r}) found no valid time in any row: {_why(name, one.example, findings)}")
+    timed_columns = [finding.kind.what for finding in findings if finding.kind.counter == _TIMED]
+    for finding in findings:
+        if finding.kind.counter == _UNTIMED and finding.kind.what not in timed_columns:
+            name = finding.kind.what.removeprefix(f"{PARSED} ")
+            raise InputError(
+                f"with_time({name!r}) found no valid time in any row: {_why(name, finding.example, findings)}"
+            )
 
 
 def _why(name: str, example: str, findings: Sequence[Finding]) -> str:
+    """Returns why column ``name`` has no valid time and how to fix that, judging by an example value."""
     from mrcore.engine.expr.conversions import is_of_times
     from mrcore.formats.schemas.time_formats import choice_of_orders, orders_of
 
-    example = next((one.example for one in findings if is_of_times(one.kind, name)), example)
+    example = next((finding.example for finding in findings if is_of_times(finding.kind, name)), example)
     if not example:
         return "the column is always empty: choose another one"
+    # An unquoted example is a number.
     if example[0] not in "\"'":
         return f"the first value is {example}: give its unit, as in unit='ms'"
     text = example[1:].partition(example[0])[0]

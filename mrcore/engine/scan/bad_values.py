@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
 
 class BadValue(Exception):
-    """The cause of the error for a value that no column can hold: the number of its row, its column, and why."""
+    """The ``__cause__`` of an error about an unrepresentable value. It holds the row number, column and reason."""
 
     def __init__(self, row: int, column: str, reason: str) -> None:
         super().__init__(row, column, reason)
@@ -20,14 +20,17 @@ class BadValue(Exception):
 
 
 def bad_value(path: bytes, row: int, column: Column) -> InputError:
-    """Returns the error for text or a decimal in a row, counted from 0. Its cause is a :class:`BadValue`."""
+    """Returns the error for invalid UTF-8 or an oversized decimal in the zero-based ``row``.
+
+    The error's cause is a :class:`BadValue`.
+    """
     if column.type == "string":
         reason = "text that is not UTF-8"
         remedy = "state the type binary for the column, in a schema"
     else:
-        wide = column.type.replace("(", "(38,")
+        wide_type = column.type.replace("(", "(38,")
         reason = "a decimal of more than 18 digits"
-        remedy = f"state its type as {wide} or float, in a schema"
+        remedy = f"state its type as {wide_type} or float, in a schema"
     error = InputError(f"{reason}: {shown(path)}, row {row + 1}, column {column.name}: {remedy}")
     error.__cause__ = BadValue(row, column.name, reason)
     return error

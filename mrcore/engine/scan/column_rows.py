@@ -1,4 +1,4 @@
-"""Reads the rows that earlier stages left in column files (:mod:`mrcore.storage.intermediate.column_file`)."""
+"""Reads the rows that earlier stages wrote to column files (:mod:`mrcore.storage.intermediate.column_file`)."""
 
 from __future__ import annotations
 
@@ -14,13 +14,14 @@ if TYPE_CHECKING:
 
     from mrcore.engine.spec import RowRange, RowSource, Span
 
+# The number of batches between progress reports.
 PROGRESS_BATCHES = 64
 
 
 class ColumnReader:
-    """Reads the spans of a source; see :class:`mrcore.engine.scan.text_rows.RowReader`.
+    """Reads spans of column files, with the interface of :class:`mrcore.engine.scan.text_rows.RowReader`.
 
-    A span owns the batches that begin in it. The place of a row is its number in the file.
+    A span owns the batches that begin in it. A row's position is its row number in the file.
     """
 
     def __init__(self, source: RowSource, progress: Callable[[int], None] = lambda count: None) -> None:
@@ -39,10 +40,11 @@ class ColumnReader:
         """Yields :attr:`columns` for each batch of a span's rows.
 
         Raises:
-            CorruptionError: the file is damaged.
+            CorruptionError: the file is corrupt.
         """
         columns = self.columns
-        consumed = 0
+        unreported_bytes = 0
+        # The row number column comes last. It is not stored, but generated from the span's first row number.
         names, first_row = (self._names[:-1], span.rows) if ROW_NUMBER.name in self._names else (self._names, None)
         assert first_row is None or (first_row >= 0 and ROW_NUMBER.name not in names)
         if span.row_range is None and not span.backward:
@@ -57,18 +59,18 @@ class ColumnReader:
             self.rows += columns.rows
             self._count = columns.rows
             yield columns
-            consumed += size
+            unreported_bytes += size
             if not number % PROGRESS_BATCHES:
-                self._progress(consumed)
-                consumed = 0
-        self._progress(consumed)
+                self._progress(unreported_bytes)
+                unreported_bytes = 0
+        self._progress(unreported_bytes)
 
     def places(self) -> list[int]:
         """Returns the number of each row of the last batch in its file."""
         return list(range(self.begin, self.begin + self._count))
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
-        """Returns the rows of the last batch, and their places."""
+        """Returns the rows of the last batch as dicts, and their row numbers in the file."""
         return self.columns.dicts(self._names), self.places()
 
     def sample(self, path: bytes, row_groups: int) -> Iterator[Columns]:

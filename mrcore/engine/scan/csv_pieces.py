@@ -1,4 +1,4 @@
-"""Reads the rows of CSV that comes in pieces, which need not end with a row."""
+"""Parses CSV incrementally, from blocks that may end in the middle of a row."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ SHOWN_BYTES = 200
 
 
 class CsvPieces:
-    """Rows as :func:`mrcore.formats.csv.csv_header.encode_row` and native code write them.
+    """An incremental parser for the CSV that :func:`mrcore.formats.csv.csv_header.encode_row` and the kernels write.
 
     Args:
-        types: of their columns.
+        types: the column types.
     """
 
     def __init__(self, types: Sequence[str]) -> None:
@@ -30,22 +30,22 @@ class CsvPieces:
         self._reader = CsvReader(
             self._columns, count, range(count), [False] * count, delimiter=b",", quote=b'"', nulls=[]
         )
-        # at work; the beginning of a row whose end is still to come
+        # The text being parsed, and the incomplete last row, which is prepended to the next block.
         self._text = bytearray()
         self._left = b""
 
     def read(self, data: bytes | memoryview) -> Iterator[Columns]:
-        """Yields the rows that end in a piece, in batches that are valid until the next one."""
+        """Yields the rows that the next block completes. Each batch is valid until the next is yielded."""
         return self._read(bytearray(self._left + bytes(data)), final=False)
 
     def finish(self) -> Iterator[Columns]:
-        """Yields what is left."""
+        """Yields the last row, if it had no line ending."""
         if self._left:
             yield from self._read(bytearray(self._left), final=True)
             self._left = b""
 
     def read_all(self, pieces: Iterable[bytes]) -> Iterator[Columns]:
-        """Yields the rows of a whole text."""
+        """Yields the batches of a complete CSV text that is given as consecutive blocks."""
         for data in pieces:
             yield from self.read(data)
         yield from self.finish()
@@ -56,6 +56,7 @@ class CsvPieces:
         return [bytes(self._text[start:end]) for start, end in itertools.pairwise(starts)]
 
     def _read(self, text: bytearray, *, final: bool) -> Iterator[Columns]:
+        """Yields the complete rows in ``text`` and saves the remainder. ``final`` means that no more text follows."""
         self._text = text
         self._reader.begin(text)
         while self._reader.read(len(text), len(text), final):

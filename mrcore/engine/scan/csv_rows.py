@@ -1,4 +1,4 @@
-"""What a reader of rows must know of CSV files: their headers, and what to say of a faulty row."""
+"""The CSV-specific part of the row reader: headers, parser setup, and error messages for malformed rows."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.kernels.values.columns import TextReader
 
 WINDOW = 1 << 20  # bytes read at a time, which fit the L2 cache
-ROW_MAX = 1 << 30  # bytes of a row that is only counted
+ROW_MAX = 1 << 30  # the maximum size in bytes of a row when rows are only counted
 
 _FAULTS = {
     "few fields": "a row with fewer fields than the {fields} of the header",
@@ -52,16 +52,16 @@ _FINDINGS = {
         "if they are keys or codes, keep them with --type COLUMN=string",
     ),
 }
-_SHOWN_BYTES = 80  # of a faulty value or row
+_SHOWN_BYTES = 80  # the maximum bytes of a malformed value or row to quote in a message
 _QUOTES = ("bare quote", "after quote", "open quote")
 
 
 class CsvRows:
-    """Opens the CSV files of a source.
+    """Creates the native parsers for the CSV files of a source, and describes their errors.
 
     Attributes:
-        columns: which the kernels fill.
-        names: of all columns of the file that was opened last.
+        columns: the batch that the parsers fill.
+        names: all column names of the file that was opened last.
     """
 
     def __init__(self, source: RowSource, form: Csv) -> None:
@@ -71,91 +71,103 @@ class CsvRows:
         self.columns = Columns([column.type for column in source.columns], msgspec.json.decode, formats)
         self._readers: dict[Header, CsvReader] = {}
         self.names: tuple[str, ...] = ()
-        self._fields = 0  # of the file that was opened last
-        self._or_skip = "or skip the row" + (" with --skip-bad" if source.spans else "")  # streams say how
+        self._fields = 0  # the number of fields per row in the file that was opened last
+        # Streams add their own instructions for skipping.
+        self._or_skip = "or skip the row" + (" with --skip-bad" if source.spans else "")
 
     def open(self, fd: int, path: bytes, *, may_grow: bool = False) -> tuple[CsvReader, int] | None:
-        """Returns a kernel that reads the file, and the offset of its first row; None: the file has no header (yet).
+        """Returns a parser for the file and the offset of its first row, or None if the file has no header yet.
 
         Raises:
-            InputError: the file lacks a column.
-            BadRecordError: its header is no row.
+            InputError: the file lacks a required column.
+            BadRecordError: the header is malformed.
         """
         return self.open_below(read_header(fd, path, self._form, may_grow=may_grow), path)
 
     def open_below(self, header: Header, path: bytes) -> tuple[CsvReader, int] | None:
-        """Does the same for a header that was read already."""
+        """Returns a parser and the offset of the first row for a given header, or None if the header is empty."""
         self._fields = header.leading + len(header.names)
         self.names = header.names
-        plain = header._replace(end=0, title=b"", first_row=b"")
-        return (self._reader_of(plain, path), header.end) if header.names else None
+        # Drop the file-specific fields, so that files with equal columns share a parser.
+        shared_header = header._replace(end=0, title=b"", first_row=b"")
+        return (self._reader_of(shared_header, path), header.end) if header.names else None
 
     def _reader_of(self, header: Header, path: bytes) -> CsvReader:
+        """Returns the cached parser for a header. Raises InputError if the header lacks a required column."""
         if header not in self._readers:
             form = self._form
             names = header.names
-            places = {name: place for place, name in enumerate(names)}
+            index_by_name = {name: index for index, name in enumerate(names)}
             fields = list(map(_field_of, self._wanted))
             for column, field in zip(self._wanted, fields, strict=True):
-                if field not in places and not column.optional:
+                if field not in index_by_name and not column.optional:
                     raise InputError(
                         f"no column {field!r}: {shown(path)}"
                         + did_you_mean(field, names, f"its columns are {shown(', '.join(names))}")
                         + hint(names, form)
                     )
-            wanted = [places.get(field) for field in fields]
-            guessed = [_checks_of(column, form) for column in self._wanted]
-            self._readers[header] = reader_of(form, header, self.columns, wanted, guessed)
+            field_indices = [index_by_name.get(field) for field in fields]
+            check_flags = [_checks_of(column, form) for column in self._wanted]
+            self._readers[header] = reader_of(form, header, self.columns, field_indices, check_flags)
         return self._readers[header]
 
     def mended(self, reader: TextReader, row: bytes | bytearray) -> bytes:
-        """Returns what the faulty row at which a kernel stopped stands for, if the user has said so; else no bytes."""
+        """Returns a row with too few fields padded with nulls, if ``--fill`` is on. Otherwise returns empty bytes."""
         if reader.fault != "few fields" or not self._form.fills or not isinstance(reader, CsvReader):
             return b""
         return fill_row(row, self._fields - reader.fault_fields, self._form)
 
     def report(self, reader: TextReader, text: bytearray, path: bytes) -> None:
-        """Tells the user what a kernel has found in a text since the last call."""
+        """Reports the warnings that the parser has collected in ``text`` since the last call."""
         assert isinstance(reader, CsvReader)
-        for name, count, at, size, column in reader.take_findings():
-            place = f"column {self._wanted[column].name} of {shown(path)}" if column >= 0 else shown(path)
-            report(_FINDINGS[name], count, f"{_quoted(text[at : at + size])} in {place}")
+        for name, count, offset, size, column in reader.take_findings():
+            location = f"column {self._wanted[column].name} of {shown(path)}" if column >= 0 else shown(path)
+            report(_FINDINGS[name], count, f"{_quoted(text[offset : offset + size])} in {location}")
 
     def fault_of(self, reader: TextReader) -> tuple[str, str]:
-        """Returns the column with the fault at which a kernel stopped, or an empty string, and what the fault is."""
+        """Returns the column name (empty if there is none) and the description of the parser's current error."""
         column = self._wanted[reader.fault_column] if reader.fault_column >= 0 else Column("", "")
-        what = "number" if column.type in NUMBERS else "value"
-        return column.name, _FAULTS[reader.fault].format(fields=self._fields, what=what, type=column.type)
+        noun = "number" if column.type in NUMBERS else "value"
+        return column.name, _FAULTS[reader.fault].format(fields=self._fields, what=noun, type=column.type)
 
     def error(self, fd: int, span: Span, reader: TextReader, base: int, form: Csv | None = None) -> BadRecordError:
-        """Returns what to say of the row at which a kernel stopped; its text begins at ``base`` of the file."""
+        """Returns the error for the row at which the parser stopped, with its location, an excerpt and a remedy.
+
+        Args:
+            base: the file offset of the parser's buffer.
+        """
         fault = reader.fault
         path = span.path
-        name, text = self.fault_of(reader)
+        name, reason = self.fault_of(reader)
         header = read_header(fd, path, form or self._form)
-        before = max(0, span.rows)
-        at = max(header.end, span.start if span.rows >= 0 else 0)
-        row = 1 + before + count_rows(fd, self._form, header, at, base + reader.next)[0]
-        place = f"{shown(path)}, row {row}"
-        if not self._form.encoding:  # else the offset is that in a text that the user does not have
-            place += f", byte {base + reader.fault_at}"
+        # Count rows from the start of the span if its row number is known, and otherwise from the header.
+        rows_before = max(0, span.rows)
+        count_from = max(header.end, span.start if span.rows >= 0 else 0)
+        row = 1 + rows_before + count_rows(fd, self._form, header, count_from, base + reader.next)[0]
+        location = f"{shown(path)}, row {row}"
+        if not self._form.encoding:  # otherwise the offset refers to the transcoded text, not to the user's file
+            location += f", byte {base + reader.fault_at}"
         line = read_at(fd, reader.fault_at - reader.next + _SHOWN_BYTES, base + reader.next)
         offset = reader.fault_at - reader.next
         if reader.fault_column < 0:
-            found = line[max(0, offset - _SHOWN_BYTES // 2) :] if fault in _QUOTES else line
+            excerpt = line[max(0, offset - _SHOWN_BYTES // 2) :] if fault in _QUOTES else line
             remedy = self._remedy_for_row(fault, line, offset, header, is_first=row == 1)
-            return BadRecordError(f"{text}: {place}: {_quoted(found.splitlines()[0] if found else b'')}: {remedy}")
+            return BadRecordError(
+                f"{reason}: {location}: {_quoted(excerpt.splitlines()[0] if excerpt else b'')}: {remedy}"
+            )
         value = self._value_at(line[offset:])
         remedy = self._remedy_for_value(fault, self._wanted[reader.fault_column], value.decode(errors="replace"))
-        return BadRecordError(f"{text}: {place}, column {name}: {_quoted(value)}: {remedy}")
+        return BadRecordError(f"{reason}: {location}, column {name}: {_quoted(value)}: {remedy}")
 
     def _value_at(self, text: bytes) -> bytes:
+        """Returns the field at the start of ``text``, without its quotes."""
         quote = self._form.quote.encode()
         if quote and text.lstrip(b" ").startswith(quote):
             return text.lstrip(b" ")[1:].partition(quote)[0]
         return re.split(b"[%b\r\n]" % re.escape(self._form.delimiter.encode()), text)[0]
 
     def _remedy_for_value(self, fault: str, column: Column, value: str) -> str:
+        """Returns advice on the options that would accept a value that does not parse as its column's type."""
         import shlex
 
         from mrcore.formats.csv.csv_separators import number_option
@@ -178,6 +190,12 @@ class CsvRows:
         return f"write {remedy}{typed('string')} to read it as text, {skip}"
 
     def _remedy_for_row(self, fault: str, row: bytes, offset: int, header: Header, *, is_first: bool) -> str:
+        """Returns advice on the options that would accept a row with bad quoting or the wrong number of fields.
+
+        Args:
+            offset: the position of the error in ``row``.
+            is_first: whether it is the first row after the header.
+        """
         form = self._form
         skip = self._or_skip
         if row.startswith(b"#") and not form.comment:
@@ -185,33 +203,40 @@ class CsvRows:
         if fault in _QUOTES:
             if b"\\" + form.quote.encode() in row[: offset + 1] and not form.escape:
                 return f"if a backslash escapes quotes, write --escape '\\'; {skip}"
-            lazy = "" if form.lazy_quotes or fault == "open quote" else "--lazy-quotes to read stray ones as text, or "
-            return f"write {lazy}--quote '' if quotes have no meaning here; {skip}"
+            lazy_advice = (
+                "" if form.lazy_quotes or fault == "open quote" else "--lazy-quotes to read stray ones as text, or "
+            )
+            return f"write {lazy_advice}--quote '' if quotes have no meaning here; {skip}"
         if fault == "unnamed" or (fault == "many fields" and form.trailing):
             return f"name all columns, as in --skip-lines 1 --header a,b,c; {skip}"
-        if other := hint(header.names, form):
-            return f"{other.removeprefix(': ')}; {skip}"
+        if header_hint := hint(header.names, form):
+            return f"{header_hint.removeprefix(': ')}; {skip}"
         if fault == "few fields":
             return f"fill missing fields with null using --fill, {skip}"
         if len(header.names) == 1 and re.match(rb"-?\d+,\d+\s", row) and form.delimiter == ",":
             return f"if that is a decimal comma, write --delimiter ';' --decimal ','; {skip}"
-        title = f"if a title is above the header, write --skip-lines {form.skip_lines + 1}; " if is_first else ""
-        return f"{title}name more columns with --skip-lines 1 --header a,b,c --fill, {skip}"
+        title_advice = f"if a title is above the header, write --skip-lines {form.skip_lines + 1}; " if is_first else ""
+        return f"{title_advice}name more columns with --skip-lines 1 --header a,b,c --fill, {skip}"
 
 
 def _field_of(column: Column) -> str:
-    """Only a hidden copy is read by its path. That of a renamed column is its name in the input, not in an output."""
+    """Returns the name of the header field from which a column is read.
+
+    Only a hidden copy of a column is looked up by its path. A renamed column also has a path, but that is its name in
+    the original input, and would be wrong when an output file is read back.
+    """
     return column.path[0] if column.path and column.name.startswith(HIDDEN) else column.name
 
 
 def _checks_of(column: Column, form: Csv) -> int:
-    """Returns what the kernel checks in the values of a column."""
+    """Returns the flags for the extra checks that the parser applies to a column whose type was inferred."""
     if not column.guessed:
         return 0
     checks = GUESSED | (GAPS if form.is_tolerant else 0)
     if column.type == "float" and column.is_sampled:
         checks |= EXACT
-        if form.is_tolerant and not column.markers:  # else zeros at the end are the column's habit
+        # Otherwise the sample already had trailing zeros, so they are normal for the column.
+        if form.is_tolerant and not column.markers:
             checks |= SHORTEST
     return checks
 
@@ -220,48 +245,61 @@ def _quoted(text: bytes | bytearray) -> str:
     return "'" + shown(bytes(text[:_SHOWN_BYTES]).rstrip(b"\r\n")) + "'"
 
 
-def fault_end(reader: TextReader, buffer: bytearray, held: int, *, final: bool) -> int:
-    """Returns the offset behind the faulty row at which a reader stopped; 0: more text is needed to know it."""
-    return min(reader.fault_end, held) or buffer.find(b"\n", reader.next, held) + 1 or (held if final else 0)
+def fault_end(reader: TextReader, buffer: bytearray, buffered_bytes: int, *, final: bool) -> int:
+    """Returns the offset after the malformed row at which a parser stopped, or 0 if more text is needed to find it."""
+    return (
+        min(reader.fault_end, buffered_bytes)
+        or buffer.find(b"\n", reader.next, buffered_bytes) + 1
+        or (buffered_bytes if final else 0)
+    )
 
 
-def count_rows(fd: int, form: Csv, header: Header, at: int, stop: int, size: int = -1) -> tuple[int, int]:
-    """Counts the rows that begin at an offset or behind it, and before another; a faulty one counts, too.
+def count_rows(fd: int, form: Csv, header: Header, offset: int, stop: int, size: int = -1) -> tuple[int, int]:
+    """Counts the rows, including malformed ones, that start at or after ``offset`` and before ``stop``.
 
     Args:
-        size: bytes that the file has so far, if more will come; -1: it is whole.
+        size: the current size of a file that is still growing, or -1 if the file is complete.
 
     Returns:
-        How many there are, and the offset of the next row. If that is before ``stop``, the text ends there.
+        The row count, and the offset of the next row. An offset below ``stop`` means that the text ends there.
     """
     reader = reader_of(form, header, Columns(()), ())
     buffer = bytearray(WINDOW)
-    held = 0
+    buffered_bytes = 0
     rows = 0
-    while at < stop:
+    while offset < stop:
         with memoryview(buffer) as view:
-            free = view[held:] if size < 0 else view[held : held + max(0, size - at - held)]
-            count = read_into(fd, free, at + held)
+            free = (
+                view[buffered_bytes:]
+                if size < 0
+                else view[buffered_bytes : buffered_bytes + max(0, size - offset - buffered_bytes)]
+            )
+            bytes_read = read_into(fd, free, offset + buffered_bytes)
             free.release()
-        held += count
-        final = not count and size < 0
+        buffered_bytes += bytes_read
+        final = not bytes_read and size < 0
+        # Count the buffered rows, resuming after each malformed row.
         reader.begin(buffer)
         while True:
-            while found := reader.read(held, stop - at, final):
-                rows += found
-            if not reader.fault or not (behind := fault_end(reader, buffer, held, final=final)):
+            while batch_rows := reader.read(buffered_bytes, stop - offset, final):
+                rows += batch_rows
+            if not reader.fault or not (resume_offset := fault_end(reader, buffer, buffered_bytes, final=final)):
                 break
             rows += 1
-            reader.begin(buffer, behind)
-        done = reader.next
+            reader.begin(buffer, resume_offset)
+        parsed_bytes = reader.next
         reader.end()
-        if not count:
-            return rows, at + done
-        if not done:
+        if not bytes_read:
+            return rows, offset + parsed_bytes
+        # The buffer holds no complete row, so double its size.
+        if not parsed_bytes:
             if len(buffer) >= ROW_MAX:
-                raise BadRecordError(f"a row of {len(buffer):,} bytes or more: byte {at}: check for an unclosed quote")
+                raise BadRecordError(
+                    f"a row of {len(buffer):,} bytes or more: byte {offset}: check for an unclosed quote"
+                )
             buffer += bytes(len(buffer))
-        held -= done
-        buffer[:held] = buffer[done : done + held]
-        at += done
-    return rows, at
+        # Move the incomplete last row to the front of the buffer.
+        buffered_bytes -= parsed_bytes
+        buffer[:buffered_bytes] = buffer[parsed_bytes : parsed_bytes + buffered_bytes]
+        offset += parsed_bytes
+    return rows, offset

@@ -1,7 +1,7 @@
 """Decompresses a whole file straight into the buffer of its reader, without a temporary file.
 
-Readers ask for bytes by their offsets, as they do of a plain file. The first MiB stays in memory, because headers are
-read more than once. Any other step backward decompresses the file again; only error messages take one, to count lines.
+Readers request bytes by offset, as from an uncompressed file. The first MiB is cached, because headers are read more
+than once. Any other backward seek restarts decompression. Only error messages do that, to count lines.
 """
 
 from __future__ import annotations
@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import RowSource, Span
 
 UNKNOWN_SIZE = 1 << 62
-HEAD_BYTES = (1 << 20) + 1  # more than a reader's first window, so that it knows if that is the whole text
+# Larger than a reader's first read, so that the reader knows whether that read covers the whole text.
+HEAD_BYTES = (1 << 20) + 1
 _STEP_BYTES = 256 << 10  # most libraries return a new object for each call, which at this size stays in the L2 cache
 
 
@@ -31,10 +32,10 @@ _STEP_BYTES = 256 << 10  # most libraries return a new object for each call, whi
 def decompressed(
     packed: Span, rows: RowSource | None, encoding: str, on_estimate: Callable[[int], None]
 ) -> Iterator[Span]:
-    """Yields the span of a file's text; see :func:`mrcore.engine.scan.unpacking.sequential`.
+    """Yields a span over the decompressed text of a file; see :func:`mrcore.engine.scan.unpacking.sequential`.
 
-    A checksum comes after its data. So the file is always read to its end, also if the body needs less or fails: a
-    faulty row may be the result of damage, and then the damage is the error.
+    The checksum follows the data, so the file is always read to its end, even if the ``with`` block stops early or
+    fails. A malformed row may be caused by corruption, in which case the corruption is reported instead.
     """
     with contextlib.ExitStack() as files:
         text = _Text(packed, rows, encoding, on_estimate, files)
@@ -50,11 +51,11 @@ def decompressed(
 
 
 class _Text:
-    """The text of a compressed file.
+    """Serves reads by offset from the decompressed text of a file.
 
     Attributes:
-        span: its readers hold it already when the size turns up, so this one span is changed in place.
-        has_failed: a read has raised an error, after which the library's state is of no use.
+        span: the span of the text. It is updated in place once the size is known, because readers already hold it.
+        has_failed: whether a read has raised an error, which leaves the decompressor unusable.
     """
 
     def __init__(
@@ -71,7 +72,8 @@ class _Text:
         self._encoding = encoding
         self._on_estimate = on_estimate
         self._files = files
-        # If rows end too early, their reader says so when it gets there: a job may want only the first.
+        # The row reader reports a truncated file only when it reaches the end, because a job may need just the first
+        # rows.
         self._may_be_cut = rows is not None and not encoding
         self._expects_cut = rows is not None and self._may_be_cut and bool(rows.skips)
         self._rewind()
@@ -79,7 +81,7 @@ class _Text:
         self._head = head[: self._fill(head, 0)]
 
     def read(self, view: memoryview, offset: int) -> int:
-        """Fills a buffer with the text from an offset on, as far as it goes. Returns the number of bytes."""
+        """Fills ``view`` with the text at ``offset``. Returns the number of bytes, which is smaller at the end."""
         cached = self._head[offset : offset + len(view)]
         view[: len(cached)] = cached
         self.has_failed = True
@@ -89,11 +91,15 @@ class _Text:
         return count
 
     def finish(self) -> None:
-        """Reads to the end of the file, which verifies it and completes the span."""
+        """Reads to the end of the file, which verifies its checksum and sets the span's size."""
         while self.span.size == UNKNOWN_SIZE:
             self.read(memoryview(bytearray(_STEP_BYTES)), self._offset)
 
     def _fill(self, view: memoryview, offset: int) -> int:
+        """Decompresses the text at ``offset`` into ``view``, and returns the number of bytes.
+
+        Seeks forward by discarding text, and backward by restarting from the beginning of the file.
+        """
         count = 0
         with reading(self._packed.path):
             while count < len(view) and offset + count < self.span.size:
@@ -108,12 +114,17 @@ class _Text:
         return count
 
     def _decompress(self, view: memoryview) -> int:
+        """Decompresses the next bytes into ``view``, and returns their number.
+
+        At the end of the file, sets the span's size and returns 0. Also returns 0 after restarting with a decompressor
+        that tolerates truncation.
+        """
         try:
             count = self._read(view)
         except InputError as error:
             if self._expects_cut or not self._may_be_cut or not isinstance(error.__cause__, EOFError):
                 raise
-            self._expects_cut = True  # the quicker reader of gzip loses the last text before a cut
+            self._expects_cut = True  # restart, because the faster gzip reader loses the last text before a truncation
             self._rewind()
             return 0
         self._offset += count
@@ -122,10 +133,11 @@ class _Text:
             force_setattr(self.span, "size", self._offset)
             if self._decompressor is not None and self._decompressor.is_cut:
                 force_setattr(self.span, "cut", str(self._decompressor.damaged(EOFError())))
-            self._files.close()  # which checks that the file has not changed
+            self._files.close()  # closing checks that the file has not changed
         return count
 
     def _rewind(self) -> None:
+        """Reopens the file and restarts decompression from its beginning."""
         self._files.close()
         fd = self._files.enter_context(open_input(self._packed.original, self._packed.state))
         self._read, self._decompressor = planned_decompressor(
@@ -134,6 +146,7 @@ class _Text:
         self._offset = 0
 
     def _estimated_size(self) -> int:
+        """Returns the decompressed size if it is known, or else extrapolates it from the compression ratio so far."""
         if self.span.size != UNKNOWN_SIZE:
             return self.span.size
         if self._decompressor is None or not self._decompressor.packed_bytes:

@@ -1,4 +1,4 @@
-"""Reads rows with the columns that the folders of their files stand for, as ``country=DE/part-00000.parquet``."""
+"""Adds Hive-style partition columns to rows, from directory names such as ``country=DE/part-00000.parquet``."""
 
 from __future__ import annotations
 
@@ -25,15 +25,15 @@ if TYPE_CHECKING:
     from mrcore.kernels.values.columns import Columns
 
 _SOME = {"int": Lit(0), "float": Lit(0.0), "string": Lit(""), "bool": Lit(False)}
-PROGRAMS_MAX = 64  # that are kept; each has the buffers of a batch
+PROGRAMS_MAX = 64  # the maximum number of cached programs; each holds the buffers of a batch
 
 
 class FolderColumns:
-    """Adds the columns that folders stand for to batches of the others.
+    """Builds the projections that add the values of partition directories to a file's batches.
 
     Attributes:
-        values: of these columns, for the last file.
-        position: the column of the rows' positions, if it is wanted. Batches must have it as their last one.
+        values: the values of the partition columns for the most recent file.
+        position: the row position column, if it is requested. It must be the last column of the input batches.
     """
 
     def __init__(self, source: RowSource) -> None:
@@ -43,88 +43,94 @@ class FolderColumns:
         if self.position is not None:
             self._read += (self.position,)
         self._of_folders = [column for column in source.columns if column.in_path and column != self.position]
-        self._has_rest = source.whole and isinstance(source.form, JsonLines)  # lines with other keys are a last column
+        # Whether an extra last column holds the lines that have keys outside the schema.
+        self._has_rest = source.whole and isinstance(source.form, JsonLines)
         self._programs: dict[tuple[str, ...], RowProgram] = {}
         self.values: dict[str, Any] = {}
 
     def program_of(self, path: bytes) -> RowProgram:
-        """Returns what adds the values that the folders of a file stand for."""
-        found = columns_in(path.split(b"/")[:-1])
-        self.values = {one.name: _value_of(one, found, path) for one in self._of_folders}
+        """Returns the program that adds the partition values in ``path`` to a batch, and sets :attr:`values`."""
+        raw_values = columns_in(path.split(b"/")[:-1])
+        self.values = {column.name: _value_of(column, raw_values, path) for column in self._of_folders}
         key = tuple(map(repr, self.values.values()))
         if key not in self._programs:
             if len(self._programs) == PROGRAMS_MAX:
                 self._programs.clear()
-            made = [(one.name, self._expression(one)) for one in self._columns]
-            read = self._read
+            projections = [(column.name, self._expression(column)) for column in self._columns]
+            input_columns = self._read
             if self._has_rest:
-                made = [*made, ("", Col(""))]
-                read = (*read, Column("", "json"))
-            self._programs[key] = RowProgram(read, (Select(tuple(made)),))
+                projections = [*projections, ("", Col(""))]
+                input_columns = (*input_columns, Column("", "json"))
+            self._programs[key] = RowProgram(input_columns, (Select(tuple(projections)),))
         return self._programs[key]
 
     def _expression(self, column: Column) -> Expression:
+        """Returns a literal for a partition column, or a column reference for any other column."""
         if column.name not in self.values:
             return Col(column.name)
-        made = literal_of(self.values[column.name])
-        if made is None or made.value is None:  # a null has the type of what it is beside
+        literal = literal_of(self.values[column.name])
+        # A null literal has no type, so it takes one from the other branch of a conditional.
+        if literal is None or literal.value is None:
             return Call("choose", (Lit(False), _SOME.get(column.type, Lit(0, column.type)), Lit(None)))
-        return made
+        return literal
 
 
 class FolderReader:
-    """Adds the columns to the rows of another reader, whose members it has.
+    """Wraps a row reader, and adds the partition columns to its rows. It has the same interface.
 
     Args:
-        source: what to read, with these columns.
-        reader: reads the others.
+        source: the rows to read, including the partition columns.
+        reader: reads the columns that are stored in the files.
     """
 
     def __init__(self, source: RowSource, reader: RowReader | ParquetReader) -> None:
         self._reader = reader
         self._folders = FolderColumns(source)
-        self._first_position = 0  # of the last batch
+        self._first_position = 0  # the position of the first row of the last batch
 
     @property
     def skipped(self) -> int:
-        """See :class:`mrcore.engine.scan.text_rows.RowReader`."""
+        """The number of malformed rows skipped so far."""
         return self._reader.skipped
 
     @property
     def rows(self) -> int:
-        """See :class:`mrcore.engine.scan.text_rows.RowReader`."""
+        """The number of rows read so far."""
         return self._reader.rows
 
     @property
     def pruned(self) -> int:
-        """See :class:`mrcore.engine.scan.text_rows.RowReader`."""
+        """The number of row groups skipped because of their statistics."""
         return self._reader.pruned
 
     @property
     def filtered(self) -> int:
-        """See :class:`mrcore.engine.scan.parquet_rows.ParquetReader`."""
+        """The number of rows that the Parquet reader has dropped by pushed-down filters."""
         return cast("ParquetReader", self._reader).filtered
 
     @property
     def batch(self) -> None:
-        """See :class:`mrcore.engine.scan.parquet_rows.ParquetReader`: no batch of pyarrow's has all of the columns."""
+        """Always None, because the wrapped reader's pyarrow batch lacks the partition columns."""
 
     @property
     def begin(self) -> int:
-        """See :attr:`mrcore.engine.scan.text_rows.RowReader.begin`."""
+        """The byte offset or row number at which the last batch begins in its file."""
         return self._reader.begin
 
     @property
     def ranges(self) -> Sequence[RowRange]:
-        """See :class:`mrcore.engine.scan.text_rows.RowReader`."""
+        """The byte range of the rows of each span that covers only part of its file."""
         return self._reader.ranges
 
     def push_down(self, pushdown: Pushdown, unused: Collection[str], top: TopFilter | None = None) -> None:
-        """See :meth:`mrcore.engine.scan.parquet_rows.ParquetReader.push_down`; the rows are tested again afterwards."""
+        """Passes pushed-down filters on to the Parquet reader.
+
+        ``unused`` is ignored, because the predicates are evaluated again on the returned rows.
+        """
         cast("ParquetReader", self._reader).push_down(pushdown, (), top)
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
-        """See :meth:`mrcore.engine.scan.text_rows.RowReader.rows_at`."""
+        """Returns the rows of the last batch as dicts with the partition values, and their positions in the file."""
         rows, places = self._reader.rows_at()
         for row in rows:
             row.update(self._folders.values)
@@ -134,23 +140,27 @@ class FolderReader:
         return rows, places
 
     def places(self) -> Sequence[int]:
-        """See :meth:`mrcore.engine.scan.text_rows.RowReader.places`."""
+        """Returns the byte offset or row number of each row of the last batch."""
         return self._reader.places()
 
     def batches(self, span: Span) -> Iterator[Columns]:
-        """See :meth:`mrcore.engine.scan.text_rows.RowReader.batches`."""
+        """Yields the batches of a span, with the partition columns added."""
         program = self._folders.program_of(span.path)
         for columns in self._with_positions(self._reader.batches(span), span.document):
             yield program.run(columns)
 
     def sample(self, path: bytes, row_groups: int) -> Iterator[Columns]:
-        """See :meth:`mrcore.engine.scan.parquet_rows.ParquetReader.sample`."""
+        """Yields sample batches from ``row_groups`` row groups of a file, with the partition columns added."""
         program = self._folders.program_of(path)
         for columns in self._with_positions(self._reader.sample(path, row_groups), 0):
             yield program.run(columns)
 
     def _with_positions(self, batches: Iterator[Columns], file_number: int) -> Iterator[Columns]:
-        """Counts rows from the place of the first one, which is a row number or an offset, so spans never overlap."""
+        """Appends the row position column to each batch, if it is requested.
+
+        Positions count up from the row number or byte offset of the span's first row, so those of different spans never
+        overlap. The high bits hold the file number.
+        """
         if self._folders.position is None:
             yield from batches
             return
@@ -158,7 +168,7 @@ class FolderReader:
 
         numbers = None
         for columns in batches:
-            # Whole rows that pyarrow has read are not in the columns.
+            # When pyarrow reads whole rows, ``columns`` is empty, so ask the reader for the count.
             if row_count := columns.rows or len(self._reader.places()):
                 if numbers is None:
                     self._first_position = (file_number << POSITION_BITS) + self._reader.begin
@@ -167,21 +177,21 @@ class FolderReader:
                 self._first_position += row_count
 
 
-def _value_of(column: Column, found: dict[str, str | None], path: bytes) -> Any:
-    """Returns the value of a column.
+def _value_of(column: Column, raw_values: dict[str, str | None], path: bytes) -> Any:
+    """Returns the value of a partition column, parsed from its directory name.
 
     Raises:
-        InputError: there is no such folder, or its name has a value of another type.
+        InputError: the path has no directory for the column, or the value is not of the column's type.
     """
-    if column.name not in found:
+    if column.name not in raw_values:
         raise InputError(f"no partition directory for column {column.name!r}: {shown(path)}: read the file separately")
     try:
-        return value_of(found[column.name], column.type)
+        return value_of(raw_values[column.name], column.type)
     except ValueError:
-        what = f"partition value is not of type {column.type}: {shown(path)}, column {column.name}"
-        raise InputError(f"{what}: state its type as string") from None
+        problem = f"partition value is not of type {column.type}: {shown(path)}, column {column.name}"
+        raise InputError(f"{problem}: state its type as string") from None
 
 
 def without_folders(source: RowSource) -> RowSource:
-    """Returns what the files themselves have."""
-    return msgspec.structs.replace(source, columns=tuple([one for one in source.columns if not one.in_path]))
+    """Returns the source with only the columns that are stored in the files, without the partition columns."""
+    return msgspec.structs.replace(source, columns=tuple([column for column in source.columns if not column.in_path]))

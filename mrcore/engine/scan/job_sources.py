@@ -1,8 +1,8 @@
-"""How the tasks of a job get its sources of messages.
+"""Passes a job's message sources to its tasks.
 
-A source, or a function that decodes its messages, may hold a password. So a spec has only the number of a source, and
-workers get the pickled sources in a variable, as they get the settings of stores. Tasks in the job's own process use
-the objects themselves. To other machines the variable travels in memory alone (:mod:`mrcore.storage.inputs.blobs`).
+A source or its decode function may hold a password, so a task spec contains only the source's index. Workers receive
+the pickled sources in an environment variable, like the settings of object stores. Tasks that run in the driver use the
+objects directly. The variable is sent to other machines in memory only (:mod:`mrcore.storage.inputs.blobs`).
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 
 class Fetched(Protocol):
-    """See :class:`mrcore.Messages`."""
+    """A batch of messages fetched from one partition; see :class:`mrcore.Messages`."""
 
     @property
     def values(self) -> Sequence[bytes | None]: ...
@@ -42,7 +42,7 @@ class Fetched(Protocol):
 
 
 class ReadsRanges(Protocol):
-    """See :class:`mrcore.connectors.messages.range_reader.RangeReader`."""
+    """Reads an offset range of a partition; see :class:`mrcore.connectors.messages.range_reader.RangeReader`."""
 
     patience_s: float
 
@@ -52,7 +52,7 @@ class ReadsRanges(Protocol):
 
 
 class JobSource(NamedTuple):
-    """What reads the messages of a source, and how they hold rows."""
+    """The reader of a message source, and the format of its messages."""
 
     reader: ReadsRanges
     format: MessageFormat
@@ -63,7 +63,7 @@ _OWN = contextvars.ContextVar["Sequence[JobSource]"]("sources", default=())
 
 @contextlib.contextmanager
 def sources_here(sources: Sequence[JobSource]) -> Iterator[None]:
-    """Has the tasks that this thread runs meanwhile read from these sources."""
+    """Provides ``sources`` to the tasks that this thread runs inside the ``with`` block."""
     token = _OWN.set(sources)
     try:
         yield
@@ -72,7 +72,7 @@ def sources_here(sources: Sequence[JobSource]) -> Iterator[None]:
 
 
 def variable_of(sources: Sequence[JobSource]) -> dict[str, str]:
-    """Returns the environment variable with which workers read from these sources.
+    """Returns the environment variable that passes the pickled sources to workers.
 
     Raises:
         SerializationError: they cannot be pickled, or are too large.
@@ -81,9 +81,9 @@ def variable_of(sources: Sequence[JobSource]) -> dict[str, str]:
     from mrcore.engine.udf.pickling import dump_with_code
 
     pickled = dump_with_code(list(sources), "the source of messages, or decode=")
-    # With the checksums of the user's modules, an idle worker that has loaded an older version is not reused.
-    sent = pickle.dumps(([os.path.abspath(place) for place in sys.path], checks_of_modules(), pickled))
-    text = binascii.b2a_base64(zlib.compress(sent), newline=False).decode()
+    # The checksums of the user's modules prevent the reuse of an idle worker that has loaded an older version.
+    payload = pickle.dumps(([os.path.abspath(directory) for directory in sys.path], checks_of_modules(), pickled))
+    text = binascii.b2a_base64(zlib.compress(payload), newline=False).decode()
     if len(text) > VARIABLES_BYTES_MAX:
         raise SerializationError(
             f"the source of messages and decode= take {len(text):,} bytes when they are pickled, and only "
@@ -93,7 +93,7 @@ def variable_of(sources: Sequence[JobSource]) -> dict[str, str]:
 
 
 def job_source(number: int) -> JobSource:
-    """Returns a source of the running job.
+    """Returns the running job's message source with the given index.
 
     Raises:
         SerializationError: this process cannot load it.
@@ -104,10 +104,14 @@ def job_source(number: int) -> JobSource:
 
 @functools.lru_cache(1)
 def _loaded(text: str) -> Sequence[JobSource]:
+    """Unpickles the sources in the environment variable's value, after adding the driver's ``sys.path`` entries."""
     if not text:
-        raise MrcoreError(f"a worker has not got the job's source of messages: {SOURCES_VARIABLE} is unset: keep it")
-    places, _, pickled = pickle.loads(zlib.decompress(binascii.a2b_base64(text)))
-    sys.path += [place for place in places if place not in sys.path]
+        raise MrcoreError(
+            f"the worker did not receive the job's source of messages: the environment variable {SOURCES_VARIABLE} "
+            "is unset: do not remove it from the worker's environment"
+        )
+    driver_path, _, pickled = pickle.loads(zlib.decompress(binascii.a2b_base64(text)))
+    sys.path += [directory for directory in driver_path if directory not in sys.path]
     try:
         sources: list[JobSource] = pickle.loads(pickled)
     except ModuleNotFoundError as error:

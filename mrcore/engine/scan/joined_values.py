@@ -1,4 +1,4 @@
-"""The values of messages as one text, which takes half the memory of a list and is what the parsers read."""
+"""Stores message values as the lines of one buffer, which parsers read directly and takes half a list's memory."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from mrcore.kernels.formats.message_runs import join_lines
 
 
 class JoinedValues(Sequence[bytes]):
-    """Values without line feeds. They become objects again only if somebody asks for one.
+    """A sequence of message values, stored as lines. They are split into separate objects only on first access.
 
     Attributes:
-        text: has a line for each.
-        are_objects: whether all begin with a brace.
+        text: the values, each followed by LF. No value contains LF.
+        are_objects: whether every value begins with ``{``.
     """
 
     def __init__(self, text: bytes, count: int, *, are_objects: bool) -> None:
@@ -40,7 +40,7 @@ class JoinedValues(Sequence[bytes]):
 
 
 def joined(values: Sequence[bytes | None]) -> Sequence[bytes | None]:
-    """Returns values as :class:`JoinedValues`; as they are, if one has a line feed or is a tombstone."""
+    """Returns the values as :class:`JoinedValues`, or unchanged if any contains a line feed or is a tombstone."""
     if isinstance(values, JoinedValues):
         return values
     text, are_objects = join_lines(values if type(values) is list else list(values))
@@ -48,12 +48,12 @@ def joined(values: Sequence[bytes | None]) -> Sequence[bytes | None]:
 
 
 def concatenated(parts: Sequence[Sequence[Any]]) -> Sequence[Any]:
-    """Returns some sequences as one, which is joined if all of them are."""
+    """Concatenates sequences. Returns :class:`JoinedValues` if all parts are of that class, and otherwise a list."""
     texts = [part for part in parts if isinstance(part, JoinedValues)]
     if len(texts) == len(parts):
         are_objects = all(part.are_objects for part in texts)
         return JoinedValues(b"".join([part.text for part in texts]), sum(map(len, texts)), are_objects=are_objects)
-    whole: list[Any] = []
+    values: list[Any] = []
     for part in parts:
-        whole += part
-    return whole
+        values += part
+    return values
