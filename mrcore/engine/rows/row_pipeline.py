@@ -218,7 +218,7 @@ class RowPipeline:
         if not (untimed or late or repeated):  # fast path: a stream calls this while consumers wait for a window's rows
             return ()
         counts = ("rows_untimed", untimed), ("rows_late", late), ("rows_repeated", repeated)
-        return tuple([one for one in counts if one[1]])
+        return tuple([(name, count) for name, count in counts if count])
 
     def run(self, columns: Columns, first: int = 0) -> Iterator[Columns]:
         """Runs the pipeline on a batch and yields the output batches. Each is valid until the next is yielded.

@@ -108,7 +108,8 @@ def plan_row_splitters(request: RowKeys) -> tuple[bytes, ...]:
 def _with_keys_only(request: RowKeys, grouping: Grouping) -> RowKeys:
     """Returns the request with only its key columns, so that sampling does not read the aggregated columns."""
     keys = sorted({grouping.index_of(name) for name in grouping.by})
-    source_keys, grouping_keys = [tuple([one.columns[index] for index in keys]) for one in (request.rows, grouping)]
+    source_keys = tuple([request.rows.columns[index] for index in keys])
+    grouping_keys = tuple([grouping.columns[index] for index in keys])
     replace = msgspec.structs.replace
     return replace(
         request, rows=replace(request.rows, columns=source_keys), grouping=Grouping(grouping_keys, grouping.by, ())

@@ -95,7 +95,8 @@ def _why(name: str, example: str, findings: Sequence[Finding]) -> str:
     if orders := orders_of(text):
         remedy = choice_of_orders(text, orders, "format='ORDER'")
     elif text.isdigit() and len(text) in (9, 10, 13, 16, 19):
-        remedy = f"unit={ {13: 'ms', 16: 'us', 19: 'ns'}.get(len(text), 's')!r} if it counts from 1970"
+        unit = {13: "ms", 16: "us", 19: "ns"}.get(len(text), "s")
+        remedy = f"unit={unit!r} if it counts from 1970"
     else:
         remedy = "its strptime format, as in format='%d/%m/%Y %H:%M'"
     return f"the first value is {example}: write {remedy}"

@@ -180,7 +180,8 @@ class CsvRows:
             return f"give the encoding, such as --encoding cp1252, write {typed('binary')} to read bytes, {skip}"
         remedy = ""
         if fault == "other type" and (option := number_option(value)) and column.type not in ("date", "timestamp"):
-            remedy = f"{option}{f' {typed(NUMBERS[1])}' if column.type == 'int' else ''} if it is a number, or "
+            float_option = f" {typed(NUMBERS[1])}" if column.type == "int" else ""
+            remedy = f"{option}{float_option} if it is a number, or "
         elif fault == "other type" and not re.search(r"\d", value):
             remedy = f"--null={shlex.quote(shown(value))} if it stands for a missing value, or "
         elif column.type in TIMES:
