@@ -1,4 +1,4 @@
-"""What a reader of rows must know of JSON lines: the columns of their values, and what to say of a faulty line."""
+"""The JSON Lines part of the row reader: parser setup, and error messages for malformed lines."""
 
 from __future__ import annotations
 
@@ -29,8 +29,8 @@ if TYPE_CHECKING:
     from mrcore.kernels.values.columns import TextReader
 
 LF = b"\n"
-MARKS_SHARE = 4  # the marks of a line may take a quarter of the memory
-OBJECTS_SHARE = 20  # or less, if its values become Python objects: these take up to 50 bytes for a mark of 4
+MARKS_SHARE = 4  # the structural index of a line (its marks) may use a quarter of the memory
+OBJECTS_SHARE = 20  # the smaller share if values become Python objects, which take up to 50 bytes per 4-byte mark
 SHOWN_BYTES = 60
 _PIECE = 1 << 20
 _DEPTH_MAX = 200
@@ -53,14 +53,14 @@ _ROUNDED = Kind(
 
 
 class JsonRows:
-    """Opens the files of a source of JSON lines.
+    """Creates the native parser for a JSON Lines source, and describes its errors.
 
     Args:
-        memory: bytes that the task may hold.
+        memory: the task's memory budget in bytes.
 
     Attributes:
-        columns: which the kernel fills. If the source wants whole rows, the last one has those lines that have a key
-            which is no column.
+        columns: the batch that the parser fills. If the source asks for whole rows, an extra last column holds the
+            lines that have a key outside the schema.
     """
 
     def __init__(self, source: RowSource, memory: int = 1 << 32) -> None:
@@ -69,7 +69,8 @@ class JsonRows:
         self._form = source.form
         self._memory = memory
         self._path = b""
-        self._or_skip = "; or skip it with --skip-bad (skip_bad=)" if source.spans else ""  # streams say more
+        # Streams add their own instructions for skipping.
+        self._or_skip = "; or skip it with --skip-bad (skip_bad=)" if source.spans else ""
         columns = (*source.columns, Column("", "json")) if source.whole else source.columns
         types = [column.type for column in columns]
         self.columns = Columns(types, json_decoder(source.form.nulls), formats_of(columns, source.form))
@@ -85,7 +86,7 @@ class JsonRows:
         self._normalizers = {index: json_normalizer() for index, kind in enumerate(types) if kind == JSON_TEXT}
 
     def normalize(self) -> dict[int, str]:
-        """Makes the JSON canonical in the columns of cells. Returns what is wrong with each row that has none there."""
+        """Canonicalizes the batch's JSON text columns. Returns an error message for each row with invalid JSON."""
         faults: dict[int, str] = {}
         for index, normalizer in self._normalizers.items():
             for row in normalizer.run(self.columns, index):
@@ -96,68 +97,80 @@ class JsonRows:
         return faults
 
     def open(self, fd: int, path: bytes) -> tuple[JsonReader, int]:
-        """Returns the kernel that reads a file, and the offset of its first line."""
+        """Returns the parser for a file, and the offset of its first line, after any byte order mark."""
         self._path = path
         return self._reader, len(BOM) if read_at(fd, len(BOM), 0) == BOM else 0
 
     def open_text(self, name: bytes) -> JsonReader:
-        """Returns the kernel for lines that are in no file."""
+        """Returns the parser for in-memory lines. ``name`` identifies them in error messages."""
         self._path = name
         return self._reader
 
     def mended(self, fault: str, line: bytes | bytearray) -> bytes:
-        """Returns what a faulty line stands for, if the user has said so; else an empty text."""
+        """Returns a rejected line without its duplicate keys, if ``--duplicates last`` is on.
+
+        Returns empty bytes if the option is off or does not change the line.
+        """
         if not self._form.keeps_last or fault == "structure":
             return b""
-        # The kernel stops at a value that does not fit before it sees that a later one replaces it.
+        # Try this for type errors too: the parser stops at a bad value before it sees that a duplicate key replaces it.
         text = bytes(line).strip()
-        made = _without_copies(text, _DEPTH_MAX)
-        return made + LF if made != text else b""
+        deduplicated = _without_copies(text, _DEPTH_MAX)
+        return deduplicated + LF if deduplicated != text else b""
 
     def report(self, reader: TextReader, text: bytearray, path: bytes) -> None:
-        """Tells the user of the numbers in a text that have lost digits since the last call."""
+        """Warns about the numbers in ``text`` that lost digits as floats since the last call."""
         if rounded := self._reader.take_rounded():
-            count, at, size, index = rounded
-            number = shown(bytes(text[at : at + min(size, SHOWN_BYTES)]))
+            count, offset, size, index = rounded
+            number = shown(bytes(text[offset : offset + min(size, SHOWN_BYTES)]))
             column = f"column {self._wanted[index].name} of " if index < len(self._wanted) else ""
             report(_ROUNDED, count, f"'{number}' in {column}{shown(path)}")
 
     def fault_of(self, reader: TextReader) -> tuple[str, str]:
-        """Returns the column with the fault at which the kernel stopped, or an empty string, and what the fault is."""
+        """Returns the column name (empty if there is none) and the description of the parser's current error."""
         column = self._column_of(reader)
         return column.name, _FAULTS[reader.fault].format(type=column.type)
 
     def error(self, fd: int, span: Span, reader: TextReader, base: int) -> BadRecordError:
-        """Returns what to say of the line at which the kernel stopped; its text begins at ``base`` of the file."""
+        """Returns the error for the line at which the parser stopped, with its location, an excerpt and a remedy.
+
+        Args:
+            base: the file offset of the parser's buffer.
+        """
         fault = reader.fault
         column = self._column_of(reader)
-        at = base + reader.fault_at
-        place = f"{self._line(fd, span, base + reader.next)}, byte {at}" + (
+        offset = base + reader.fault_at
+        location = f"{self._line(fd, span, base + reader.next)}, byte {offset}" + (
             f", column {column.name}" if column.path else ""
         )
-        found = _value_in(self._reader.excerpt(max(reader.next, reader.fault_at - 1), 4 * SHOWN_BYTES))
+        excerpt = _value_in(self._reader.excerpt(max(reader.next, reader.fault_at - 1), 4 * SHOWN_BYTES))
         if fault in ("other type", "too large", "inexact"):
-            remedy = _remedy(column, fault, found) + self._or_skip
+            remedy = _remedy(column, fault, excerpt) + self._or_skip
         elif fault == "duplicate":
             remedy = f"keep the last value with --duplicates last (duplicates='last'), or fix the line{self._or_skip}"
         else:
             start = max(reader.next, reader.fault_at - SHOWN_BYTES // 2)
-            found = self._reader.excerpt(start, SHOWN_BYTES).strip()
+            excerpt = self._reader.excerpt(start, SHOWN_BYTES).strip()
             remedy = f"fix the line{self._or_skip}"
             if fault == "structure" and not self._form.has_documents and is_document(read_at(fd, _PIECE, 0)):
                 remedy = "a file with an array or multi-line objects can be read only when it is complete: "
                 remedy += "read it without follow=True, or write one object per line, as jq -c does"
-                if is_url(span.path):  # planning looks at the first input, and at a sample of the others
-                    remedy = "it has an array or multi-line objects, unlike those that were sampled: "
+                if is_url(span.path):  # the planner inspects only the first input and a sample of the others
+                    remedy = "this file has an array or multi-line objects, unlike the files that were sampled: "
                     remedy += "name this object first, before the prefix or pattern"
-        cut = "..." if len(found) > SHOWN_BYTES else ""
-        return BadRecordError(f"{self.fault_of(reader)[1]}: {place}: {shown(found[:SHOWN_BYTES])}{cut}: {remedy}")
+        ellipsis = "..." if len(excerpt) > SHOWN_BYTES else ""
+        return BadRecordError(
+            f"{self.fault_of(reader)[1]}: {location}: {shown(excerpt[:SHOWN_BYTES])}{ellipsis}: {remedy}"
+        )
 
-    def error_of(self, fd: int, span: Span, at: int, why: str) -> BadRecordError:
-        """Returns what to say of the line at offset ``at``, one of whose values is no JSON."""
-        return BadRecordError(f"not JSON: {why}: {self._line(fd, span, at)}, byte {at}: fix the line{self._or_skip}")
+    def error_of(self, fd: int, span: Span, offset: int, reason: str) -> BadRecordError:
+        """Returns the error for the line at ``offset``, which contains a value that is not valid JSON."""
+        return BadRecordError(
+            f"not JSON: {reason}: {self._line(fd, span, offset)}, byte {offset}: fix the line{self._or_skip}"
+        )
 
     def _column_of(self, reader: TextReader) -> Column:
+        """Returns the column of the parser's current error, or an unnamed column if the error concerns none."""
         return self._wanted[reader.fault_column] if 0 <= reader.fault_column < len(self._wanted) else Column("", "")
 
     def _too_long(self, size: int) -> BudgetError:
@@ -166,82 +179,88 @@ class JsonRows:
             f"a task has {self._memory:,} bytes of memory: raise --memory (memory=), or lower -j (workers=)"
         )
 
-    def _line(self, fd: int, span: Span, at: int) -> str:
-        return line_at(fd, span, at, self._form.has_documents)
+    def _line(self, fd: int, span: Span, offset: int) -> str:
+        """Returns the file name and line number of a byte offset, for an error message."""
+        return line_at(fd, span, offset, self._form.has_documents)
 
 
-def line_at(fd: int, span: Span, at: int, has_documents: bool) -> str:
-    """Returns the file, and the number of the line at an offset; of a document that of the row.
+def line_at(fd: int, span: Span, offset: int, has_documents: bool) -> str:
+    """Returns the file name and line number of a byte offset, for an error message.
 
-    The text before a piece of compressed input is read again, which is not possible of a pipe.
+    For a JSON document that was converted to lines, the number is labeled as a row. If the span starts in the middle of
+    a compressed file, the text before it is decompressed again to count its lines. A pipe cannot be read again, so in
+    that case only the name is returned.
     """
     name = show_input(span.path)
-    is_changed = False
-    lines = count_byte(fd, LF, span.start if span.packing else 0, at)
+    is_converted = False
+    lines = count_byte(fd, LF, span.start if span.packing else 0, offset)
     if span.packing == STREAM:
         return name if span.start else f"{name}, {'row' if has_documents else 'line'} {1 + lines}"
     if span.packing and (span.start or has_documents):
-        with open_input(span.original) as packed:
-            read = text_reader(reader_of(packed), span.packing, span.path)
+        with open_input(span.original) as compressed_fd:
+            read = text_reader(reader_of(compressed_fd), span.packing, span.path)
             if has_documents:
-                changed = LinesOfDocuments(read, span.path, is_whole=False)
-                read = changed.readinto
+                converter = LinesOfDocuments(read, span.path, is_whole=False)
+                read = converter.readinto
             for start in range(0, span.start + 1, _PIECE):
                 lines += read_up_to(read, min(_PIECE, span.start + 1 - start)).count(LF, 0, span.start - start)
-            is_changed = has_documents and changed.is_document
-    return f"{name}, {'row' if is_changed else 'line'} {1 + lines}"
+            is_converted = has_documents and converter.is_document
+    return f"{name}, {'row' if is_converted else 'line'} {1 + lines}"
 
 
 def _value_in(text: bytes) -> bytes:
-    """Returns the key or value that begins at the second byte of a text, or at the first if that is its quote."""
+    """Returns the JSON key or value that starts at ``text[1]``, or at ``text[0]`` if that is its opening quote."""
     text = text if text.startswith(b'"') else text[1:]
-    if found := re.match(_STRING + rb'|[^\s,\]}"\[{]+', text):
-        return found[0]
+    if scalar := re.match(_STRING + rb'|[^\s,\]}"\[{]+', text):
+        return scalar[0]
+    # It is an array or an object: find the matching bracket.
     level = 0
-    for mark in re.finditer(_STRING + rb"|[\[\]{}]", text):
-        level += (mark[0] in b"[{") - (mark[0] in b"]}")
+    for token in re.finditer(_STRING + rb"|[\[\]{}]", text):
+        level += (token[0] in b"[{") - (token[0] in b"]}")
         if not level:
-            return text[: mark.end()]
+            return text[: token.end()]
     return text.strip()
 
 
 def _remedy(column: Column, fault: str, value: bytes) -> str:
-    """Returns the options with which a column takes a value that it does not take as it is."""
+    """Returns advice on the options that would make a column accept a JSON value that it has rejected."""
 
     def state(kind: str) -> str:
+        """Returns the command-line and Python options that set the column's type."""
         return f"--type {shlex.quote(f'{column.name}={kind}')} (types={{{column.name!r}: {kind!r}}})"
 
     try:
-        made = json.loads(value, parse_int=float)
+        parsed = json.loads(value, parse_int=float)
     except ValueError:
-        made = []
-    text = made if type(made) is str else value.decode(errors="replace")
+        parsed = []
+    text = parsed if type(parsed) is str else value.decode(errors="replace")
     is_number = re.fullmatch(r"-?(0|[1-9]\d*)(\.\d+)?([eE][-+]?\d{1,2})?|NaN|-?Infinity", text, re.ASCII) is not None
     as_text = f"write {state('string')} to read all values as text"
-    keeps = "" if column.numbers else f"{state('json')} to copy, group or join values of any type as they are"
+    as_json = "" if column.numbers else f"{state('json')} to copy, group or join values of any type as they are"
     if fault == "inexact":
-        return f"write {state('float')} to round it, or {keeps}"
-    if column.type in NUMBERS and is_number and (column.type == "int" or type(made) is str) and len(text) < 300:
-        if type(made) is not str and fault != "too large":
-            keeps = ""
-        return f"write {state('float')} to read all values as floats{', or ' if keeps else ''}{keeps}"
-    if column.type in TIMES and type(made) is str and re.search(r"\d", text):
+        return f"write {state('float')} to round it, or {as_json}"
+    if column.type in NUMBERS and is_number and (column.type == "int" or type(parsed) is str) and len(text) < 300:
+        if type(parsed) is not str and fault != "too large":
+            as_json = ""
+        return f"write {state('float')} to read all values as floats{', or ' if as_json else ''}{as_json}"
+    if column.type in TIMES and type(parsed) is str and re.search(r"\d", text):
         return f"write {remedy_for_time(column.name, column.type, text)}, or {as_text}"
     if fault == "too large" or column.type not in (*NUMBERS, "bool", "string"):
         return ("binary values in JSON are base64: " if column.type == "binary" else "") + as_text
     if column.type == "string":
-        return f"{as_text}, or {keeps}"
-    ways = [f"write {keeps}"] if keeps else []
-    if type(made) not in (list, dict) and len(text) <= SHOWN_BYTES and text.isprintable():
+        return f"{as_text}, or {as_json}"
+    remedies = [f"write {as_json}"] if as_json else []
+    if type(parsed) not in (list, dict) and len(text) <= SHOWN_BYTES and text.isprintable():
         option = f"--null{'=' if text.startswith('-') else ' '}{shlex.quote(text)}"
-        ways.insert(0, f"if it stands for a missing value, write {option} (nulls=[{text!r}])")
-    return "; or ".join(ways) or "fix the line"
+        remedies.insert(0, f"if it stands for a missing value, write {option} (nulls=[{text!r}])")
+    return "; or ".join(remedies) or "fix the line"
 
 
 def _without_copies(value: bytes, depth: int) -> bytes:
-    """Returns an object of JSON in which each key has its last value, as it is written, also in objects inside it.
+    """Returns a JSON object with only the last value of each duplicate key, recursing up to ``depth`` levels.
 
-    A text without such keys, or one that is no object, stays as it is.
+    Keys and values keep their original spelling. Text that has no duplicate keys, or is not an object, is returned
+    unchanged.
     """
     if not depth or not value.startswith(b"{") or not value.endswith(b"}"):
         return value
@@ -249,22 +268,23 @@ def _without_copies(value: bytes, depth: int) -> bytes:
     level = 0
     start = 1
     colon = 0
-    is_same = True
-    for mark in re.finditer(_STRING + rb"|[\[\]{},:]", value):
-        level += (mark[0] in (b"[", b"{")) - (mark[0] in (b"]", b"}"))
-        if level == 1 and mark[0] == b":":
-            colon = mark.end()
-        elif level == 0 or (level == 1 and mark[0] == b","):
-            if colon <= start or (level == 0 and mark.end() < len(value)):
+    is_unchanged = True
+    for token in re.finditer(_STRING + rb"|[\[\]{},:]", value):
+        level += (token[0] in (b"[", b"{")) - (token[0] in (b"]", b"}"))
+        if level == 1 and token[0] == b":":
+            colon = token.end()
+        elif level == 0 or (level == 1 and token[0] == b","):
+            # A top-level member ends here. Give up if it has no colon, or if text follows the object.
+            if colon <= start or (level == 0 and token.end() < len(value)):
                 return value
-            written = value[start : colon - 1].strip()
-            inner = value[colon : mark.start()].strip()
+            raw_key = value[start : colon - 1].strip()
+            raw_value = value[colon : token.start()].strip()
             try:
-                key = json.loads(written) if written.startswith(b'"') else written
+                key = json.loads(raw_key) if raw_key.startswith(b'"') else raw_key
             except ValueError:
-                key = written
-            made = _without_copies(inner, depth - 1)
-            is_same &= made == inner and key not in members
-            members[key] = b"%b:%b" % (written, made)
-            start = mark.end()
-    return value if is_same or level else b"{%b}" % b",".join(members.values())
+                key = raw_key
+            new_value = _without_copies(raw_value, depth - 1)
+            is_unchanged &= new_value == raw_value and key not in members
+            members[key] = b"%b:%b" % (raw_key, new_value)
+            start = token.end()
+    return value if is_unchanged or level else b"{%b}" % b",".join(members.values())

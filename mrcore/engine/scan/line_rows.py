@@ -1,4 +1,4 @@
-"""What a reader of rows must know of plain text: the columns of its lines, and what to say of a faulty one."""
+"""The plain-text part of the row reader: columns extracted from lines, and error messages for malformed lines."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class LineRows:
-    """Opens the files of a source of lines. It has the methods of :class:`mrcore.engine.scan.csv_rows.CsvRows`."""
+    """Creates the native parser for text lines, with the interface of :class:`mrcore.engine.scan.csv_rows.CsvRows`."""
 
     def __init__(self, source: RowSource, form: TextLines) -> None:
         self._form = form
@@ -32,43 +32,46 @@ class LineRows:
             return
         from mrcore.engine.regex.search import matcher_of
 
-        numbers = re.compile(form.pattern).groupindex
-        groups = sorted({numbers[column.name] for column in source.columns if column.name != IS_MATCHED})
-        sources = [MATCHED if one.name == IS_MATCHED else groups.index(numbers[one.name]) for one in source.columns]
+        group_numbers = re.compile(form.pattern).groupindex
+        groups = sorted({group_numbers[column.name] for column in source.columns if column.name != IS_MATCHED})
+        sources = [
+            MATCHED if column.name == IS_MATCHED else groups.index(group_numbers[column.name])
+            for column in source.columns
+        ]
         self._reader = LineReader(self.columns, sources, matcher_of(form.pattern, groups, is_python=True))
 
     def open(self, fd: int, path: bytes) -> tuple[LineReader, int]:
-        """Returns the kernel that reads a file, and the offset of its first line."""
+        """Returns the parser for a file, and the offset of its first line."""
         return self._reader, 0
 
     def mended(self, fault: str, line: bytes | bytearray) -> bytes:
-        """Returns what a line that is not UTF-8 stands for, if the user has said so; else no bytes."""
+        """Returns a line with invalid UTF-8 repaired as the user's decoding option specifies, or else empty bytes."""
         if fault != "not utf-8" or not self._form.decoding:
             return b""
         return decoded_lines(bytes(line).removesuffix(b"\n") + b"\n", self._form.decoding)
 
     def report(self, reader: TextReader, text: bytearray, path: bytes) -> None:
-        """Tells the user of the lines and values that did not fit since the last call."""
+        """Warns about lines that did not match the pattern, and values that did not convert, since the last call."""
         failures = self._reader.failures
         self._reader.failures = {}
-        for number, (count, first) in failures.items():
-            name = self._wanted[number].name
+        for column_index, (count, example) in failures.items():
+            name = self._wanted[column_index].name
             if name == IS_MATCHED:
-                report_failures(unmatched_lines(show_extract(self._form.pattern)), count, first.decode())
+                report_failures(unmatched_lines(show_extract(self._form.pattern)), count, example.decode())
             else:
-                report_failures(failures_of_group(name, self._types[name]), count, first.decode())
+                report_failures(failures_of_group(name, self._types[name]), count, example.decode())
 
     def fault_of(self, reader: TextReader) -> tuple[str, str]:
-        """Returns the column with the fault at which the kernel stopped, or an empty string, and what the fault is."""
+        """Returns the column name (empty if there is none) and the description of the parser's current error."""
         if reader.fault == "not utf-8":
             return "", reader.fault
         column = self._wanted[reader.fault_column]
         return column.name, f"a number out of range for {column.type}64"
 
     def error(self, fd: int, span: Span, reader: TextReader, base: int) -> BadRecordError:
-        """Returns what to say of the line at which the kernel stopped; its text begins at ``base`` of the file."""
+        """Returns the error for the line at which the parser stopped. ``base`` is the file offset of its buffer."""
         (column, fault) = self.fault_of(reader)
-        place = f"{shown(span.path)}, byte {base + reader.fault_at}"
+        location = f"{shown(span.path)}, byte {base + reader.fault_at}"
         if column:
-            return BadRecordError(f"{fault}: {place}, column {column}: read it as text")
-        return BadRecordError(f"{fault}: {place}: give another encoding, or pass errors='replace' to read_text()")
+            return BadRecordError(f"{fault}: {location}, column {column}: read it as text")
+        return BadRecordError(f"{fault}: {location}: give another encoding, or pass errors='replace' to read_text()")

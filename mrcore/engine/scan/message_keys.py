@@ -1,4 +1,4 @@
-"""Splits the keys of messages into columns. The parsers of rows convert the values to their types."""
+"""Splits message keys into columns. The row parsers then convert the values to the column types."""
 
 from __future__ import annotations
 
@@ -22,28 +22,31 @@ _NOT_JSON = (msgspec.DecodeError, ValueError, RecursionError)
 def key_columns(
     keys: Sequence[Any], names: Sequence[str], decode: Callable[[bytes], Any] | None, faults: dict[int, str]
 ) -> dict[str, Sequence[Any]]:
-    """Returns the values of each column. A key that lacks one adds to ``faults``, since a null would match no row.
+    """Decodes message keys, and returns the values of each key column by name.
 
     Args:
-        decode: returns a dict for a key, or the value of the only column; None: keys are JSON.
+        decode: converts a key to a dict, or to the value of the only column. If None, keys are decoded as JSON.
+        faults: receives the reason for each invalid key, by index. A missing field is an error, because a null would
+            match no row.
     """
     decode = decode or _decode_json
-    with contextlib.suppress(BadRecordError, KeyError, TypeError, *_NOT_JSON):  # the usual keys need no loop in Python
+    with contextlib.suppress(BadRecordError, KeyError, TypeError, *_NOT_JSON):  # fast path, without a Python loop
         decoded = list(map(decode, keys))
         if len(names) == 1 and None not in keys and dict not in map(type, decoded):
             return {names[0]: decoded}
         return {name: list(map(operator.itemgetter(name), decoded)) for name in names}
     rows = []
-    for at, key in enumerate(keys):
+    for index, key in enumerate(keys):
         try:
             rows.append(_values_of(key, names, decode))
         except BadRecordError as error:
-            faults.setdefault(at, str(error))
+            faults.setdefault(index, str(error))
             rows.append([None] * len(names))
     return dict(zip(names, zip(*rows, strict=True), strict=True))
 
 
 def _values_of(key: bytes | None, names: Sequence[str], decode: Callable[[bytes], Any]) -> list[Any]:
+    """Returns the named fields of one key. Raises BadRecordError if the key is missing, invalid or incomplete."""
     if key is None:
         raise BadRecordError("a message without a key, which key_schema= needs")
     try:

@@ -1,4 +1,4 @@
-"""Reads the rows of spans of partitions, in batches of columns; see :mod:`mrcore.formats.discovery.message_ranges`."""
+"""Reads spans of message partitions as row batches; see :mod:`mrcore.formats.discovery.message_ranges`."""
 
 from __future__ import annotations
 
@@ -27,22 +27,25 @@ if TYPE_CHECKING:
     from mrcore.kernels.values.columns import Columns
 
 PREFETCH_MAX = 32 << 20
-"""The most memory of a source's reader. What it has prefetched behind the end of a span is wasted."""
+"""The maximum prefetch memory of a source's reader. Messages prefetched past the end of a span are wasted."""
+# The wait between attempts to reach a schema registry.
 RETRY_S = 0.25
 
 
 class _Parser(MessageRows):
     @property
     def json(self) -> JsonRows | None:
-        """What reads the lines, if they are JSON."""
+        """The JSON parser, or None if the messages are parsed as CSV."""
         return self._files if isinstance(self._files, JsonRows) else None
 
 
 class MessageReader:
-    """Has the members of :class:`mrcore.engine.scan.text_rows.RowReader`. The place of a row is its message's offset.
+    """Reads messages as rows, with the interface of :class:`mrcore.engine.scan.text_rows.RowReader`.
+
+    A row's position is the offset of its message.
 
     Args:
-        number: of the source in the job.
+        number: the index of the source among the job's message sources.
     """
 
     def __init__(
@@ -62,7 +65,7 @@ class MessageReader:
         self._names = tuple([column.name for column in source.columns])
         self._url = ""
         self._messages: Fetched
-        self._indexes: Sequence[int] = ()  # of the rows of the last batch, in these messages
+        self._indexes: Sequence[int] = ()  # for each row of the last batch, its index in _messages
         self.columns: Columns = self._parser.columns
         self.skipped = 0
         self.rows = 0
@@ -78,43 +81,48 @@ class MessageReader:
             InputError: the messages are gone, or their server does not answer.
             BudgetError: a message is too long.
         """
-        whole = span.messages
-        assert whole is not None
+        message_range = span.messages
+        assert message_range is not None
         self._url = span.path.decode()
-        offsets = whole.offsets_in(span.start, span.stop)
+        offsets = message_range.offsets_in(span.start, span.stop)
         if self._log is not None:
             self._log.begin(span.path, goes_on=span.start > 0)
-        reported = span.start
+        reported_bytes = span.start
         memory = min(PREFETCH_MAX, self._memory // ROW_SHARE)
-        with contextlib.closing(self._reader.read(whole, offsets, memory, lambda: self._progress(0))) as fetched:
-            for messages in fetched:
+        with contextlib.closing(
+            self._reader.read(message_range, offsets, memory, lambda: self._progress(0))
+        ) as message_batches:
+            for messages in message_batches:
                 if messages.values:
                     yield from self._rows_of(messages)
-                reached = min(span.stop, (messages.next_offset - whole.start) * whole.offset_bytes)
-                self._progress(reached - reported)
-                reported = reached
-        self._progress(span.stop - reported)
+                reached_bytes = min(
+                    span.stop, (messages.next_offset - message_range.start) * message_range.offset_bytes
+                )
+                self._progress(reached_bytes - reported_bytes)
+                reported_bytes = reached_bytes
+        self._progress(span.stop - reported_bytes)
 
     def sample_of(self, values: Sequence[bytes]) -> Iterator[Columns]:
-        """Yields :attr:`columns` for those of some values that are rows. Their metadata is null."""
+        """Yields :attr:`columns` for each batch of valid rows in sampled message values. Metadata columns are null."""
         for parsed in self._parsed(values, None) if values else ():
             if isinstance(parsed, Batch) and not (self._parser.json and self._parser.json.normalize()):
                 yield self.columns
 
     def _rows_of(self, messages: Fetched) -> Iterator[Columns]:
+        """Parses fetched messages into batches. Applies sampling, skips malformed messages and counts tombstones."""
         self._messages = messages
         self._check_sizes()
-        counted = 0  # the messages before this index were looked at for tombstones
-        for found in self._parsed(messages.values, messages.metadata):
-            at = found.first if isinstance(found, Batch) else found.at
-            if at > counted:
-                report_tombstones(self._url, messages.values[counted:at], messages.offsets[counted:at])
-            if isinstance(found, Fault):
-                counted = at + 1
-                self._skip(at, found.column, found.reason)
+        next_index = 0  # the messages before this index have been checked for tombstones
+        for parsed in self._parsed(messages.values, messages.metadata):
+            index = parsed.first if isinstance(parsed, Batch) else parsed.at
+            if index > next_index:
+                report_tombstones(self._url, messages.values[next_index:index], messages.offsets[next_index:index])
+            if isinstance(parsed, Fault):
+                next_index = index + 1
+                self._skip(index, parsed.column, parsed.reason)
                 continue
-            counted = at + self.columns.rows
-            self._indexes = range(at, counted)
+            next_index = index + self.columns.rows
+            self._indexes = range(index, next_index)
             if (sample := self._source.sample) is not None:
                 self._keep(drawn(self.places(), sample.salt(self._url.encode()), sample.fraction))
             if self._parser.json is not None and (faults := self._parser.json.normalize()):
@@ -124,24 +132,25 @@ class MessageReader:
             self.rows += self.columns.rows
             if self.columns.rows:
                 yield self.columns
-        report_tombstones(self._url, messages.values[counted:], messages.offsets[counted:])
+        report_tombstones(self._url, messages.values[next_index:], messages.offsets[next_index:])
 
     def _parsed(self, values: Sequence[bytes | None], metadata: Any) -> Iterator[Batch | Fault]:
-        """Does what :meth:`MessageRows.read` does, and waits out an outage of a schema registry."""
-        give_up_s = time.monotonic() + self._reader.patience_s
+        """Yields the parsed batches and faults. Retries for ``patience_s`` seconds if the schema registry is down."""
+        deadline_s = time.monotonic() + self._reader.patience_s
         while True:
             try:
                 yield from self._parser.read(self._url, values, metadata)
             except Unavailable as error:
-                if time.monotonic() >= give_up_s:
-                    what = f"gave up after {self._reader.patience_s:.0f} s: {error}"
-                    raise local_fault(InputUnavailableError(what)) from None
+                if time.monotonic() >= deadline_s:
+                    problem = f"gave up after {self._reader.patience_s:.0f} s: {error}"
+                    raise local_fault(InputUnavailableError(problem)) from None
             else:
                 return
             self._progress(0)
             time.sleep(RETRY_S)
 
     def _check_sizes(self) -> None:
+        """Raises BudgetError if a fetched message exceeds the share of memory that one row may use."""
         values = self._messages.values
         if isinstance(values, JoinedValues) and len(values.text) <= self._memory // ROW_SHARE:
             return
@@ -154,18 +163,19 @@ class MessageReader:
             )
 
     def _keep(self, rows: list[int]) -> None:
+        """Keeps only the given rows of the current batch."""
         self.columns.keep(rows)
         self._indexes = [self._indexes[row] for row in rows]
 
     def _skip(self, index: int, column: str, reason: str) -> None:
-        """Leaves out one of the last messages, or raises BadRecordError if no more may be."""
+        """Skips and logs the malformed message at ``index``. Raises BadRecordError if the skip limit is reached."""
         value = self._messages.values[index] or b""
-        letter = letter_of(self._url, self._messages.offsets[index], value[:TEXT_BYTES], column, reason)
+        dead_letter = letter_of(self._url, self._messages.offsets[index], value[:TEXT_BYTES], column, reason)
         if self.skipped >= self._source.skips:
-            raise BadRecordError(f"{error_of(letter)}; or skip it with --skip-bad (skip_bad=)")
+            raise BadRecordError(f"{error_of(dead_letter)}; or skip it with --skip-bad (skip_bad=)")
         self.skipped += 1
         if self._log is not None and not self._log.is_full:
-            self._log.add(letter)
+            self._log.add(dead_letter)
 
     def places(self) -> list[int]:
         """Returns the offset of each row of the last batch."""
@@ -177,10 +187,10 @@ class MessageReader:
         return self._messages.offsets[self._indexes[0]]
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
-        """Returns the rows of the last batch, and the offset of each.
+        """Returns the rows of the last batch as dicts, and their message offsets.
 
         Raises:
-            BadRecordError: a value of type ``json`` is none.
+            BadRecordError: a value of type ``json`` is not valid JSON.
         """
         is_whole = self._source.whole and self._parser.json is not None
         names: tuple[str | None, ...] = (*self._names, None) if is_whole else self._names
@@ -190,22 +200,22 @@ class MessageReader:
         except msgspec.DecodeError:
             rows, offsets = self._sound(names, offsets)
         for row in rows if is_whole else ():
-            line = row.pop(None, None)  # if it has more keys than there are columns
+            line = row.pop(None, None)  # the whole message, if it has keys outside the schema
             if line is not None:
                 row.update({key: value for key, value in line.items() if key not in row})
         return rows, offsets
 
     def _sound(self, names: tuple[str | None, ...], offsets: list[int]) -> tuple[list[dict[Any, Any]], list[int]]:
-        """Returns the rows that have no fault, if the others may be left out."""
+        """Decodes the batch row by row, skipping rows with invalid JSON. Returns the valid rows and their offsets."""
         rows = []
-        kept = []
+        valid_offsets = []
         for row, offset in enumerate(offsets):
             try:
                 rows += self.columns.dicts(names, row, row + 1)
-                kept.append(offset)
+                valid_offsets.append(offset)
             except msgspec.DecodeError as error:
                 self._skip(self._indexes[row], "", f"not JSON: {error}")
-        return rows, kept
+        return rows, valid_offsets
 
     def sample(self, path: bytes, row_groups: int) -> Iterator[Columns]:
         """Yields nothing, because a partition has no index."""

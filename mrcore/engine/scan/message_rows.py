@@ -1,7 +1,7 @@
-"""Reads messages as rows: one row for each message, or a fault.
+"""Parses messages into rows. Each message produces either one row or a fault.
 
-Messages of every format become lines of JSON or CSV, which the kernels of files parse in batches. A message that would
-be no line, or several, is found before that, so that the n-th row of a text is always its n-th message.
+Messages of every format are converted to JSON or CSV lines, which the native file parsers read in batches. A message
+that would produce no row or several rows is rejected beforehand, so the n-th row always belongs to the n-th message.
 """
 
 from __future__ import annotations
@@ -35,23 +35,24 @@ if TYPE_CHECKING:
     from mrcore.kernels.values.columns import Columns, TextReader
 
     Faults = dict[int, str]
-    """What is wrong with messages, by their indexes."""
+    """The reason why each malformed message is rejected, by message index. An empty reason marks a tombstone."""
 
 SHOWN_BYTES = 80
 TOMBSTONES = Kind("tombstones_skipped", "messages without a value (tombstones) are skipped")
 UNSEEN_KEYS = Kind("", "columns that the first messages lack are null", "check their names and case in schema=")
+# The number of messages whose JSON keys are compared with the declared columns.
 KEYS_SAMPLE = 20
 _HTTP_CLIENTS = ("httpx", "httpcore", "requests", "urllib3")
 _encode_lines = msgspec.json.Encoder().encode_lines
 
 
 class MessageFormat(NamedTuple):
-    """How messages hold rows.
+    """Describes how rows are encoded in messages.
 
     Attributes:
-        name: ``jsonl``, ``csv``, ``text``, or that of a format which ``decode`` reads.
-        decode: returns a dict for the bytes of a message.
-        decode_key: reads a key of Avro; None: there is no registry.
+        name: ``jsonl``, ``csv``, ``text``, or the name of the format that ``decode`` reads.
+        decode: converts the bytes of a message to a dict.
+        decode_key: decodes an Avro key. None if there is no schema registry.
     """
 
     name: str
@@ -61,14 +62,14 @@ class MessageFormat(NamedTuple):
 
 
 class Batch(NamedTuple):
-    """The rows of consecutive messages, from an index on."""
+    """The rows of consecutive messages, starting with the message at index ``first``."""
 
     columns: Columns
     first: int
 
 
 class Fault(NamedTuple):
-    """A message that is no row, by its index."""
+    """A malformed message. ``at`` is its index in the fetched batch."""
 
     at: int
     column: str
@@ -81,27 +82,27 @@ def letter_of(partition: str, offset: int, value: bytes, column: str = "", reaso
 
 
 def error_of(letter: SkippedRow) -> BadRecordError:
-    """Returns the error for a message that may not be skipped."""
-    place = f"{shown(letter.path)}, offset {letter.at}" + (f", column {letter.column}" if letter.column else "")
+    """Returns the error for a malformed message, given its dead letter. It is used when skipping is not allowed."""
+    location = f"{shown(letter.path)}, offset {letter.at}" + (f", column {letter.column}" if letter.column else "")
     excerpt = shown(letter.text[:SHOWN_BYTES]) + ("..." if len(letter.text) > SHOWN_BYTES else "")
     remedy = "check the reader's format and the types of its columns"
     if letter.column:
         remedy = f"change its type with types={{{letter.column!r}: ...}} or schema=, in a stream with upgrade=True"
-    return BadRecordError(": ".join(filter(None, [letter.reason, place, excerpt, remedy])))
+    return BadRecordError(": ".join(filter(None, [letter.reason, location, excerpt, remedy])))
 
 
 def report_tombstones(partition: str, values: Sequence[bytes | None], offsets: Sequence[int]) -> None:
-    """Counts the tombstones among messages that gave neither a row nor a fault."""
+    """Reports the tombstones among messages that produced neither a row nor a fault."""
     if not isinstance(values, JoinedValues) and (count := values.count(None)):
         report(TOMBSTONES, count, f"offset {offsets[values.index(None)]} of {partition}")
 
 
 class MessageRows:
-    """Parses the messages of a source. Its partitions may share one.
+    """Parses the messages of a source into rows. The source's partitions may share one instance.
 
     Args:
-        source: the form of the lines, and the columns to read.
-        memory: bytes that a row may make it hold.
+        source: the line format, and the columns to read.
+        memory: the memory budget in bytes, which limits the size of a row.
     """
 
     def __init__(self, source: RowSource, message_format: MessageFormat, memory: int) -> None:
@@ -122,18 +123,22 @@ class MessageRows:
             self._files = JsonRows(source, memory)
             self._reader = self._files.open_text(b"a message")
         self.columns = self._files.columns
-        added = self._rules.added
-        stated = [column for column in source.columns if len(column.path) == 1 and not column.guessed]
-        self._unseen_keys = [one.name for one in stated if one.name not in added and isinstance(self._files, JsonRows)]
+        added_columns = self._rules.added
+        declared_columns = [column for column in source.columns if len(column.path) == 1 and not column.guessed]
+        self._unseen_keys = [
+            column.name
+            for column in declared_columns
+            if column.name not in added_columns and isinstance(self._files, JsonRows)
+        ]
         self.size = 0
-        """Bytes of the text of the last messages."""
+        """The bytes of text parsed by the last call of :meth:`read`."""
 
     def read(
         self, partition: str, values: Sequence[bytes | None], metadata: Mapping[str, Sequence[Any]] | None
     ) -> Iterator[Batch | Fault]:
-        """Yields the rows and faults of messages in their order, and nothing for a tombstone that is skipped.
+        """Yields batches of rows and faults in message order. A skipped tombstone yields nothing.
 
-        Without ``metadata``, all added columns are null.
+        If ``metadata`` is None, the key and metadata columns are null.
 
         Raises:
             Unavailable: ``decode`` cannot reach its schema registry. Nothing was yielded.
@@ -147,199 +152,230 @@ class MessageRows:
             text = None
         self.size = 0
         start = 0
+        # Parse each run of valid lines, and then yield the fault that ends the run.
         for stop in [*sorted(faults), len(lines)]:
             if stop > start:
-                whole = text if text is not None and not faults else b"\n".join([*lines[start:stop], b""])
-                yield from self._parse(partition, whole, lines, start, stop)
+                run_text = text if text is not None and not faults else b"\n".join([*lines[start:stop], b""])
+                yield from self._parse(partition, run_text, lines, start, stop)
             if faults.get(stop):
                 yield Fault(stop, "", faults[stop])
             start = stop + 1
 
     def _look_for_keys(self, partition: str, lines: Sequence[bytes]) -> None:
-        """Tells of stated columns that the first messages lack, if that looks like a mistake in the schema."""
+        """Warns once about declared columns that the first messages lack, if the schema is probably wrong.
+
+        That is assumed if a key differs from a column only in case, or if all of several columns are missing.
+        """
         keys: dict[str, None] = {}
         for line in lines[:KEYS_SAMPLE]:
             with contextlib.suppress(ValueError, RecursionError):
                 keys |= dict.fromkeys(json.loads(line))
         if not keys:
             return
-        folded = [key.casefold() for key in keys]
+        folded_keys = [key.casefold() for key in keys]
         missing = [name for name in self._unseen_keys if name not in keys]
-        is_unrelated = len(missing) == len(self._unseen_keys) > 1
+        are_all_missing = len(missing) == len(self._unseen_keys) > 1
         self._unseen_keys = []
-        if doubted := [name for name in missing if is_unrelated or name.casefold() in folded]:
-            report(UNSEEN_KEYS, 0, f"{', '.join(doubted)} in {partition}, which has {', '.join(list(keys)[:20])}")
+        if suspect_columns := [name for name in missing if are_all_missing or name.casefold() in folded_keys]:
+            report(
+                UNSEEN_KEYS, 0, f"{', '.join(suspect_columns)} in {partition}, which has {', '.join(list(keys)[:20])}"
+            )
 
     def _parse(
-        self, partition: str, text: bytes, lines: Sequence[bytes], at: int, stop: int
+        self, partition: str, text: bytes, lines: Sequence[bytes], index: int, stop: int
     ) -> Iterator[Batch | Fault]:
-        """Yields the rows of a text that has the lines from one index up to another."""
+        """Yields the batches and faults of ``text``, which is ``lines[index:stop]`` joined with LF."""
         reader = self._reader
         self.size += len(text)
         line_starts: list[int] = []
-        first = at
+        first = index
         reader.begin(text)
         try:
             while True:
                 while rows := reader.read(len(text), len(text), True):
-                    yield Batch(self.columns, at)
-                    at += rows
+                    yield Batch(self.columns, index)
+                    index += rows
                 self._files.report(reader, text, partition.encode())  # type: ignore[arg-type]
                 if not reader.fault:
                     break
-                yield Fault(at, *self._files.fault_of(reader))
-                at += 1
+                yield Fault(index, *self._files.fault_of(reader))
+                index += 1
+                # Resume at the line after the malformed one.
                 line_starts = line_starts or [0, *itertools.accumulate(len(line) + 1 for line in lines[first:stop])]
-                reader.begin(text, line_starts[at - first])
+                reader.begin(text, line_starts[index - first])
         finally:
             reader.end()
-        if at != stop:
-            raise MrcoreError(f"{stop - first} messages have given {at - first} rows: {partition}: report this fault")
+        if index != stop:
+            raise MrcoreError(
+                f"expected one row per message, but {stop - first} messages produced {index - first} rows: "
+                f"{partition}: report this fault"
+            )
 
     # ---- lines
 
     def _lines(self, values: Sequence[Any], faults: Faults) -> tuple[Sequence[bytes], bytes | None]:
-        """Returns a line for each message, and their text if it is at hand. A tombstone's fault is empty."""
+        """Converts each message to one JSON or CSV line, and adds the malformed messages to ``faults``.
+
+        A tombstone gets a fault with an empty reason.
+
+        Returns:
+            The lines, and their joined text if it already exists (otherwise None).
+        """
         if self._format.decode is not None:
             return _decoded_lines(values, self._format.decode, faults), None
         values = joined(values)
         is_csv = isinstance(self._form, Csv)
         quote = self._form.quote.encode()
         if not isinstance(values, JoinedValues):
-            faults.update({at: "" for at, value in enumerate(values) if value is None})
+            faults.update({index: "" for index, value in enumerate(values) if value is None})
             values = [b"{}" if value is None else bytes(value) for value in values]
         elif self._format.name != "text" and (_is_plain_csv(values, quote) if is_csv else values.are_objects):
             return values, values.text
         if self._format.name == "text":
             return [b'"%b"' % value.replace(b'"', b'""') for value in values], None
         if is_csv:
-            return [_csv_line(at, value, quote, faults) for at, value in enumerate(values)], None
-        return [_json_line(at, value, faults) for at, value in enumerate(values)], None
+            return [_csv_line(index, value, quote, faults) for index, value in enumerate(values)], None
+        return [_json_line(index, value, faults) for index, value in enumerate(values)], None
 
     def _with_added(
         self, lines: Sequence[bytes], metadata: Mapping[str, Sequence[Any]] | None, faults: Faults
     ) -> Sequence[bytes]:
-        """Returns lines with the added columns. Tombstones that are kept lose their faults."""
+        """Returns the lines extended with the key, metadata and tombstone flag columns.
+
+        If tombstones are kept, they become rows of nulls and are removed from ``faults``.
+        """
         rules = self._rules
-        added: dict[str, Sequence[Any]] = dict.fromkeys(rules.added, (None,) * len(lines))
+        added_columns: dict[str, Sequence[Any]] = dict.fromkeys(rules.added, (None,) * len(lines))
         if rules.tombstones:
             lines = list(lines)
-            nulls = b"{}"
+            null_row = b"{}"
             if isinstance(self._form, Csv):
-                nulls = self._form.delimiter.encode() * (len(self._form.names or ()) - len(added) - 1)
-            marks = [False] * len(lines)
-            for at in [at for at, reason in faults.items() if not reason]:
-                del faults[at]
-                lines[at] = nulls
-                marks[at] = True
-            added[rules.tombstones] = marks
+                null_row = self._form.delimiter.encode() * (len(self._form.names or ()) - len(added_columns) - 1)
+            is_tombstone = [False] * len(lines)
+            for index in [index for index, reason in faults.items() if not reason]:
+                del faults[index]
+                lines[index] = null_row
+                is_tombstone[index] = True
+            added_columns[rules.tombstones] = is_tombstone
         if metadata is not None:
-            added |= {name: metadata[own] for name, own in rules.metadata if name in self._types}
+            added_columns |= {
+                name: metadata[metadata_name] for name, metadata_name in rules.metadata if name in self._types
+            }
             if any(name in self._types for name in rules.key_columns):
                 decode = {"avro": self._format.decode_key, "text": lambda key: key}.get(rules.key_format)
-                added |= key_columns(metadata["key"], rules.key_columns, decode, faults)
+                added_columns |= key_columns(metadata["key"], rules.key_columns, decode, faults)
+        # In CSV, the new fields are appended to each line. In JSON, they are inserted at the start of each object.
         if isinstance(self._form, Csv):
-            columns = [self._fields(name, column, faults) for name, column in added.items()]
+            columns = [self._fields(name, column, faults) for name, column in added_columns.items()]
             return list(map(self._form.delimiter.encode().join, zip(lines, *columns, strict=True)))
-        wanted = [name for name in added if name in self._types]
-        if not wanted:
+        needed_names = [name for name in added_columns if name in self._types]
+        if not needed_names:
             return lines
-        keys = [msgspec.json.encode(name) for name in wanted]
+        keys = [msgspec.json.encode(name) for name in needed_names]
         template = b"{%b%%b" % b",".join([key.replace(b"%", b"%%") + b":%b" for key in keys])
-        spellings = {*keys, *[json.dumps(name).encode() for name in wanted]}  # which escapes all but ASCII
-        rests = object_tails(lines, tuple(sorted(spellings)) if rules.revision else ())
-        columns = [self._encoded(name, added[name], faults) for name in wanted]
-        return list(map(template.__mod__, zip(*columns, rests, strict=True)))
+        # json.dumps() escapes non-ASCII characters.
+        spellings = {*keys, *[json.dumps(name).encode() for name in needed_names]}
+        tails = object_tails(lines, tuple(sorted(spellings)) if rules.revision else ())
+        columns = [self._encoded(name, added_columns[name], faults) for name in needed_names]
+        return list(map(template.__mod__, zip(*columns, tails, strict=True)))
 
     def _fields(self, name: str, column: Sequence[Any], faults: Faults) -> list[bytes]:
-        """Returns the field of CSV for each value."""
+        """Returns the values of a key or metadata column as CSV fields."""
         quote = self._form.quote.encode()
         fields = _csv_fields(self._encoded(name, column, faults), quote)
         if self._rules.revision and self._types.get(name) == "binary":
-            for at, value in enumerate(column):
+            for index, value in enumerate(column):
                 if isinstance(value, bytes):
-                    fields[at] = quote + value.replace(quote, 2 * quote) + quote
+                    fields[index] = quote + value.replace(quote, 2 * quote) + quote
         return fields
 
     def _encoded(self, name: str, column: Sequence[Any], faults: Faults) -> list[bytes]:
-        """Returns the JSON of each value. Bytes are text, unless the column is binary."""
+        """Returns each value of a column encoded as JSON. Bytes are decoded as UTF-8, unless the column is binary."""
         if name not in self._types:
             return [b"null"] * len(column)
         if self._types[name] != "binary" and bytes in map(type, column):
             try:
                 column = list(map(bytes.decode, column))
             except (TypeError, UnicodeDecodeError):
-                column = [_text_of(at, name, value, faults) for at, value in enumerate(column)]
+                column = [_text_of(index, name, value, faults) for index, value in enumerate(column)]
         text = _encode_lines(column)
-        if self._rules.revision and self._types[name] in ("int", "float", "bool") and b'"' in text:  # a key or a header
+        # Keys and headers arrive as text, so unquote their numbers and booleans.
+        if self._rules.revision and self._types[name] in ("int", "float", "bool") and b'"' in text:
             are_digits = b'""' not in text and not text.translate(None, b'0123456789"\n')
             text = text.replace(b'"', b"") if are_digits else re.sub(rb'(?m)^"([-+.\deE]+|true|false)"$', rb"\1", text)
         return text.split(b"\n")[:-1]
 
 
 def lines_of_sample(values: Sequence[bytes], message_format: MessageFormat) -> list[bytes]:
-    """Returns a line of JSON for each message that is an object, from which columns can be inferred."""
+    """Returns a JSON line for each valid sampled message, for schema inference.
+
+    Raises:
+        BadRecordError: none of the messages is valid.
+    """
     faults: Faults = {}
     if message_format.decode is not None:
         lines = _decoded_lines(values, message_format.decode, faults)
     else:
-        lines = [_json_line(at, value, faults) for at, value in enumerate(values)]
-    sound = []
-    for at, line in enumerate(lines):
+        lines = [_json_line(index, value, faults) for index, value in enumerate(values)]
+    valid_lines = []
+    for index, line in enumerate(lines):
         try:
             json.loads(line)
         except (ValueError, RecursionError):
-            faults.setdefault(at, "a message that is not JSON")
-        if at not in faults:
-            sound.append(line)
-    if values and not sound:
+            faults.setdefault(index, "a message that is not JSON")
+        if index not in faults:
+            valid_lines.append(line)
+    if values and not valid_lines:
         raise BadRecordError(f"{faults[0]}: {shown(values[0][:SHOWN_BYTES])}")
-    return sound
+    return valid_lines
 
 
-def _text_of(at: int, name: str, value: object, faults: Faults) -> object:
+def _text_of(index: int, name: str, value: object, faults: Faults) -> object:
+    """Decodes a bytes value as UTF-8. If it is invalid, records a fault for message ``index`` and returns None."""
     try:
         return value.decode() if isinstance(value, bytes) else value
     except UnicodeDecodeError:
-        faults.setdefault(at, f"a {name} that is not UTF-8, which types={{{name!r}: 'binary'}} reads")
+        faults.setdefault(index, f"a {name} that is not UTF-8, which types={{{name!r}: 'binary'}} reads")
         return None
 
 
-def _json_line(at: int, value: bytes, faults: Faults) -> bytes:
-    # A tab is white space between values, and invalid in a string, just as a line feed is.
+def _json_line(index: int, value: bytes, faults: Faults) -> bytes:
+    """Returns a JSON message as a single line. If it is not an object, records a fault and returns ``{}``."""
+    # Replacing LF with a tab preserves validity: both are whitespace between values, and invalid in a string.
     line = value.removeprefix(BOM).strip(b" \t\r\n").replace(b"\n", b"\t")
     if not line.startswith(b"{"):
         is_framed = value[:1] == b"\0" and len(value) > 5
-        what = "a message that is not a JSON object"
+        reason = "a message that is not a JSON object"
         if is_framed:
-            what += ", but may be Avro or Protobuf of a schema registry"
-        faults.setdefault(at, what if line else "an empty message")
+            reason += ", but may be Avro or Protobuf of a schema registry"
+        faults.setdefault(index, reason if line else "an empty message")
         return b"{}"
     return line
 
 
 def _is_plain_csv(values: JoinedValues, quote: bytes) -> bool:
-    """Whether messages without line feeds are one row each."""
+    """Returns whether the joined messages certainly parse as one CSV row each, without any cleanup."""
     text = values.text
-    if text[:1].isspace() or any(odd in text for odd in (b"\r", BOM, b"\n\n", b"\n ", b"\n\t")):
+    if text[:1].isspace() or any(irregularity in text for irregularity in (b"\r", BOM, b"\n\n", b"\n ", b"\n\t")):
         return False
     return not quote or quote not in text or not any(value.count(quote) & 1 for value in values)
 
 
-def _csv_line(at: int, value: bytes, quote: bytes, faults: Faults) -> bytes:
+def _csv_line(index: int, value: bytes, quote: bytes, faults: Faults) -> bytes:
+    """Returns a CSV message without its BOM and line ending. Records a fault unless it is exactly one row."""
     line = value.removeprefix(BOM).rstrip(b"\r\n")
     pieces = line.split(quote) if quote else [line]
-    if not line.strip(b" \t"):  # which the kernel may pass over as a blank line
-        faults.setdefault(at, "an empty message")
+    if not line.strip(b" \t"):  # the parser may skip a blank line
+        faults.setdefault(index, "an empty message")
     elif len(pieces) % 2 == 0:
-        faults.setdefault(at, "a quote that is never closed")
+        faults.setdefault(index, "a quote that is never closed")
     elif any(b"\n" in unquoted or b"\r" in unquoted for unquoted in pieces[::2]):
-        faults.setdefault(at, "a message with several rows")
+        faults.setdefault(index, "a message with several rows")
     return line
 
 
 def _csv_fields(encoded: Sequence[bytes], quote: bytes) -> list[bytes]:
-    """Returns values of JSON as fields of CSV."""
+    """Converts JSON-encoded values to CSV fields. Null becomes empty, and everything but plain digits is quoted."""
 
     def quoted(value: bytes) -> bytes:
         text: bytes = msgspec.json.decode(value).encode() if value.startswith(b'"') else value
@@ -352,12 +388,17 @@ def _csv_fields(encoded: Sequence[bytes], quote: bytes) -> list[bytes]:
 
 
 def _decoded_lines(values: Sequence[bytes | None], decode: Callable[[bytes], Any], faults: Faults) -> list[bytes]:
+    """Calls ``decode`` on each message, and returns the resulting dicts as JSON lines.
+
+    A tombstone or a message that fails to decode is recorded in ``faults``, and gets a placeholder line. Failures of
+    the schema registry are raised instead.
+    """
     lines = []
     encode = msgspec.json.encode
-    for at, value in enumerate(values):
+    for index, value in enumerate(values):
         line = b"{}"
         if value is None:
-            faults[at] = ""
+            faults[index] = ""
             lines.append(line)
             continue
         try:
@@ -365,16 +406,16 @@ def _decoded_lines(values: Sequence[bytes | None], decode: Callable[[bytes], Any
             if not isinstance(row, dict):
                 raise TypeError(f"it returned {type(row).__name__}, and not a dict")
             line = encode(row)
-            if b"null" in line and _has_non_finite(row):  # which msgspec has written as null
+            if b"null" in line and _has_non_finite(row):  # msgspec writes NaN and infinity as null
                 line = json.dumps(msgspec.to_builtins(row), separators=(",", ":")).encode()
         except BadRecordError as error:
-            faults[at] = str(error)
+            faults[index] = str(error)
         except (MrcoreError, MemoryError):
             raise
         except Exception as error:
             if (failure := _failure_of_server(error)) is not None:
                 raise failure from error
-            faults[at] = plain_text(f"a message on which decode= has failed: {type(error).__name__}: {error}")
+            faults[index] = plain_text(f"a message on which decode= has failed: {type(error).__name__}: {error}")
         lines.append(line)
     return lines
 
@@ -388,22 +429,23 @@ def _has_non_finite(value: object) -> bool:
 
 
 def _failure_of_server(error: BaseException | None) -> MrcoreError | None:
-    """Returns our error if one of ``decode`` is that of a schema registry, and says nothing of the message.
+    """Returns the error to raise if ``decode`` failed because of its schema registry, or None if the message is bad.
 
-    Its text is left out, because it may have a URL with a password.
+    Searches the chain of causes for HTTP and connection errors. Their text is omitted, because it may contain a URL
+    with a password.
     """
     for _ in range(10):  # causes may form a cycle
         if error is None:
             return None
-        kind = type(error)
+        error_type = type(error)
         statuses = [getattr(error, name, None) for name in ("http_status_code", "code")]
         statuses.append(getattr(getattr(error, "response", None), "status_code", None))
-        if status := next((one for one in statuses if isinstance(one, int) and 400 <= one < 600), 0):
+        if status := next((code for code in statuses if isinstance(code, int) and 400 <= code < 600), 0):
             if status in (401, 403):
                 return AuthenticationError(f"the server of decode= has answered {status}: check the function's login")
             return None if status == 404 else Unavailable(f"the server of decode= has answered {status}: check it")
-        is_of_client = kind.__name__ == "URLError" or kind.__module__.partition(".")[0] in _HTTP_CLIENTS
-        if is_of_client or isinstance(error, ConnectionError | TimeoutError):
-            return Unavailable(f"decode= cannot reach its server: {kind.__name__}: check its address")
+        is_http_error = error_type.__name__ == "URLError" or error_type.__module__.partition(".")[0] in _HTTP_CLIENTS
+        if is_http_error or isinstance(error, ConnectionError | TimeoutError):
+            return Unavailable(f"decode= cannot reach its server: {error_type.__name__}: check its address")
         error = error.__cause__ or error.__context__
     return None

@@ -1,7 +1,7 @@
-"""Finds the nested columns of a Parquet file that the native scan reads as cells, and opens their cursors.
+"""Finds the nested columns of a Parquet file that the native scan can read, and opens their cursors.
 
 A column qualifies if the file stores exactly the layout that the plan expects, with lists and maps in the standard
-three levels. Legacy lists, decimals, and values that need a cast or a correction are left to pyarrow.
+three-level encoding. Legacy lists, decimals, and values that need a cast or a correction fall back to pyarrow.
 """
 
 from __future__ import annotations
@@ -22,18 +22,19 @@ if TYPE_CHECKING:
     from mrcore.kernels.formats.parquet_pages import ColumnCursor, PagePool
     from mrcore.storage.inputs.byte_ranges import ByteRanges
 
-    Path = tuple[tuple[str | None, bool], ...]  # for each field its name, if that matters, and whether it is repeated
+    # For each field, its name (None matches any name) and whether it is repeated.
+    Path = tuple[tuple[str | None, bool], ...]
 
 _TYPE_NAMES = {"float32": "float", "float64": "double", "bool8": "bool", "date32": "date32[day]"}
 
 
 class NestedColumn(NamedTuple):
-    """A column whose leaves have a layout."""
+    """A nested Parquet column that the native scan can read: its type layout and its leaf columns."""
 
     layout: Layout
     leaves: tuple[Leaf, ...]
-    levels: tuple[tuple[int, int], ...]  # of definition and repetition, for each node of the layout
-    checks_values: bool  # a step reads them, so text must be UTF-8, and times must be in range
+    levels: tuple[tuple[int, int], ...]  # the definition and repetition level of each node of the layout
+    checks_values: bool  # whether a step reads the values, so that text must be UTF-8 and times must be in range
 
     def open(self, pool: PagePool, source: ByteRanges, footer: Footer, group: RowGroup) -> ColumnCursor:
         """Returns a cursor at the start of a row group."""
@@ -45,7 +46,8 @@ class NestedColumn(NamedTuple):
         cursors = []
         for leaf, layout in zip(self.leaves, [node for node in self.layout.nodes() if not node.children], strict=True):
             kind = kinds.get(layout.kind, "int")
-            physical = {FLOAT: INT32, DOUBLE: INT64}.get(leaf.physical, leaf.physical)  # which keeps every bit
+            # Reading floats as ints preserves every bit.
+            physical = {FLOAT: INT32, DOUBLE: INT64}.get(leaf.physical, leaf.physical)
             cursor = ColumnCursor(pool, 0, leaf.path[0], physical, kind, 0, _levels_of(leaf.repetitions)[0])
             chunk = footer.chunk(group, leaf)
             codec = codec_of(chunk.codec)
@@ -56,7 +58,10 @@ class NestedColumn(NamedTuple):
 
 
 def nested_columns(footer: Footer, columns: Sequence[Column]) -> dict[int, NestedColumn]:
-    """Returns the columns that qualify, by index. One that is both read and carried gives two equal results."""
+    """Returns the nested columns that the native scan can read, by their index in ``columns``.
+
+    A column that is both read by a step and passed through to the output has two equal entries.
+    """
     read_paths = {column.path or (column.name,) for column in columns if is_nested(column.type)}
     nested = {}
     for index, column in enumerate(columns):
@@ -74,7 +79,7 @@ def nested_columns(footer: Footer, columns: Sequence[Column]) -> dict[int, Neste
 
 
 def _matched_levels(footer: Footer, layout: Layout, leaves: list[Leaf]) -> tuple[tuple[int, int], ...]:
-    """Returns the levels of each node of a layout; none if the leaves have another layout."""
+    """Returns the definition and repetition level of each layout node, or () if the leaves do not match the layout."""
     levels = []
     for node, path in _paths_in(layout, ((None, False),)):
         if not leaves:
@@ -86,11 +91,15 @@ def _matched_levels(footer: Footer, layout: Layout, leaves: list[Leaf]) -> tuple
 
 
 def _levels_of(repetitions: tuple[int, ...]) -> tuple[int, int]:
+    """Returns the maximum definition and repetition level of a path, given the repetition type of each field."""
     return len(repetitions) - repetitions.count(REQUIRED), repetitions.count(REPEATED)
 
 
 def _paths_in(layout: Layout, path: Path) -> Iterator[tuple[Layout, Path]]:
-    """Yields each node of a layout, with its path in a standard file. The pair of a map is the repeated group."""
+    """Yields each node of a layout in preorder, with its path in Parquet's standard three-level encoding.
+
+    The key-value pair of a map is the repeated group itself, so it adds no field to the path.
+    """
     yield layout, path
     if layout.kind == "list":
         path = (*path, (None, True))
@@ -100,14 +109,17 @@ def _paths_in(layout: Layout, path: Path) -> Iterator[tuple[Layout, Path]]:
 
 
 def _is_stored_as(footer: Footer, leaf: Leaf, layout: Layout, path: Path) -> bool:
+    """Returns whether a Parquet leaf column has the expected path and type, and needs no conversion."""
     if [repetition == REPEATED for repetition in leaf.repetitions] != [is_repeated for _, is_repeated in path]:
         return False
-    if layout.kind == "null":  # its leaf is an INT32, but its cells have no width
+    if layout.kind == "null":  # Parquet stores it as INT32, but mrcore's null values have zero width
         return False
-    stored = leaf_type(leaf.physical, leaf.width, leaf.annotation)
-    if stored is None or any(name not in (None, actual) for (name, _), actual in zip(path, leaf.path, strict=True)):
+    stored_type = leaf_type(leaf.physical, leaf.width, leaf.annotation)
+    if stored_type is None or any(
+        name not in (None, actual) for (name, _), actual in zip(path, leaf.path, strict=True)
+    ):
         return False
     if layout.kind in ("date", "timestamp") and (footer.marks is not None or footer.form.clip_dates):
         return False
     name = f"{layout.kind}{8 * layout.width or ''}"
-    return leaf.unit == layout.unit if layout.kind == "timestamp" else stored.arrow == _TYPE_NAMES.get(name, name)
+    return leaf.unit == layout.unit if layout.kind == "timestamp" else stored_type.arrow == _TYPE_NAMES.get(name, name)

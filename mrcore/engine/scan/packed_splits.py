@@ -1,7 +1,7 @@
-"""Divides large compressed files and streams of rows among map tasks, by pieces of their text.
+"""Splits large compressed files and piped rows among map tasks, into ranges of their decompressed text (pieces).
 
-Nobody knows how long the text is before its end, unless the file says it. So there are a few more pieces than are
-expected, which are long or empty.
+Unless the file records it, the length of the text is unknown until it has been read. A few spare pieces of growing size
+are therefore planned after the expected end. They are empty if the estimate was right.
 
 The scheduler needs the number of tasks in advance. Decompressing everything first would leave the workers idle, and
 would need disk space for the whole text.
@@ -27,14 +27,16 @@ if TYPE_CHECKING:
 
 PIECE_LEAST = 16 << 20
 PIECE_MOST = 64 << 20
-"""Bytes of text in a piece of a compressed file: a sixteenth, within these bounds. All workers soon have some."""
+"""The bounds on the text in one piece, which is otherwise 1/16 of the file, so that all workers soon have work."""
 
-PIECES_MAX = 512  # if there would be more, they are larger
+PIECES_MAX = 512  # the maximum number of expected pieces; a longer text gets larger pieces
 SHARE = 4
-"""A compressed file is cut if it has more than a fourth of all text. Else each file is decompressed by its own task,
-so that several can be at a time."""
+"""A compressed file is split only if it holds more than 1/SHARE of the job's text.
 
-# Pieces behind those that are expected: how many, and how much longer each is than the one before.
+A smaller file is decompressed by its own task, so that several files are decompressed in parallel.
+"""
+
+# The spare pieces after the expected end: their number, and the factor by which each is larger than the previous one.
 _OF_FILES = 8, 2.0
 _OF_STREAMS = 40, 1.2
 
@@ -51,13 +53,13 @@ def pieces_of(
     *,
     whole: bool = False,
 ) -> list[Span]:
-    """Returns a span for each task that reads a part of a compressed file or a stream; empty: the input is not cut so.
+    """Returns one span per map task of a compressed file or a pipe, or [] if the input is not split into pieces.
 
     Args:
-        document: number of the input.
-        total: bytes of text in all inputs, about.
-        entries_of: returns the places from which the file can be read.
-        whole: one task reads each input.
+        document: the index of the input.
+        total: the estimated bytes of text in all inputs.
+        entries_of: returns a file's seek points, at which decompression can start.
+        whole: whether each input must be read by a single task.
     """
     if source.size is None or not source.packing:
         return []
@@ -68,7 +70,7 @@ def pieces_of(
         return [msgspec.structs.replace(span, piece=piece) for piece in pieces]
     size = min(split_bytes, PIECE_MOST, max(PIECE_LEAST, source.bytes // 16))
     if whole or source.bytes <= max(2 * size, total // SHARE) or is_remote(source.path):
-        return []  # a remote file is one task's, because the driver does not unpack it
+        return []  # one task reads a whole remote file, because the driver does not decompress it
     entries = () if source.is_growing else entries_of(source)
     if not entries:
         return _spans(source, document, _pieces(source.bytes, size, *_OF_FILES), ())
@@ -78,51 +80,64 @@ def pieces_of(
 def equal_pieces_of(
     source: Input, document: int, count: int, entries_of: Callable[[Input], Sequence[Entry]]
 ) -> list[Span]:
-    """Returns ``count`` equal spans of a compressed file that can be read from the middle; empty for other inputs.
+    """Returns ``count`` equal spans of a seekable compressed file, or [] for any other input.
 
-    A task writes its text to disk, so there is a multiple of ``count`` if the pieces would be too large for that.
+    Each task writes its text to disk. If the spans would be too large for that, a multiple of ``count`` is returned.
     """
     if count < 2 or source.is_stream or source.is_growing or is_remote(source.path):
         return []
     if not (entries := entries_of(source)):
         return []
-    text = max(1, entries[-1].text)
-    count *= max(1, min(-(-text // (count * PIECE_MOST)), PIECES_MAX // count))
-    return _blocks(source, document, entries, -(-text // min(count, len(entries))))
+    text_bytes = max(1, entries[-1].text)
+    count *= max(1, min(-(-text_bytes // (count * PIECE_MOST)), PIECES_MAX // count))
+    return _blocks(source, document, entries, -(-text_bytes // min(count, len(entries))))
 
 
 def _blocks(source: Input, document: int, entries: Sequence[Entry], piece_bytes: int) -> list[Span]:
+    """Returns spans of ``piece_bytes`` of text each, for a compressed file with the seek points ``entries``."""
     starts = range(0, max(1, entries[-1].text), piece_bytes)
     return _spans(source, document, list(zip(starts, [*starts[1:], -1], strict=True)), entries)
 
 
 def _spans(source: Input, document: int, pieces: list[tuple[int, int]], entries: Sequence[Entry]) -> list[Span]:
+    """Returns a span for each (start, stop) range of text. Each accounts for an equal share of the compressed size."""
     assert source.size is not None
-    part = max(1, source.size // len(pieces))
+    share_bytes = max(1, source.size // len(pieces))
     span = Span(
-        source.path, 0, part, part, document, source.raw, source.state, source.packing, is_growing=source.is_growing
+        source.path,
+        0,
+        share_bytes,
+        share_bytes,
+        document,
+        source.raw,
+        source.state,
+        source.packing,
+        is_growing=source.is_growing,
     )
     return [msgspec.structs.replace(span, piece=piece, entry=_before(entries, piece[0])) for piece in pieces]
 
 
 def _before(entries: Sequence[Entry], start: int) -> tuple[int, int] | None:
-    """Returns the last place with a byte of text before ``start``, which shows whether a record begins there."""
+    """Returns the compressed and the text offset of the last seek point before ``start``, or None if there are none.
+
+    The point must be strictly before ``start``, because the preceding byte shows whether a record begins there.
+    """
     if not entries:
         return None
-    found = entries[max(0, bisect.bisect_left(entries, start, key=_text_of) - 1)]
-    return found.packed, found.text
+    entry = entries[max(0, bisect.bisect_left(entries, start, key=_text_of) - 1)]
+    return entry.packed, entry.text
 
 
-def _pieces(text_bytes: int, piece_bytes: int, more: int, growth: float) -> list[tuple[int, int]]:
-    """Returns about which bytes of a text each task reads, if the text has about ``text_bytes``.
+def _pieces(text_bytes: int, piece_bytes: int, spare_count: int, growth: float) -> list[tuple[int, int]]:
+    """Returns the nominal (start, stop) range of each task in a text of about ``text_bytes``. The last stop is -1.
 
     Args:
-        more: how many pieces follow those that are expected.
-        growth: how much longer each of them is than the one before.
+        spare_count: the number of spare pieces after the expected end.
+        growth: the factor by which each spare piece is larger than the previous one.
     """
     size = max(piece_bytes, -(-text_bytes // PIECES_MAX))
     ends = list(range(size, text_bytes + size, size))
-    for _ in range(more):
+    for _ in range(spare_count):
         size = int(size * growth)
         ends.append(ends[-1] + size)
     return list(zip([0, *ends], [*ends, -1], strict=True))
