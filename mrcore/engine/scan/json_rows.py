@@ -140,9 +140,9 @@ class JsonRows:
         fault = reader.fault
         column = self._column_of(reader)
         offset = base + reader.fault_at
-        location = f"{self._line(fd, span, base + reader.next)}, byte {offset}" + (
-            f", column {column.name}" if column.path else ""
-        )
+        location = f"{self._line(fd, span, base + reader.next)}, byte {offset}"
+        if column.path:
+            location += f", column {column.name}"
         excerpt = _value_in(self._reader.excerpt(max(reader.next, reader.fault_at - 1), 4 * SHOWN_BYTES))
         if fault in ("other type", "too large", "inexact"):
             remedy = _remedy(column, fault, excerpt) + self._or_skip
