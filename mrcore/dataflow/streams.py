@@ -1,4 +1,4 @@
-"""Ends of datasets that never end: they run until somebody stops them, and go on where they were."""
+"""Plans streams from the sinks of unbounded datasets. A stream runs until it is stopped, and can then be resumed."""
 
 from __future__ import annotations
 
@@ -32,9 +32,11 @@ if TYPE_CHECKING:
 
 
 MEMORY = 256 << 20
-"""Bytes that a stream may hold, if its executor says nothing."""
+"""A stream's memory budget in bytes, if its executor does not set one."""
+# The smallest memory budget per worker, in bytes.
 MEMORY_MIN = 16 << 20
 WORKERS_MAX = 64
+# The default epoch intervals for a stream with an external sink, and for one whose state is in an object store.
 EXTERNAL_EPOCH_US = 250_000
 STORE_EPOCH_US = 1_000_000
 
@@ -45,39 +47,41 @@ class StreamOptions(TypedDict, total=False):
     ``state`` is the directory from which the stream resumes after a stop or a crash; one stream at a time can use it.
     It may be a URL in an object store with conditional writes, such as ``s3://bucket/clicks/``. Any machine can then
     resume the stream, so its sources and sinks must not be local files. Every epoch is durable, and lasts one second by
-    default. The state has pickles: whoever can write there can run code in the stream.
+    default. The state contains pickles, so write access to it allows running code in the stream.
 
     Options of a sink created with ``run=False`` apply to the whole stream, except ``compact``, which is per sink.
 
     Attributes:
-        sync: what survives a power failure: with ``epoch`` all that readers have seen; with ``interval`` all but about
-            the last second. A process crash never loses or duplicates rows.
+        sync: what survives a power failure. With ``epoch``, all output that readers have seen survives; with
+            ``interval``, all but about the last second. A process crash never loses or duplicates rows.
         epoch: the minimum interval between epochs; only a stop, a drain and a cut do not wait for it. By default, the
             rows of a window are emitted as soon as it closes, and all other rows at most ten times a second; a stream
             with a backlog and a slow sink then makes larger epochs, of up to 10 seconds of reading.
         snapshot: the checkpoint interval for open windows. After a crash, later input is replayed.
         compact: merge the files of old epochs into files of up to this size, such as ``"256MiB"``. By default each
-            epoch keeps its own. Only mrcore's readers see each row once at any moment.
+            epoch keeps its own files. Only mrcore's readers are guaranteed to see each row exactly once during a merge.
         on_gap: what happens when input was deleted before it was read: with ``fail`` the stream ends, and the error
             names the file or the offsets; with ``skip`` it continues, and ``files_lost`` or ``gaps_skipped`` counts it.
-        on_partial: what happens when a sink has committed only the first rows of an epoch, the rest is gone with its
-            machine, and the replay gives other rows. ``fail`` ends the stream. ``resend`` sends the whole replayed
-            epoch, which repeats input. ``resume`` leaves out as many rows as the sink has, which is exact if only
-            values differ, and otherwise loses or repeats rows.
-        upgrade: resume although stateless transformations, functions or ``disorder`` changed, or inputs were removed.
-            Positions, open windows and the output stay. A change that the state cannot survive is still refused.
-            The state of an operator is found by its ``name=``, and the tables of joins are read again.
+        on_partial: what happens when a sink has committed only the first rows of an epoch, the remaining rows were lost
+            with their machine, and the replay produces different rows. ``fail`` ends the stream. ``resend`` sends the
+            whole replayed epoch, which duplicates input. ``resume`` skips as many rows as the sink already has, which
+            is exact if only values differ, and otherwise loses or duplicates rows.
+        upgrade: resume even though stateless transformations, functions or ``disorder`` changed, or inputs were
+            removed. Source offsets, open windows and the output are kept. A change that is incompatible with the state
+            is still rejected. The state of an operator is found by its ``name=``, and the tables of joins are read
+            again.
         drop_state: upgrade, and discard the state of the operators with these names, which then begin empty. A restart
             with the same option does not discard it again.
         skip_bad: how many bad rows may be skipped: a total since the stream started, or a rate such as ``"1%"`` of the
             last rows of each file or partition. A row is bad if it cannot be parsed, if an expression or a function
             fails on it, or if a sink refuses it.
-        skipped: the dead-letter file, to which each such row is appended once; by default ``skipped.jsonl`` in the
-            state. A state in a store takes no other place, and has an object for each epoch in ``skipped/``.
-        olddir: a folder into which the logs are rotated, if it is not near them: logrotate's directive of that name.
-        standby: wait while another process holds the state, and take over when it stops or dies. With a state in a
-            store, a crash is noticed within six seconds, and a process that has lost the state waits again. A
-            standby ends when the stream was drained.
+        skipped: the dead-letter file, to which each bad row is appended once; by default ``skipped.jsonl`` in the state
+            directory. If the state is in an object store, this option is not allowed, and the rows go to one object per
+            epoch under ``skipped/``.
+        olddir: the directory into which the logs are rotated, if it is not near them, as with logrotate's ``olddir``.
+        standby: wait while another process holds the state, and take over when it stops or dies. If the state is in an
+            object store, a crash is detected within six seconds, and a process that has lost the state becomes a
+            standby again. A standby ends once the stream has been drained.
 
     Example:
         >>> counts = mr.read_csv("clicks/", follow=True).with_time("ts").window(mr.Tumbling("1m")).len()
@@ -101,57 +105,63 @@ class StreamOptions(TypedDict, total=False):
 
 
 def stream_to(
-    sink: Sink, executor: Executor | None, how: Mapping[str, object], *, is_command: bool = False
+    sink: Sink, executor: Executor | None, stream_options: Mapping[str, object], *, is_command: bool = False
 ) -> StreamHandle:
-    """Returns a stream with one end that has not begun; see :func:`stream_of`."""
+    """Plans a stream with one sink and returns its handle, without starting it; see :func:`stream_of`."""
     with spelled(is_command=is_command):
-        return stream_of([sink], executor, how, is_command=is_command)
+        return stream_of([sink], executor, stream_options, is_command=is_command)
 
 
 def stream_of(
-    sinks: Sequence[Sink], executor: Executor | None, how: Mapping[str, object], *, is_command: bool = False
+    sinks: Sequence[Sink], executor: Executor | None, stream_options: Mapping[str, object], *, is_command: bool = False
 ) -> StreamHandle:
-    """Returns a stream that has not begun.
+    """Plans a stream and returns its handle, without starting it.
 
     Args:
-        sinks: its ends.
-        executor: says how much memory it may hold, and how many workers there are: by default one.
-        how: ``state`` and the options of streams. They are merged with those of the ends and of the executor.
-        is_command: whether messages name flags instead of arguments.
+        sinks: the outputs of the stream.
+        executor: sets the memory budget and the number of workers, which is one by default.
+        stream_options: ``state`` and the :class:`StreamOptions`. They are merged with the options of the sinks and of
+            the executor.
+        is_command: whether error messages name command-line flags instead of Python arguments.
 
     Raises:
-        UsageError: an argument is wrong, or streams do not have a step of the dataset.
+        UsageError: an argument is invalid, or the dataset has a step that streams do not support.
     """
     from mrcore.connectors.outages import Outages
     from mrcore.streaming.runner.worker_processes import start_supply
 
     if any(sink.end.is_bounded for sink in sinks):
-        raise _not_a_stream(how)
-    state = _state_of(sinks, how)
-    given = [("in the command" if is_command else "in the call", how), ("in the executor", _of_executor(executor))]
-    plan_for = functools.partial(_plan_of, sinks, executor, given, state, Outages(), is_command=is_command)
+        raise _not_a_stream(stream_options)
+    state = _state_of(sinks, stream_options)
+    options_by_origin = [
+        ("in the command" if is_command else "in the call", stream_options),
+        ("in the executor", _of_executor(executor)),
+    ]
+    plan_for = functools.partial(_plan_of, sinks, executor, options_by_origin, state, Outages(), is_command=is_command)
     if is_url(state):
-        _check_sinks(sinks, state)  # before the first request
-    with contextlib.ExitStack() as unused:
-        # Workers load their code while this process imports the planner and the runner, which takes as long.
+        _check_sinks(sinks, state)  # fail before the first request to the object store
+    with contextlib.ExitStack() as cleanup:
+        # Start the workers early: they load their code while this process spends a similar time importing the planner
+        # and the runner.
         supply = None
-        if (options_of(executor).workers or 1) > 1 and not is_url(state):  # a lease may take any time to get
-            supply = unused.enter_context(contextlib.closing(start_supply()))
+        # Acquiring the lease in an object store may take arbitrarily long.
+        if (options_of(executor).workers or 1) > 1 and not is_url(state):
+            supply = cleanup.enter_context(contextlib.closing(start_supply()))
         from mrcore.streaming.runner.handle import StreamHandle
         from mrcore.streaming.runner.state_folder import read_begun
 
         plan = plan_for(read_begun(state))._replace(replan=plan_for)
         if plan.workers > 1 and not plan.settings.standby:
             plan = plan._replace(supply=supply)
-            unused.pop_all()
+            cleanup.pop_all()
         return StreamHandle(plan)
 
 
-def _not_a_stream(how: Mapping[str, object]) -> UsageError:
-    """Returns the error for a batch job with options of streams."""
-    name = "state" if "state" in how or not how else min(how)
+def _not_a_stream(stream_options: Mapping[str, object]) -> UsageError:
+    """Returns the error for a batch job that was given stream options."""
+    name = "state" if "state" in stream_options or not stream_options else min(stream_options)
     if name == "skip_bad":
-        remedy = f"pass executor=mr.Local(skip_bad={how[name]!r})"
+        remedy = f"pass executor=mr.Local(skip_bad={stream_options[name]!r})"
         return UsageError(f"a batch job takes skip_bad= from its executor: {remedy}")
     return UsageError(f"{name}= is only for streams: read with follow=True, or remove {name}=")
 
@@ -159,14 +169,20 @@ def _not_a_stream(how: Mapping[str, object]) -> UsageError:
 def _plan_of(
     sinks: Sequence[Sink],
     executor: Executor | None,
-    given: Sequence[tuple[str, Mapping[str, object]]],
+    options_by_origin: Sequence[tuple[str, Mapping[str, object]]],
     state: bytes,
     outages: Outages,
-    begun: Identity | None,
+    saved_identity: Identity | None,
     *,
     is_command: bool,
 ) -> StreamPlan:
-    """Returns the plan of a stream, given its options by where they were given, and what its state says."""
+    """Validates a stream's options and builds its plan.
+
+    Args:
+        options_by_origin: pairs of an origin for error messages, such as ``in the call``, and the options set there.
+        state: the path or URL of the state.
+        saved_identity: the description of the stream that is stored in the state, or None for a new stream.
+    """
     from mrcore.dataflow.unbounded.begun_streams import as_begun, code_of
     from mrcore.engine.operators.row_spec import ExcludingClock
     from mrcore.streaming.epochs.options import Options, TimedSource
@@ -175,16 +191,16 @@ def _plan_of(
     from mrcore.streaming.program import Keyed
     from mrcore.streaming.runner.run import StreamPlan
 
-    of_ends = [("in a sink", dict(sink.options) | {"compact": None}) for sink in sinks]
-    settings = parse_settings([*given, *of_ends])
+    sink_options = [("in a sink", dict(sink.options) | {"compact": None}) for sink in sinks]
+    settings = parse_settings([*options_by_origin, *sink_options])
     sinks = sorted(sinks, key=lambda sink: is_passing(sink.end))
-    sinks = sinks if begun is None else as_begun(sinks, state, begun, is_upgrade=settings.upgrade)
-    sizes = [parse_settings([*given, ("in a sink", dict(sink.options))]).compact for sink in sinks]
-    _check_compacted([sink for sink, size in zip(sinks, sizes, strict=True) if size])
-    ends = tuple([_end_of(sink, size) for sink, size in zip(sinks, sizes, strict=True)])
+    sinks = sinks if saved_identity is None else as_begun(sinks, state, saved_identity, is_upgrade=settings.upgrade)
+    compact_sizes = [parse_settings([*options_by_origin, ("in a sink", dict(sink.options))]).compact for sink in sinks]
+    _check_compacted([sink for sink, size in zip(sinks, compact_sizes, strict=True) if size])
+    ends = tuple([_end_of(sink, size) for sink, size in zip(sinks, compact_sizes, strict=True)])
     if len({end.name for end in ends}) < len(ends):
         raise UsageError("two sinks have the same name: give each its own directory or name")
-    code = _with_views(code_of(sinks, begun, is_upgrade=settings.upgrade), ends)
+    code = _with_views(code_of(sinks, saved_identity, is_upgrade=settings.upgrade), ends)
     if is_url(state):
         _check_sources(code, state)
         settings = _for_store(settings, state)
@@ -202,23 +218,27 @@ def _plan_of(
         workers = 1
     if memory < MEMORY_MIN * workers:
         raise UsageError(f"a stream needs {MEMORY_MIN * workers >> 20} MiB of memory or more, got {memory:,} bytes")
-    timed = [TimedSource(number, one.idle_us) for number, one in code.sources.items() if one.clock is not None]
-    idle = [source.idle_us for source in timed]
+    timed_sources = [
+        TimedSource(number, source.idle_us) for number, source in code.sources.items() if source.clock is not None
+    ]
+    idle_timeouts = [source.idle_us for source in timed_sources]
     exclude_idle = [source.step.idle for source in code.sources.values() if isinstance(source.step, ExcludingClock)]
     has_keyed = any(isinstance(operator, Keyed) for operator in code.program.operators)
     options = Options(
         early_us=code.early or None,
         epoch_us=100_000 if settings.epoch is None else settings.epoch,
         snapshot_us=settings.snapshot,
-        idle_us=None if None in idle or exclude_idle else max(filter(None, idle), default=None),
+        idle_us=None if None in idle_timeouts or exclude_idle else max(filter(None, idle_timeouts), default=None),
         exclude_idle_us=max(exclude_idle, default=None),
         is_paced=settings.epoch is not None,
-        sources=tuple(timed) if len(code.sources) > 1 else (),
+        sources=tuple(timed_sources) if len(code.sources) > 1 else (),
         rests=has_keyed,
         cuts_when_full=has_keyed and settings.epoch is None and all(sink.stream_end is None for sink in sinks),
     )
     steps = " and ".join([sink.show_steps(is_whole=True) + _text_steps(sink) for sink in sinks])
-    schemas = {number: schema_of([sink.end for sink in sinks], one.leaf.paths) for number, one in code.sources.items()}
+    schemas = {
+        number: schema_of([sink.end for sink in sinks], source.leaf.paths) for number, source in code.sources.items()
+    }
     return StreamPlan(
         code,
         steps,
@@ -233,12 +253,12 @@ def _plan_of(
         is_command,
         schemas,
         _tables_of(code, memory),
-        begun,
+        saved_identity,
     )
 
 
 def _single_worker_reason(code: StreamCode, sinks: Sequence[Sink], workers: int, memory: int) -> str:
-    """Returns why a stream cannot use several workers, with the remedy; empty if it can."""
+    """Returns the reason why a stream cannot use several workers, with a remedy, or an empty string if it can."""
     if code.single_worker_reason or not code.program.ran_in_one_process:
         return code.single_worker_reason
     if memory < MEMORY_MIN * workers:
@@ -249,37 +269,41 @@ def _single_worker_reason(code: StreamCode, sinks: Sequence[Sink], workers: int,
 
 
 def _check_sinks(sinks: Sequence[Sink], state: bytes) -> None:
-    """Refuses the sinks that a successor on another machine could not go on with."""
+    """Raises ``UsageError`` if a sink is local, because another machine could not resume writing to it."""
     for end in [_end_of(sink, 0) for sink in sinks]:
         if end.paths:
             remedy = "write to Kafka, PostgreSQL or another mr.StreamSink, or use a local state"
-            what = f"a local output with a state in a store: {shown(end.paths[0])} and {shown(state)}"
-            raise UsageError(f"{what}: {remedy}")
+            problem = f"cannot combine a local output with a state in a store: {shown(end.paths[0])} and {shown(state)}"
+            raise UsageError(f"{problem}: {remedy}")
 
 
 def _check_sources(code: StreamCode, state: bytes) -> None:
-    """Refuses the sources that a successor on another machine could not read again."""
+    """Raises ``UsageError`` if a source is local, because another machine could not replay it."""
     for source in code.sources.values():
         if source.is_local:
-            what = "listen()" if source.listener is not None else shown(source.leaf.paths[0])
+            source_name = "listen()" if source.listener is not None else shown(source.leaf.paths[0])
             remedy = "read from Kafka or another mr.StreamSource, or use a local state"
-            raise UsageError(f"a local input with a state in a store: {what} and {shown(state)}: {remedy}")
+            raise UsageError(
+                f"cannot combine a local input with a state in a store: {source_name} and {shown(state)}: {remedy}"
+            )
 
 
 def _for_store(settings: StreamSettings, state: bytes) -> StreamSettings:
-    """Returns the options of a stream whose state is in a store, where each epoch costs a request."""
+    """Returns the settings adjusted for a state in an object store, where each epoch costs a request."""
     if settings.skipped is not None:
-        raise UsageError(f"skipped= with a state in a store: remove it, and read the rows in {shown(state)}skipped/")
+        raise UsageError(
+            f"cannot use skipped= with a state in a store: remove it, and read the rows in {shown(state)}skipped/"
+        )
     if settings.sync == "none":
         note_unused(["sync"], "a state in a store, where each epoch is durable")
     return settings._replace(sync="epoch", epoch=STORE_EPOCH_US if settings.epoch is None else settings.epoch)
 
 
 def _for_external_sinks(settings: StreamSettings) -> StreamSettings:
-    """Returns the options of a stream with a :class:`mrcore.StreamSink`.
+    """Returns the settings adjusted for a stream that writes to a :class:`mrcore.StreamSink`.
 
-    A power failure must not take an epoch from the journal that the sink has. And a commit takes round trips, so
-    commits should be rare.
+    Each epoch is synced, so that a power failure cannot make the journal lose an epoch that the sink has committed.
+    Epochs are also longer by default, because each commit takes network round trips.
     """
     if settings.sync == "none":
         note_unused(["sync"], "a stream that writes to a server, which always syncs each epoch")
@@ -287,13 +311,15 @@ def _for_external_sinks(settings: StreamSettings) -> StreamSettings:
 
 
 def _tables_of(code: StreamCode, memory: int) -> tuple[TableSource, ...]:
+    """Returns a loader for each table that the stream joins with, and divides the tables' memory budget among them."""
     if not code.tables:
         return ()
     from mrcore.dataflow.unbounded.join_tables import write_join_table
     from mrcore.streaming.runner.stream_tables import TableSource
     from mrcore.streaming.state.table_files import TABLES_SHARE
 
-    copies = sum([2 if table.refresh else 1 for table in code.tables])  # the next one is built beside the last
+    # A refresh builds the new copy while the old one is in use.
+    copies = sum([2 if table.refresh else 1 for table in code.tables])
     share = memory // TABLES_SHARE // copies
     return tuple(
         [
@@ -303,58 +329,65 @@ def _tables_of(code: StreamCode, memory: int) -> tuple[TableSource, ...]:
     )
 
 
-def check_option_names(function: Callable[..., object], how: Mapping[str, object]) -> None:
-    """Refuses a further keyword argument of a function that is no option of streams.
+def check_option_names(function: Callable[..., object], stream_options: Mapping[str, object]) -> None:
+    """Checks that the extra keyword arguments passed to ``function`` are all stream options.
 
     Raises:
-        UsageError: which is also a ``TypeError``.
+        UsageError: a keyword is unknown. The error is also a ``TypeError``.
     """
-    if unknown := set(how) - {"state", *OPTIONS}:
+    if unknown := set(stream_options) - {"state", *OPTIONS}:
         from mrcore.dataflow.diagnostics.guesses import unknown_argument
 
         raise unknown_argument(function, min(unknown), ["state", *OPTIONS])
 
 
-def with_options(sink: Sink, how: Mapping[str, object]) -> Sink:
-    """Returns an end that was called with ``run=False``, with the options of streams that it was given."""
+def with_options(sink: Sink, stream_options: Mapping[str, object]) -> Sink:
+    """Returns a ``run=False`` sink with the stream options attached. A batch sink ignores them, with a note."""
     if sink.end.is_bounded:
-        note_unused(list(how), "a batch job", "read with follow=True, or remove it")
+        note_unused(list(stream_options), "a batch job", "read with follow=True, or remove it")
         return sink
-    return sink._replace(options=tuple(how.items()))
+    return sink._replace(options=tuple(stream_options.items()))
 
 
-def note_unused(names: Sequence[str], what: str = "a stream", remedy: str = "remove it") -> None:
-    """Tells the user of arguments that have no effect. They are not refused, because earlier releases took them."""
+def note_unused(names: Sequence[str], target: str = "a stream", remedy: str = "remove it") -> None:
+    """Prints a note for each argument that has no effect. It does not raise, because earlier releases accepted them."""
     for name in names:
-        note(f"{name}= has no effect on {what}: {remedy}")
+        note(f"{name}= has no effect on {target}: {remedy}")
 
 
-def _state_of(sinks: Sequence[Sink], how: Mapping[str, object]) -> bytes:
-    """Returns the URL of the state, or its path without links. That of the call counts before those of its ends."""
+def _state_of(sinks: Sequence[Sink], stream_options: Mapping[str, object]) -> bytes:
+    """Returns the URL or the real path of the state. The call's ``state=`` takes precedence over the sinks'."""
     from mrcore.streaming.runner.state_folder import state_url
 
-    named = [one["state"] for one in (how, *[dict(sink.options) for sink in sinks]) if "state" in one]
-    given = [os.fsencode(path_of(one, may_be_url=True)) for one in named]  # type: ignore[arg-type]
-    paths = [state_url(path).encode() if is_url(path) else os.path.realpath(path) for path in given]
+    state_arguments = [
+        options["state"] for options in (stream_options, *[dict(sink.options) for sink in sinks]) if "state" in options
+    ]
+    encoded_paths = [os.fsencode(path_of(one, may_be_url=True)) for one in state_arguments]  # type: ignore[arg-type]
+    paths = [state_url(path).encode() if is_url(path) else os.path.realpath(path) for path in encoded_paths]
     if not paths:
         raise UsageError("a dataset with follow=True is unbounded: give a state directory: state='DIR'")
     if len(set(paths)) > 1:
-        if "state" not in how:
-            raise UsageError(f"the sinks of one stream have different states: {named!r}: pass state= to mr.submit()")
+        if "state" not in stream_options:
+            raise UsageError(
+                f"the sinks of one stream have different states: {state_arguments!r}: pass state= to mr.submit()"
+            )
         note_unused(["state"], "a sink whose stream is started with another state")
     return paths[0]
 
 
 def _of_executor(executor: Executor | None) -> dict[str, object]:
-    """Returns the options of streams that an executor sets, and notes those of its fields that streams do not have."""
+    """Returns an executor's non-default settings, and prints a note for each one that streams ignore."""
     fields = local_of(executor)._asdict()
-    given = {name: value for name, value in fields.items() if value != Local._field_defaults[name]}
-    note_unused([name for name in given if name not in ("workers", "memory", *OPTIONS)])
-    return given
+    non_default = {name: value for name, value in fields.items() if value != Local._field_defaults[name]}
+    note_unused([name for name in non_default if name not in ("workers", "memory", *OPTIONS)])
+    return non_default
 
 
 def _text_steps(sink: Sink) -> str:
-    """Returns what happens to the text of an end. It is among the steps, or else another program could go on."""
+    """Returns a description of a sink's formula escaping and compression, or an empty string.
+
+    It is part of the stream's recorded steps, so that a program with different options cannot resume the stream.
+    """
     text = getattr(sink.end, "text", None)
     if text is None:
         return ""
@@ -362,10 +395,10 @@ def _text_steps(sink: Sink) -> str:
 
 
 def _with_views(code: StreamCode, ends: Sequence[StreamEnd]) -> StreamCode:
-    """Returns a program that gives its views what each epoch adds to a key, if they can merge that.
+    """Returns the stream's code, changed to send per-epoch deltas to the views that can merge them by key.
 
     Raises:
-        UsageError: two views have one name.
+        UsageError: two views have the same name.
     """
     from msgspec.structs import replace
 
@@ -378,23 +411,25 @@ def _with_views(code: StreamCode, ends: Sequence[StreamEnd]) -> StreamCode:
     program = code.program
     operators = dict(program.named)
     for sink in program.sinks:
-        own = {number: end for number, end in views.items() if program.sink_of(number) is sink}
-        added = tuple([number for number, end in own.items() if added_form(program, number, end.rows.key)])
-        has_rows = sum([bool(views[number].at) for number in added]) < len(sink.output.ends)
-        operators[sink.name] = replace(sink, output=replace(sink.output, added=added, has_rows=has_rows))
+        sink_views = {number: end for number, end in views.items() if program.sink_of(number) is sink}
+        delta_views = tuple([number for number, end in sink_views.items() if added_form(program, number, end.rows.key)])
+        has_rows = sum([bool(views[number].at) for number in delta_views]) < len(sink.output.ends)
+        operators[sink.name] = replace(sink, output=replace(sink.output, added=delta_views, has_rows=has_rows))
     return code._replace(program=replace(program, operators=tuple(operators.values())))
 
 
 def _check_compacted(sinks: Sequence[Sink]) -> None:
-    """Checks the ends whose files are to be merged."""
+    """Raises ``UsageError`` if none of the sinks with ``compact=`` writes files, or if one writes compressed text."""
     if sinks and all(sink.stream_end is not None for sink in sinks):
         raise UsageError("compact= only applies to file sinks such as write_csv(): remove it")
     if any((text := getattr(sink.end, "text", None)) and text.compression for sink in sinks):
-        raise UsageError("compact= with compression=: compressed files are not merged: remove one, or write Parquet")
+        raise UsageError(
+            "cannot combine compact= with compression=: compressed files are not merged: remove one, or write Parquet"
+        )
 
 
 def _end_of(sink: Sink, compact: int) -> StreamEnd:
-    """Returns where the rows of an end go."""
+    """Returns the destination of a stream sink's rows: its ``stream_end``, or else its output directory."""
     from mrcore.streaming.runner.stream_inputs import absolute
     from mrcore.streaming.sinks.output_folder import FolderEnd
 

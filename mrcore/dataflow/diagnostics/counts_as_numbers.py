@@ -1,4 +1,4 @@
-"""What to say if the result of ``count()`` is taken for the number of elements, which it is in RDDs and bags."""
+"""Diagnostics for code that expects ``count()`` to return the number of elements, as in Spark RDDs and Dask bags."""
 
 from __future__ import annotations
 
@@ -14,12 +14,18 @@ def is_counts(plan: nodes.Node) -> bool:
 
 
 def warn_of_comparison(plan: nodes.Node) -> None:
-    """Warns if counts are compared with a number. It is no error, because ``in`` compares anything with anything."""
+    """Warns if the dataset being compared with a number is the result of ``count()``.
+
+    This is not an error, because the ``in`` operator compares arbitrary objects.
+    """
     if is_counts(plan):
         warn(f"a dataset never equals a number: {COUNTS_ARE_NO_TOTAL}")
 
 
 def warn_of_condition(plan: nodes.Node) -> None:
-    """Warns if counts are tested for truth. It is no error, because ``counts or other`` may test for None."""
+    """Warns if the dataset being tested for truth is the result of ``count()``.
+
+    This is not an error, because ``counts or other`` may be a test for None.
+    """
     if is_counts(plan):
         warn("count() returns a dataset, which is always true: to test for elements, write not dataset.is_empty()")

@@ -1,6 +1,7 @@
-"""Recognizes jobs that were written for another framework, and says how to port or run them.
+"""Recognizes jobs that were written for another framework, and explains how to port or run them.
 
-A file is also recognized by its text, because its framework may be missing, or may not import on this Python.
+A file is also recognized by its source text, because its framework may be missing, or may fail to import on this
+version of Python.
 """
 
 from __future__ import annotations
@@ -30,24 +31,25 @@ _READS_STDIN = r"\bsys\.stdin\b|\bfileinput\b|\bfrom[ \t]+sys[ \t]+import\b.*\bs
 
 
 def refuse_foreign_class(job: object) -> None:
-    """Refuses a class, or an object, that looks like a job but is not derived from ``MapReduce``."""
-    kind = job if isinstance(job, type) else type(job)
-    packages = [str(base.__module__).partition(".")[0] for base in kind.__mro__]
+    """Raises ``UsageError`` if a class or an object looks like a job but is not derived from ``MapReduce``."""
+    job_class = job if isinstance(job, type) else type(job)
+    packages = [str(base.__module__).partition(".")[0] for base in job_class.__mro__]
     if "mrcore" in packages:
         return
     framework = next((package for package in packages[1:] if package in FRAMEWORKS), "")
-    own_classes = [base for base, package in zip(kind.__mro__, packages, strict=True) if package != framework]
-    methods = [name for name in _JOB_METHODS if any(name in vars(base) for base in own_classes)]
+    user_classes = [base for base, package in zip(job_class.__mro__, packages, strict=True) if package != framework]
+    methods = [name for name in _JOB_METHODS if any(name in vars(base) for base in user_classes)]
     if framework:
-        base = kind.__mro__[packages.index(framework, 1)].__name__
-        problem = f"{kind.__name__} is derived from {framework}'s {base}, which mrcore does not run"
+        base = job_class.__mro__[packages.index(framework, 1)].__name__
+        problem = f"{job_class.__name__} is derived from {framework}'s {base}, which mrcore does not run"
         raise UsageError(f"not a job: {problem}: {_remedy(framework, methods)}")
-    if methods and (kind is job or "mapper" in methods or {"map", "reduce"} <= {*methods}):  # a data frame has map()
-        raise UsageError(f"not a job: {kind.__name__} is not derived from mr.MapReduce: {_remedy('', methods)}")
+    # map() alone is not enough for an object, because data frames have it too.
+    if methods and (job_class is job or "mapper" in methods or {"map", "reduce"} <= {*methods}):
+        raise UsageError(f"not a job: {job_class.__name__} is not derived from mr.MapReduce: {_remedy('', methods)}")
 
 
 def refuse_foreign_source(text: str, path: str) -> None:
-    """Refuses the text of a file without a job of mrcore's, if it has one of another framework."""
+    """Raises ``UsageError`` if a source file that has no mrcore job appears to be written for another framework."""
     functions = re.findall(r"(?m)^[ \t]*def[ \t]+(\w+)", text)
     has_class = re.search(r"(?m)^class\b", text) is not None
     if (imported := re.search(_IMPORT, text)) is not None and (has_class or "mrcore" not in text):
@@ -63,7 +65,7 @@ def refuse_foreign_source(text: str, path: str) -> None:
 
 
 def streaming_remedy(path: str, interpreter: str = "") -> str:
-    """Returns the command that runs a program as a job of Hadoop Streaming."""
+    """Returns advice with the command that runs the program at ``path`` as a Hadoop Streaming job."""
     import os
     import shlex
 
@@ -74,12 +76,15 @@ def streaming_remedy(path: str, interpreter: str = "") -> str:
 
 
 def _remedy(framework: str, methods: Collection[str]) -> str:
+    """Returns advice on porting a job with the given methods from ``framework``, which is empty if it is unknown."""
     if framework not in ("", "mrjob", "luigi") or not ("mapper" in methods or (not framework and "map" in methods)):
         remedy = _NEW_CLASS
     elif "mapper" in methods:
         renames = [f"{old}() to {new}" for old, new in _PORTS.items() if old in methods]
-        without = f" in place of {framework}" if framework else ""
-        remedy = f"derive the class from mr.MapReduce{without}, set encoding = 'utf-8', and change {', '.join(renames)}"
+        in_place_of = f" in place of {framework}" if framework else ""
+        remedy = (
+            f"derive the class from mr.MapReduce{in_place_of}, set encoding = 'utf-8', and change {', '.join(renames)}"
+        )
     else:
         signatures = [new for new in _PORTS.values() if new.partition("(")[0] in methods]
         remedy = f"derive it from mr.MapReduce, with {' and '.join(signatures)}"

@@ -1,4 +1,4 @@
-"""Answers a name or an argument that mrcore lacks with what to write instead."""
+"""Builds errors for unknown attributes and arguments, with suggestions of what to write instead."""
 
 from __future__ import annotations
 
@@ -24,36 +24,38 @@ class UnknownNameError(UsageError, AttributeError):
     """An object has no such attribute."""
 
 
-def unknown_name(kind: str, name: str, known: Iterable[str], elements: str | None = None) -> UnknownNameError:
-    """Returns the error for a name that an object lacks.
+def unknown_name(kind: str, name: str, attributes: Iterable[str], elements: str | None = None) -> UnknownNameError:
+    """Returns the error for a missing attribute, with the most specific remedy available.
 
     Args:
-        kind: what the message calls the object, and its key in :data:`mrcore.dataflow.diagnostics.remedies.NAMES`.
-        known: the names that it has.
-        elements: of a dataset, what it has: ``rows``, ``text`` or ``pairs``; None if only its functions know.
+        kind: how the message refers to the object; also a key of :data:`mrcore.dataflow.diagnostics.remedies.NAMES`.
+        attributes: the attribute names that the object does have.
+        elements: for a dataset, ``rows``, ``text`` or ``pairs``; None if the element type depends on a user function.
     """
-    public = [one for one in known if not one.startswith("_")]
+    public = [attribute for attribute in attributes if not attribute.startswith("_")]
     remedy = _rdd_remedy(name, elements) if kind == "a dataset" else None
     has_no_rows = kind == "a dataset" and elements != "rows"
-    if not (has_no_rows and name == "to_dict"):  # whose remedy there is that for a data frame
+    if not (has_no_rows and name == "to_dict"):  # the remedy for to_dict in NAMES applies only to rows
         remedy = remedy or _looked_up(NAMES[kind], name)
     snake = _snake_case(name)
-    if remedy is None and (same := [one for one in public if one.replace("_", "") == snake.replace("_", "")]):
-        remedy = f"write {same[0]}"
+    if remedy is None and (
+        equivalents := [attribute for attribute in public if attribute.replace("_", "") == snake.replace("_", "")]
+    ):
+        remedy = f"write {equivalents[0]}"
     if remedy is None and snake != name:
         remedy = _looked_up(NAMES[kind], snake)
     if has_no_rows:
-        other = _matched(text_remedies.OF_ELEMENTS, snake) or text_remedies.OTHER_OF_ELEMENTS
+        fallback = _matched(text_remedies.OF_ELEMENTS, snake) or text_remedies.OTHER_OF_ELEMENTS
     else:
-        other = (_function_remedy(snake) if kind == "mrcore" else None) or NAMES[kind]["*"]
-    ending = f": {remedy}" if remedy else did_you_mean(name, public, other)
+        fallback = (_function_remedy(snake) if kind == "mrcore" else None) or NAMES[kind]["*"]
+    ending = f": {remedy}" if remedy else did_you_mean(name, public, fallback)
     error = UnknownNameError(f"{kind} has no attribute {name!r}{ending}")
-    error.obj = kind  # or Python adds a suggestion of its own
+    error.obj = kind  # otherwise Python adds its own suggestion
     return error
 
 
 def _function_remedy(name: str) -> str | None:
-    """Returns the remedy for a function of the module that would begin or run a text job."""
+    """Returns the remedy for a nonexistent function ``mr.NAME`` that sounds like a text operation, or None."""
     if (remedy := _matched(text_remedies.OF_TEXT, name)) is not None:
         return _after("mr.read_text(path)", remedy)
     if name in ("words", "ngrams", "index", "top", "sort", "dedup", "filter", "flat_map", "reduce", "join"):
@@ -66,7 +68,7 @@ def _snake_case(name: str) -> str:
 
 
 def _matched(remedies: Mapping[str, str], name: str) -> str | None:
-    """Returns the remedy for a name, or for ``function.keyword``, from a table whose keys are patterns."""
+    """Returns the remedy for a name or ``function.keyword`` from a table keyed by regular expressions, or None."""
     for pattern, remedy in remedies.items():
         if re.fullmatch(pattern, name):
             return remedy.replace("NAME", name.rpartition(".")[2])
@@ -74,12 +76,15 @@ def _matched(remedies: Mapping[str, str], name: str) -> str | None:
 
 
 def _rdd_remedy(name: str, elements: str | None) -> str | None:
-    """Returns the remedy for a method of RDDs or bags, also in snake case, that fits the elements of a dataset."""
+    """Returns the remedy for a Spark RDD or Dask bag method, adapted to the dataset's element type, or None.
+
+    The name is matched regardless of case and underscores.
+    """
     spellings = " ".join([*rdd.OF_ELEMENTS, *rdd.OF_PAIRS]).split()
-    alike = [one for one in spellings if one.replace("_", "").lower() == name.replace("_", "").lower()]
-    name = name if name in alike or not alike else alike[0]
-    own = {"rows": rdd.OF_ROWS, "text": rdd.OF_TEXT, "pairs": rdd.OF_KNOWN_PAIRS}.get(elements or "", {})
-    if (remedy := _looked_up(own, name)) is not None:
+    matches = [spelling for spelling in spellings if spelling.replace("_", "").lower() == name.replace("_", "").lower()]
+    name = name if name in matches or not matches else matches[0]
+    specific_remedies = {"rows": rdd.OF_ROWS, "text": rdd.OF_TEXT, "pairs": rdd.OF_KNOWN_PAIRS}.get(elements or "", {})
+    if (remedy := _looked_up(specific_remedies, name)) is not None:
         return remedy
     if (remedy := _looked_up(rdd.OF_PAIRS, name)) is not None:
         needs_keys = elements in ("rows", "text")
@@ -90,7 +95,7 @@ def _rdd_remedy(name: str, elements: str | None) -> str | None:
 
 
 def _after(step: str, remedy: str) -> str:
-    """Returns a remedy with a step before its calls."""
+    """Returns the remedy with ``step``, such as ``key_by(g)``, inserted before the calls that it suggests."""
     remedy = remedy.replace("(other", f"(other.{step}")
     if "dataset." in remedy:
         return remedy.replace("dataset.", f"dataset.{step}.")
@@ -98,7 +103,7 @@ def _after(step: str, remedy: str) -> str:
 
 
 def _looked_up(remedies: Mapping[str, str], name: str) -> str | None:
-    """Returns the remedy for a name from a table whose keys are lists of names."""
+    """Returns the remedy for a name from a table keyed by space-separated lists of names, or None."""
     return next((remedy.replace("NAME", name) for names, remedy in remedies.items() if name in names.split()), None)
 
 
@@ -109,16 +114,22 @@ def wrong_call(
     remedies: Mapping[str, str],
     error: TypeError,
 ) -> CallError:
-    """Returns the error for arguments that do not fit a function's parameters."""
-    parameters = [one for one in inspect.signature(function).parameters.values() if one.name != "self"]
-    names = [one.name for one in parameters if one.kind not in (one.VAR_POSITIONAL, one.VAR_KEYWORD)]
-    takes_any = any(one.kind == one.VAR_KEYWORD for one in parameters)
+    """Returns the error for a call whose arguments do not match the function's signature."""
+    parameters = [
+        parameter for parameter in inspect.signature(function).parameters.values() if parameter.name != "self"
+    ]
+    names = [
+        parameter.name
+        for parameter in parameters
+        if parameter.kind not in (parameter.VAR_POSITIONAL, parameter.VAR_KEYWORD)
+    ]
+    has_var_keywords = any(parameter.kind == parameter.VAR_KEYWORD for parameter in parameters)
     usage = f"the call is {function.__name__}{inspect.Signature([p.replace(annotation=p.empty) for p in parameters])}"
-    for name in [] if takes_any else [name for name in keywords if name not in names]:
+    for name in [] if has_var_keywords else [name for name in keywords if name not in names]:
         remedy = remedies.get(name) or argument_remedy(function.__name__, name)
         ending = f": {remedy}" if remedy else did_you_mean(name, names) or f": {usage}"
         return CallError(f"{function.__name__}() has no argument {name!r}{ending}")
-    if "positional argument" in str(error) and "given" in str(error):  # there are too many
+    if "positional argument" in str(error) and "given" in str(error):  # too many positional arguments
         if function.__qualname__ in ("Dataset.sum", "Dataset.mean", "Dataset.median") and hasattr(
             arguments[0], "columns"
         ):
@@ -128,16 +139,20 @@ def wrong_call(
 
 
 def argument_of_statistic(method: str, argument: object) -> CallError:
-    """Returns the error for a call on rows such as ``sum("amount")``."""
+    """Returns the error for passing an argument to a per-column statistic, as in ``dataset.sum("amount")``."""
     column = argument if isinstance(argument, str) else "a"
     remedy = f"for one column, write select(mr.col({column!r}).{method}())"
     return CallError(f"{method}() applies to each column and takes no arguments: {remedy}")
 
 
 def unknown_argument(function: Callable[..., Any], name: str, options: Iterable[str]) -> CallError:
-    """Returns the error for a keyword that is neither a parameter of a function nor one of its further options."""
+    """Returns the error for a keyword that is neither a parameter of ``function`` nor one of its extra ``options``."""
     parameters = list(inspect.signature(function).parameters.values())
-    names = [one.name for one in parameters if one.name != "self" and one.kind != one.VAR_KEYWORD]
+    names = [
+        parameter.name
+        for parameter in parameters
+        if parameter.name != "self" and parameter.kind != parameter.VAR_KEYWORD
+    ]
     names += options
     remedy = argument_remedy(function.__name__, name)
     ending = f": {remedy}" if remedy else did_you_mean(name, names, f"it takes {', '.join(names)}")
@@ -145,7 +160,7 @@ def unknown_argument(function: Callable[..., Any], name: str, options: Iterable[
 
 
 def unknown_field(executor: str, name: str, fields: Sequence[str]) -> CallError:
-    """Returns the error for a keyword that an executor lacks."""
+    """Returns the error for an unknown keyword argument of an executor."""
     ending = did_you_mean(name, fields, f"it takes {', '.join(fields)}")
     if executor in ("Inline", "Local") and re.fullmatch(text_remedies.WORKERS, _snake_case(name)):
         ending = ": write mr.Local(workers=4)"
@@ -153,7 +168,7 @@ def unknown_field(executor: str, name: str, fields: Sequence[str]) -> CallError:
 
 
 def argument_remedy(function: str, name: str) -> str | None:
-    """Returns what to write instead of a well-known keyword that a function lacks."""
+    """Returns advice for a well-known keyword of another library that ``function`` does not accept, or None."""
     return (
         _looked_up(ARGUMENTS, f"{function}.{name}")
         or _looked_up(ARGUMENTS, name)

@@ -1,8 +1,8 @@
-"""What to write instead of the names of Spark's RDDs and of Dask's bags.
+"""Suggestions of what to write instead of the methods of Spark RDDs and Dask bags.
 
-The tables have the form of those in :mod:`mrcore.dataflow.diagnostics.remedies`. A remedy is clauses between
-semicolons, and all that follows ``write`` in a clause is code, which the tests run. It is a call on the dataset, unless
-it names ``dataset`` or begins with ``mr.``.
+The tables have the same form as in :mod:`mrcore.dataflow.diagnostics.remedies`. A remedy consists of clauses separated
+by semicolons. Everything after ``write`` in a clause is code, which the tests run. That code is a method call on the
+dataset, unless it mentions ``dataset`` or begins with ``mr.``.
 """
 
 from __future__ import annotations
@@ -66,7 +66,9 @@ OF_ELEMENTS = {
     "getNumPartitions npartitions": "mrcore chooses the partitions when a job runs; to see its tasks, write explain()",
     "toDebugString visualize": "write explain()",
     "persist": "write cache(); it returns the cached dataset",
-    "unpersist cleanShuffleDependencies": "leave it out, because files go with the last dataset that needs them",
+    "unpersist cleanShuffleDependencies": (
+        "leave it out, because cached files are deleted with the last dataset that needs them"
+    ),
     "localCheckpoint": "write checkpoint()",
     "isCheckpointed isLocallyCheckpointed getCheckpointFile getStorageLevel": "to see what is stored, write explain()",
     "id name setName context barrier to_delayed": _NO_SETTING,
@@ -78,10 +80,10 @@ OF_ELEMENTS = {
         "mrcore lacks that format; to get the elements back with their types, write with_index().write_tsv(path).read()"
     ),
 }
-"""For datasets whose elements may be anything."""
+"""Remedies for datasets with any type of element."""
 
 FOR_NUMBERS = ("histogram", "sumApprox", "meanApprox", "stdev", "variance", "sampleStdev", "sampleVariance")
-"""Text and pairs have to become numbers before these."""
+"""Methods whose remedy must first convert text or pairs to numbers."""
 
 OF_PAIRS = {
     "mapValues": "write map_values(f)",
@@ -106,7 +108,7 @@ OF_PAIRS = {
     ),
     "sampleByKey": f"write filter(lambda x: {_HASH} % 100 < 100 * fractions[x[0]])",
 }
-"""For datasets that have, or may have, pairs. Others are told to call ``key_by()`` first."""
+"""Remedies for datasets that have, or may have, pairs. For other datasets, ``key_by()`` is prepended."""
 
 OF_TEXT = {
     "cartesian product": "write map(lambda x: x).join(other, how='cross')",  # otherwise it gives rows
@@ -114,10 +116,10 @@ OF_TEXT = {
     "saveAsTextFile to_textfiles": "write write_text(path)",
     "toDF to_dataframe": "write named('line'); extract() parses the lines instead",
 }
-"""Where text needs other code than :data:`OF_ELEMENTS`."""
+"""Overrides of :data:`OF_ELEMENTS` for text."""
 
 OF_KNOWN_PAIRS = {"cartesian product": OF_TEXT["cartesian product"]}
-"""The same for elements that are known to be pairs."""
+"""Overrides of :data:`OF_ELEMENTS` for elements that are known to be pairs."""
 
 OF_ROWS = {
     "groupBy groupby": "write group_by('column').agg(n=mr.count()); by a function, write key_by(f).group_by_key()",
@@ -161,7 +163,7 @@ OF_ROWS = {
     "saveAsPickleFile saveAsSequenceFile saveAsHadoopFile saveAsHadoopDataset saveAsNewAPIHadoopFile "
     "saveAsNewAPIHadoopDataset to_avro": "mrcore lacks that format; to keep the types, write write_parquet(path)",
 }
-"""The same for rows whose columns are known."""
+"""Overrides of :data:`OF_ELEMENTS` and :data:`OF_PAIRS` for rows whose columns are known."""
 
 OF_MODULE = {
     "SparkContext SparkConf getOrCreate": "mrcore needs no context; to begin, write mr.read_text(path)",
@@ -184,13 +186,15 @@ OF_MODULE = {
     "zip": "write dataset.with_index().join(other.with_index()).values()",
     "to_textfiles": "write dataset.map(str).write_text(path)",
     "compute runJob": "write mr.run([dataset.collect(run=False), other.collect(run=False)])",
-    "broadcast": "leave it out, because a function takes along the variables that it uses",
+    "broadcast": "leave it out, because the variables that a function uses are sent to the workers with it",
     "accumulator": "write dataset.map(lambda x: mr.context().counter('seen').add(1)).run().counters",
     "addFile addArchive": "write dataset.collect(mr.Local(files=[path])); a function finds it with mr.data_file(name)",
-    "addPyFile": "leave it out, because the modules beside your program go to the workers with its functions",
+    "addPyFile": "leave it out, because the modules next to your program are sent to the workers with its functions",
     "setCheckpointDir": "write dataset.checkpoint().collect(mr.Local(tmp='.'))",
-    "defaultParallelism defaultMinPartitions": "write dataset.collect(mr.Local(workers=2)); the default is the cores",
+    "defaultParallelism defaultMinPartitions": (
+        "write dataset.collect(mr.Local(workers=2)); the default is one worker per core"
+    ),
     "stop setLogLevel setJobGroup setJobDescription getConf": _NO_SETTING,
     "cancelAllJobs cancelJobGroup": "write dataset.submit().cancel()",
 }
-"""For the methods of ``SparkContext``, and the functions of ``dask.bag``."""
+"""Remedies for the methods of ``SparkContext`` and the functions of ``dask.bag``."""

@@ -1,7 +1,7 @@
-"""What to write instead of the names and arguments of pandas, Polars and Spark that mrcore lacks.
+"""Suggestions of what to write instead of the pandas, Polars and Spark names and arguments that mrcore lacks.
 
-A key lists names. In a remedy, ``NAME`` stands for the one that was asked for, and ``*`` is the key for all others.
-The names of RDDs and bags are in :mod:`mrcore.dataflow.diagnostics.rdd_remedies`.
+Each key is a space-separated list of names, and the key ``*`` holds the fallback. In a remedy, ``NAME`` is replaced by
+the name that the user wrote. For RDDs and bags, see :mod:`mrcore.dataflow.diagnostics.rdd_remedies`.
 """
 
 from __future__ import annotations
@@ -16,13 +16,17 @@ _COUNTS = "write group_by('column').len().sort('len', descending=True)"
 _DATASET = {
     "tokenize": "write token shards with write_tokens(path, tokenizer), or split words with words()",
     "to_list tolist": "write collect()",
-    "shape n_rows num_rows empty": "a dataset is lazy: size() runs a job that counts its rows, and columns lists those",
+    "shape n_rows num_rows empty": (
+        "a dataset is lazy: size() runs a job that counts its rows, and .columns lists its columns"
+    ),
     "quantile last shift diff rank": "write select(mr.col('column').NAME()), or mr.all() for each column",
     "cumsum": "write with_columns(mr.col('column').cum_sum())",
     "ffill bfill": "write with_columns(mr.all().forward_fill()), or backward_fill()",
     "pivot_table crosstab": "write pivot('kind', index='key', values='v', aggregate_function='sum')",
     "melt": "write unpivot(['a', 'b'], index='id')",
-    "columns schema dtypes width": "its columns are unknown: ask before map(), or declare them with named()",
+    "columns schema dtypes width": (
+        "its columns are unknown: read this attribute before map(), or declare them with named()"
+    ),
     "print_schema info": "use schema, or describe()",
     "nunique": "write select(mr.all().n_unique())",
     "len": "write size(), or select(mr.len())",
@@ -38,7 +42,7 @@ _DATASET = {
     "isna isnull notna notnull": "write null_count(), or filter(mr.col('column').is_null())",
     "assign with_column insert insert_column eval": "write with_columns(total=mr.col('a') + mr.col('b'))",
     "with_column_renamed with_columns_renamed": "write rename({'old': 'new'})",
-    "with_row_count reset_index set_index": "rows have no index: with_row_index() adds a column for one",
+    "with_row_count reset_index set_index": "rows have no index: with_row_index() adds an index column",
     "query loc": "write filter(mr.col('column') > 1), and select('column')",
     "iloc row": "write slice(offset, length).collect()",
     "select_expr sql create_or_replace_temp_view": "mrcore has no SQL, but duckdb.sql() reads a dataset by its name",
@@ -184,7 +188,7 @@ NAMES = {
         "match": "write contains('^pattern')",
         "findall": "write extract_all(pattern)",
         "count": "write count_matches(pattern)",
-        "join concat cat": "add strings with +, or use mr.concat_str(); mr.collect('column') lists those of a group",
+        "join concat cat": "add strings with +, or use mr.concat_str(); mr.collect('column') lists a group's values",
         **_OTHER_METHOD,
     },
     ".dt": {
@@ -205,7 +209,7 @@ NAMES = {
     },
     ".struct": {"unnest": "write dataset.unnest('column')", "*": "write field('name')"},
 }
-"""By what messages call an object, the remedies for its attributes."""
+"""The remedies for missing attributes, keyed by how error messages refer to the object."""
 
 ARGUMENTS = {
     "write_tokens.eos_token": "write eos=",
@@ -247,7 +251,7 @@ ARGUMENTS = {
     "run.partition_by submit.partition_by": "pass it to a write method of rows, such as write_csv()",
     "write_parquet.compression write_ipc.compression": "mrcore chooses the codec: leave it out",
     "write_postgres.mode write_postgres.overwrite write_postgres.if_exists": (
-        "rows are appended, or upserted with key=; create=True makes a missing table"
+        "rows are appended, or upserted with key=; create=True creates a missing table"
     ),
     "write_kafka.mode write_kafka.overwrite": "messages are appended: leave it out",
     "checkpointLocation checkpoint_location": "write state=",
@@ -255,14 +259,16 @@ ARGUMENTS = {
     "read_kafka.group_id read_kafka.consumer_group": "a stream keeps its offsets in state=; group= is for lag monitors",
     "mode": "write overwrite=True to replace the output",
 }
-"""The remedies for keywords, of any function or of one."""
+"""The remedies for unsupported keywords. ``keyword`` applies to all functions, and ``function.keyword`` to one."""
 
 POSITIONAL = {
     "reduce_by_key group_by_key from_items": "mrcore chooses the number of partitions: leave it out",
     "sample": ARGUMENTS["sample.withReplacement"],
-    "read_text": "write read_text([path, other], encoding='utf-8'): several paths are a list, and options have names",
+    "read_text": (
+        "write read_text([path, other], encoding='utf-8'): pass several paths as a list, and options by keyword"
+    ),
     "map_reduce": JOB_OF_FUNCTIONS,
     "map flat_map": "the function gets only the element, so write NAME(lambda x: f(x, 1))",
     "reduce": "write reduce(f, default=zero); with a state, write reduce(mr.Aggregate(zero, add, merge))",
 }
-"""By function, the remedies for too many positional arguments."""
+"""The remedies for too many positional arguments, keyed by function name."""

@@ -1,7 +1,7 @@
-"""Finds functions that take bytes for str without raising: ``word not in {"the", "a"}``, or ``f"{word}"`` as a result.
+"""Detects user functions that silently treat bytes as str, as in ``word not in {"the", "a"}`` or ``f"{word}"``.
 
-It reads bytecode from top to bottom, runs none of it, and follows only values whose type is certain. An instruction
-that it does not know empties its model of the stack, so a new version of Python makes it find less.
+The analysis scans bytecode from top to bottom without running it, and tracks only values whose type is certain. An
+unknown instruction clears the simulated stack, so a new version of Python only makes it detect fewer mistakes.
 """
 
 from __future__ import annotations
@@ -18,17 +18,17 @@ from mrcore.dataflow.arguments import warn
 from mrcore.plan import nodes
 from mrcore.plan.properties import element_type, maker_of
 
-STEPS_MAX = 8  # before a function, through which the type of its argument is followed
+STEPS_MAX = 8  # how many preceding plan steps are analyzed to infer the type of a function's argument
 
 
 class _Kind(enum.Enum):
-    """What a value is, if the value itself is not known before the job runs."""
+    """The abstract type of a value that is not known until the job runs."""
 
     BYTES = enum.auto()
-    LIST = enum.auto()  # of bytes
-    PAIR = enum.auto()  # whose key is bytes
+    LIST = enum.auto()  # a list of bytes
+    PAIR = enum.auto()  # a pair whose key is bytes
     FORMATTED = enum.auto()  # a str with b'...' in it, its words, or a pair with such a key
-    RETURNS_BYTES = enum.auto()  # a bound method
+    RETURNS_BYTES = enum.auto()  # the RETURNS_ kinds are bound methods
     RETURNS_LIST = enum.auto()
     RETURNS_FORMATTED = enum.auto()
     UNKNOWN = enum.auto()
@@ -44,40 +44,41 @@ _CHECKED = ("CONTAINS_OP", "COMPARE_OP", "CALL")  # the instructions that can co
 
 
 def check_function(method: str, plan: nodes.Node, function: object) -> None:
-    """Tells the user if the function of a step, such as ``map``, takes the bytes of ``plan`` for str."""
+    """Warns the user if the elements of ``plan`` are bytes and the function passed to ``method`` treats them as str."""
     if (element := _element_of(plan)) is _Kind.UNKNOWN or not (problem := _Trace(function, element).problem):
         return
     text = f"{method}() {problem}: pass encoding='utf-8' to read_text()"
     if method == "filter":
         warn(f"{text}, or drop words with words(stop_words=[...])")
-    else:  # a warning may be turned into an error, and earlier releases ran these jobs without one
+    else:  # only a note: warnings may be turned into errors, and earlier releases ran these jobs without a warning
         note(f"{text}, or set it in the job's class" if "." in method else text)
 
 
 def _element_of(plan: nodes.Node, steps_left: int = STEPS_MAX) -> _Kind:
+    """Infers the abstract type of a plan's elements by analyzing up to ``steps_left`` preceding steps."""
     if element_type(plan) == "bytes":
         return _Kind.BYTES
-    maker = maker_of(plan)
-    if not steps_left or not isinstance(maker, nodes.Sort | nodes.Group | nodes.Apply):
+    producer = maker_of(plan)
+    if not steps_left or not isinstance(producer, nodes.Sort | nodes.Group | nodes.Apply):
         return _Kind.UNKNOWN
-    element = _element_of(maker.input, steps_left - 1)
-    if element is _Kind.UNKNOWN or isinstance(maker, nodes.Sort):
+    element = _element_of(producer.input, steps_left - 1)
+    if element is _Kind.UNKNOWN or isinstance(producer, nodes.Sort):
         return element
-    if isinstance(maker, nodes.Group):
-        with_bytes_as_key = _Kind.BYTES if isinstance(maker.aggregate, nodes.Counting) else _Kind.PAIR
-        return _Kind.PAIR if element is with_bytes_as_key and maker.reduce is None else _Kind.UNKNOWN
-    results = _Trace(maker.code, element).results
-    if maker.kind == "map" and len(results) == 1 and _Kind.FORMATTED not in results:
+    if isinstance(producer, nodes.Group):
+        input_kind_for_bytes_key = _Kind.BYTES if isinstance(producer.aggregate, nodes.Counting) else _Kind.PAIR
+        return _Kind.PAIR if element is input_kind_for_bytes_key and producer.reduce is None else _Kind.UNKNOWN
+    results = _Trace(producer.code, element).results
+    if producer.kind == "map" and len(results) == 1 and _Kind.FORMATTED not in results:
         return results.pop()
-    return _Kind.BYTES if maker.kind == "flat_map" and results == {_Kind.LIST} else _Kind.UNKNOWN
+    return _Kind.BYTES if producer.kind == "flat_map" and results == {_Kind.LIST} else _Kind.UNKNOWN
 
 
 class _Trace:
-    """One pass over a function whose argument is of a known kind.
+    """A single-pass abstract interpretation of a function whose argument has a known :class:`_Kind`.
 
     Attributes:
-        problem: the first mistake, as the end of a sentence; empty if none is seen.
-        results: the kinds that it returns or yields.
+        problem: the first mistake, worded to follow the function's name in a message; empty if none was found.
+        results: the kinds of the values that the function returns or yields.
     """
 
     def __init__(self, function: Any, element: _Kind) -> None:
@@ -87,7 +88,7 @@ class _Trace:
         self._bytes_constants: list[bytes] = []
         arguments: list[object] = [element]
         if type(function) is types.MethodType:
-            setup = getattr(type(function.__self__), "setup", None)  # which may replace the job's attributes
+            setup = getattr(type(function.__self__), "setup", None)  # setup() may replace the job's attributes
             has_setup = setup is not None and getattr(setup, "__qualname__", "") != "MapReduce.setup"
             arguments.insert(0, _Kind.UNKNOWN if has_setup else function.__self__)
             function = function.__func__
@@ -101,80 +102,88 @@ class _Trace:
             self.problem = "formats bytes, so its result has b'...' in it"
 
     def _read(self, code: types.CodeType, names: dict[str, Any]) -> set[_Kind]:
-        """Follows variables, loops and comprehensions through some code, and returns the kinds of its results."""
+        """Tracks values through the variables, loops and comprehensions of ``code``. Returns its result kinds."""
         results: set[_Kind] = set()
-        if "isinstance" in code.co_names:  # it is written for both types
+        if "isinstance" in code.co_names:  # assume that the code handles both bytes and str
             return results
-        steps = list(dis.get_instructions(code))
+        instructions = list(dis.get_instructions(code))
         self._bytes_constants += [value for value in code.co_consts if type(value) is bytes]
         # Branches are not followed, so a name stays unknown once it may have held something else.
-        unknown = {step.argval for step in steps if step.opname in ("STORE_GLOBAL", "STORE_ATTR")}
-        iterated = names.get(".0", _Kind.UNKNOWN)  # the argument of a comprehension
+        unknown = {
+            instruction.argval for instruction in instructions if instruction.opname in ("STORE_GLOBAL", "STORE_ATTR")
+        }
+        iterable_kind = names.get(".0", _Kind.UNKNOWN)  # the argument of a comprehension
         comprehension = None
         # Since Python 3.12, the code after a conditional may be copied into each branch, in place of a jump to it.
-        copies = collections.Counter((step.opname, step.positions) for step in steps if step.opname in _CHECKED)
-        for step in steps:
-            operation = step.opname
-            if step.is_jump_target or copies[operation, step.positions] > 1:
+        copies = collections.Counter(
+            (instruction.opname, instruction.positions)
+            for instruction in instructions
+            if instruction.opname in _CHECKED
+        )
+        for instruction in instructions:
+            operation = instruction.opname
+            if instruction.is_jump_target or copies[operation, instruction.positions] > 1:
                 self._stack.clear()
             if operation.startswith(("LOAD_FAST", "LOAD_GLOBAL", "LOAD_DEREF", "STORE_FAST", "STORE_DEREF")):
-                self._access(step, names, unknown)
+                self._access(instruction, names, unknown)
             elif operation in ("LOAD_ATTR", "LOAD_METHOD"):
                 (owner,) = self._pop(1)
-                self._stack.append(_Kind.UNKNOWN if step.argval in unknown else _attribute_of(owner, step.argval))
-            elif type(step.argval) is types.CodeType and step.argval.co_varnames[:1] == (".0",):
-                comprehension = step.argval  # it gets the next iterable
+                self._stack.append(
+                    _Kind.UNKNOWN if instruction.argval in unknown else _attribute_of(owner, instruction.argval)
+                )
+            elif type(instruction.argval) is types.CodeType and instruction.argval.co_varnames[:1] == (".0",):
+                comprehension = instruction.argval  # analyzed at the next GET_ITER, which supplies its iterable
             elif operation == "GET_ITER":
-                iterated = _kind_of(self._pop(1)[0])
+                iterable_kind = _kind_of(self._pop(1)[0])
                 if comprehension is not None:
-                    known = {name: value for name, value in names.items() if name not in unknown}
-                    self._read(comprehension, known | {".0": iterated})
+                    known_names = {name: value for name, value in names.items() if name not in unknown}
+                    self._read(comprehension, known_names | {".0": iterable_kind})
                     comprehension = None
-                self._stack = [iterated]
+                self._stack = [iterable_kind]
             elif operation == "FOR_ITER":
-                self._stack = [_Kind.BYTES if iterated is _Kind.LIST else _Kind.UNKNOWN]
+                self._stack = [_Kind.BYTES if iterable_kind is _Kind.LIST else _Kind.UNKNOWN]
             elif operation in ("RETURN_VALUE", "RETURN_CONST", "YIELD_VALUE"):
                 results.add(_Kind.UNKNOWN if operation == "RETURN_CONST" else _kind_of(self._pop(1)[0]))
                 self._stack.clear()
             else:
-                self._evaluate(step)
+                self._evaluate(instruction)
         return results
 
-    def _access(self, step: dis.Instruction, names: dict[str, Any], unknown: set[str]) -> None:
-        """Stores or loads variables. Since Python 3.13 an instruction may have two, and stores come first."""
-        for index, name in enumerate(step.argval if type(step.argval) is tuple else [step.argval]):
-            if index >= step.opname.count("STORE"):
+    def _access(self, instruction: dis.Instruction, names: dict[str, Any], unknown: set[str]) -> None:
+        """Simulates a variable store or load. Since Python 3.13, one instruction may access two, stores first."""
+        for index, name in enumerate(instruction.argval if type(instruction.argval) is tuple else [instruction.argval]):
+            if index >= instruction.opname.count("STORE"):
                 self._stack.append(_Kind.UNKNOWN if name in unknown else names.get(name, _Kind.UNKNOWN))
                 continue
             names[name] = _kind_of(self._pop(1)[0])
             if names[name] is _Kind.UNKNOWN:
                 unknown.add(name)
 
-    def _evaluate(self, step: dis.Instruction) -> None:
-        """Applies an instruction of an expression to the stack."""
-        operation = step.opname
+    def _evaluate(self, instruction: dis.Instruction) -> None:
+        """Simulates the effect of an expression instruction on the stack. An unknown instruction clears the stack."""
+        operation = instruction.opname
         if operation in ("LOAD_CONST", "LOAD_SMALL_INT"):
-            self._stack.append(step.argval)
+            self._stack.append(instruction.argval)
         elif operation == "CALL":
-            function, *arguments = self._pop(step.argval + 1)
+            function, *arguments = self._pop(instruction.argval + 1)
             self._stack.append(self._call(function, arguments))
-        elif operation == "BINARY_SUBSCR" or (operation == "BINARY_OP" and step.argrepr == "[]"):
+        elif operation == "BINARY_SUBSCR" or (operation == "BINARY_OP" and instruction.argrepr == "[]"):
             self._stack.append(_item_of(*self._pop(2)))
         elif operation == "UNPACK_SEQUENCE":
             (sequence,) = self._pop(1)
-            self._stack += [_item_of(sequence, index) for index in reversed(range(step.argval))]
-        elif operation == "BUILD_TUPLE" and step.argval == 2:
+            self._stack += [_item_of(sequence, index) for index in reversed(range(instruction.argval))]
+        elif operation == "BUILD_TUPLE" and instruction.argval == 2:
             key = _kind_of(self._pop(2)[0])
             self._stack.append({_Kind.BYTES: _Kind.PAIR, _Kind.FORMATTED: key}.get(key, _Kind.UNKNOWN))
-        elif operation in ("FORMAT_VALUE", "FORMAT_SIMPLE", "CONVERT_VALUE") and step.arg in (None, 0, 1):
-            (value,) = self._pop(1)  # of {word} or {word!s}, whereas {word!r} is deliberate
+        elif operation in ("FORMAT_VALUE", "FORMAT_SIMPLE", "CONVERT_VALUE") and instruction.arg in (None, 0, 1):
+            (value,) = self._pop(1)  # handles {word} and {word!s}; {word!r} is assumed to be deliberate
             self._stack.append(value if value is _Kind.FORMATTED else self._call(str, [value]))
-        elif operation == "BINARY_OP" and step.argrepr == "%":
+        elif operation == "BINARY_OP" and instruction.argrepr == "%":
             template, values = self._pop(2)
             is_formatted = type(template) is str and "%s" in template and _kind_of(values) in (_Kind.BYTES, _Kind.PAIR)
             self._stack.append(_Kind.FORMATTED if is_formatted else _Kind.UNKNOWN)
         elif operation == "BUILD_STRING":
-            is_formatted = _Kind.FORMATTED in map(_kind_of, self._pop(step.argval))
+            is_formatted = _Kind.FORMATTED in map(_kind_of, self._pop(instruction.argval))
             self._stack.append(_Kind.FORMATTED if is_formatted else _Kind.UNKNOWN)
         elif operation == "CONTAINS_OP":
             item, collection = self._pop(2)
@@ -182,7 +191,7 @@ class _Trace:
             if collection is _Kind.LIST:
                 self._compare(_Kind.BYTES, [item])
             self._stack.append(_Kind.UNKNOWN)
-        elif operation == "COMPARE_OP" and step.argval in ("==", "!="):
+        elif operation == "COMPARE_OP" and instruction.argval in ("==", "!="):
             left, right = self._pop(2)
             self._compare(left, [right])
             self._compare(right, [left])
@@ -191,6 +200,7 @@ class _Trace:
             self._stack.clear()
 
     def _call(self, function: Any, arguments: list[Any]) -> _Kind:
+        """Simulates a call and returns the kind of its result. Checks lookups such as ``dict.get`` for mistakes."""
         is_builtin = type(function) in (types.BuiltinMethodType, types.MethodWrapperType)
         if is_builtin and arguments and function.__name__ in ("__contains__", "get"):
             self._compare(arguments[0], function.__self__)
@@ -205,11 +215,11 @@ class _Trace:
             return
         if candidates and all(type(candidate) is str for candidate in candidates):
             text = min(candidates)
-            if text.encode(errors="replace") not in self._bytes_constants:  # else it is written for both types
+            if text.encode(errors="replace") not in self._bytes_constants:  # otherwise the code handles both types
                 self.problem = f"compares bytes with the str {text[:40]!r}, and these are never equal"
 
     def _pop(self, count: int) -> list[Any]:
-        """Removes the top of the stack, and returns it in the order in which it was pushed."""
+        """Pops ``count`` values and returns them in the order in which they were pushed. Missing ones are UNKNOWN."""
         return [self._stack.pop() if self._stack else _Kind.UNKNOWN for _ in range(count)][::-1]
 
 
@@ -229,10 +239,12 @@ def _names_of(function: types.FunctionType, arguments: list[object]) -> dict[str
 
 
 def _kind_of(value: object) -> _Kind:
+    """Returns a simulated stack entry if it is a :class:`_Kind`, or UNKNOWN if it is a concrete value."""
     return value if type(value) is _Kind else _Kind.UNKNOWN
 
 
 def _attribute_of(owner: object, name: str) -> Any:
+    """Returns the value or the :class:`_Kind` of ``owner.name``, without running user code."""
     if owner is _Kind.FORMATTED and name in ("lower", "upper", "split"):  # strip() or replace() may remove the b''
         return _Kind.RETURNS_FORMATTED
     if type(owner) is _Kind:
@@ -243,5 +255,6 @@ def _attribute_of(owner: object, name: str) -> Any:
 
 
 def _item_of(sequence: object, index: object) -> _Kind:
+    """Returns the kind of ``sequence[index]``: BYTES for a list of bytes or a pair's bytes key, otherwise UNKNOWN."""
     is_bytes = type(index) is int and (sequence is _Kind.LIST or (sequence is _Kind.PAIR and index == 0))
     return _Kind.BYTES if is_bytes else _Kind.UNKNOWN
