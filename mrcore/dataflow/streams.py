@@ -362,7 +362,10 @@ def _state_of(sinks: Sequence[Sink], stream_options: Mapping[str, object]) -> by
     state_arguments = [
         options["state"] for options in (stream_options, *[dict(sink.options) for sink in sinks]) if "state" in options
     ]
-    encoded_paths = [os.fsencode(path_of(one, may_be_url=True)) for one in state_arguments]  # type: ignore[arg-type]
+    encoded_paths = [
+        os.fsencode(path_of(argument, may_be_url=True))  # type: ignore[arg-type]
+        for argument in state_arguments
+    ]
     paths = [state_url(path).encode() if is_url(path) else os.path.realpath(path) for path in encoded_paths]
     if not paths:
         raise UsageError("a dataset with follow=True is unbounded: give a state directory: state='DIR'")
