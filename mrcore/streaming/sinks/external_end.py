@@ -1,16 +1,16 @@
-"""Makes a :class:`mrcore.StreamSink` an end of a stream: compares its cursor with the journal, and waits out outages.
+"""Publishes epochs to a :class:`mrcore.StreamSink`: checks its cursor against the journal, and retries on outages.
 
 ::
 
-    STATE/runs/EPOCH-cursor-0    the cursor of end 0 at the checkpoint of that epoch, and its destination's ID, as JSON
-    STATE/destination-0          that ID, from the first start on
-    STATE/done-0                 see mrcore/streaming/sinks/noted_epoch.py; it counts only without a cursor
-    STATE/resume-0               written by the user: the last epoch that a sink has whose cursor has expired
+    STATE/runs/EPOCH-cursor-0    sink 0's cursor and destination ID at that epoch's checkpoint, as JSON
+    STATE/destination-0          the destination ID, written at the first start
+    STATE/done-0                 see mrcore/streaming/sinks/noted_epoch.py; used only if there is no cursor
+    STATE/resume-0               written by the user after the cursor has expired: the last epoch that the sink has
     STATE/finished-0             empty; the stream was drained, and the sink has all rows
 
-The checksum in a cursor begins with that of the epoch's files in the journal, which ties the cursor to this state. If
-the sink got other rows from a replay, their checksum follows. It thus identifies the rows of which a sink has a part,
-after any number of replays, and the journal never has to change.
+A cursor's checksum starts with the checksum of the epoch's files in the journal, which ties the cursor to this state.
+If the sink received different rows from a replay, their checksum is appended. The cursor thus identifies the version of
+a partly committed epoch after any number of replays, and the journal never has to change.
 """
 
 from __future__ import annotations
@@ -49,25 +49,25 @@ if TYPE_CHECKING:
 NOTHING = SinkCursor(0, "")
 REFRESH_RETRY_S = 10.0
 PREPARED_ROWS_MAX = 2 << 20
-"""The order of a prepared epoch takes a byte of memory for each row."""
-_CHECKSUM_DIGITS = 16  # of checksum_of()
+"""The largest epoch whose row order is computed in advance, which takes one byte of memory per row."""
+_CHECKSUM_DIGITS = 16  # the length of a result of checksum_of()
 _ANEW = "use a new state, which writes all rows again"
 
 
 class _Kept(msgspec.Struct, frozen=True):
-    """What a checkpoint keeps of a sink."""
+    """The state of a sink that is stored in a checkpoint."""
 
     cursor: SinkCursor = NOTHING
     destination_id: str = ""
 
 
 class ExternalEnd(NamedTuple):
-    """See :class:`mrcore.streaming.sinks.epoch_sinks.StreamEnd`.
+    """Describes a :class:`mrcore.StreamSink` as a :class:`mrcore.streaming.sinks.epoch_sinks.StreamEnd`.
 
     Attributes:
-        is_updating: as of :class:`mrcore.SinkContext`.
-        columns: of the rows, for files of JSON lines that do not state any.
-        is_external: whether the stream syncs each epoch, and makes them longer.
+        is_updating: see :class:`mrcore.SinkContext`.
+        columns: the columns of the rows, for staged JSON lines, which have no schema.
+        is_external: whether the stream syncs every epoch, and uses longer epochs.
     """
 
     sink: StreamSink
@@ -85,7 +85,7 @@ class ExternalEnd(NamedTuple):
 
     @property
     def is_ordered(self) -> bool:
-        """Whether the order of rows can be seen. In an append to a table, it cannot."""
+        """Whether the order of rows is observable in the sink. In an append to a table, it is not."""
         return not getattr(self.sink, "ignores_order", False)
 
     def open(self, place: SinkPlace) -> ExternalSink:
@@ -93,16 +93,18 @@ class ExternalEnd(NamedTuple):
 
 
 def checksum_of(outputs: Sequence[Output]) -> str:
-    """Returns the checksum of an epoch's rows for one end."""
-    return xxhash.xxh3_64_hexdigest(" ".join([f"{one.rows}:{one.size}:{one.check}" for one in outputs]).encode())
+    """Returns the checksum of an epoch's files for one sink."""
+    return xxhash.xxh3_64_hexdigest(
+        " ".join([f"{output.rows}:{output.size}:{output.check}" for output in outputs]).encode()
+    )
 
 
 class ExternalSink(NotedSink):
-    """Commits each epoch that the sink does not have.
+    """Commits to an external sink each epoch that it does not have yet, according to its cursor.
 
     Raises:
-        UsageError: the sink's cursor does not fit the state.
-        Unavailable: the sink cannot be reached at the first start, or when the stream is to stop.
+        UsageError: the sink's cursor is inconsistent with the state.
+        Unavailable: the sink is unreachable at the first start, or while the stream is stopping.
     """
 
     def __init__(self, end: ExternalEnd, place: SinkPlace) -> None:
@@ -116,14 +118,14 @@ class ExternalSink(NotedSink):
         self.is_finished = os.path.exists(self._finished_path) if end.is_external else None
         outages = place.outages or Outages()
         self._outages = outages
-        kept = self._read_kept()
-        self._checkpointed = kept.cursor
-        self._destination_id = kept.destination_id
-        # The epochs with rows behind the checkpoint, in their order
+        checkpoint = self._read_kept()
+        self._checkpointed = checkpoint.cursor
+        self._destination_id = checkpoint.destination_id
+        # The checksums of the non-empty epochs after the checkpoint, in epoch order
         self._checksums = {epoch: checksum_of(outputs) for epoch, outputs in place.journalled}
         self._prepared: dict[tuple[Output, ...], list[StagedFile]] = {}
-        self._cursor = NOTHING  # as the sink had it when it last answered
-        self._stored_s = -math.inf  # an expiring cursor that is found may be about to expire
+        self._cursor = NOTHING  # as of the sink's last reply
+        self._stored_s = -math.inf  # renew at once: an existing cursor may be about to expire
         self._lock = threading.Lock()
         self._has_left = threading.Event()
         self._refresher: threading.Thread | None = None
@@ -131,7 +133,8 @@ class ExternalSink(NotedSink):
         self._columns = place.files.columns or end.columns
         context = SinkContext(self._columns, end.is_updating, False, place.check_held, lambda: outages.has_given_up)
         self._connection = SinkConnection(end.sink, f"{place.stream}-{place.number}", context)
-        self._attempted: int | None = None  # the last epoch that this run has begun to commit; None: not open yet
+        # The last epoch that this run has started to commit; None until the sink is open.
+        self._attempted: int | None = None
         try:
             outages.retry(end.name, self._open, FIRST_CONTACT_S if place.is_first_start else math.inf)
         except BaseException:
@@ -147,22 +150,26 @@ class ExternalSink(NotedSink):
             self._refresher.start()
 
     def prepare(self, outputs: Sequence[Output]) -> None:
-        """Merges the sort keys of the next epoch, while another thread publishes the one before."""
+        """Merges the sort keys of the next epoch while another thread publishes the previous epoch."""
         if sum([output.rows for output in outputs]) <= PREPARED_ROWS_MAX:
             files = merge_lazily(self.staged, outputs, self._place.files, merges_keys=True)
             self._prepared = {tuple(outputs): files}
 
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
-        """Commits the rows unless the sink has them, and makes dead letters of those that it has refused."""
+        """Commits the rows unless the sink has them, and writes dead letters for the rows that it refused."""
         self._refusals.count_rows(self._place.number, epoch, sum([output.rows for output in outputs]))
         super().publish(epoch, outputs, watermark)
         self._refusals.settle(self._place.number)
 
     def _is_due(self, epoch: int) -> bool:
+        """Returns whether the sink lacks some or all rows of an epoch."""
         return epoch > self._cursor.epoch or (epoch == self._cursor.epoch and self._cursor.rows is not None)
 
     def reconcile(self, epoch: int, journalled: Sequence[Output], outputs: Sequence[Output]) -> Sequence[Output] | None:
-        """See :meth:`NotedSink.reconcile`. A partly committed epoch is completed from its own files, if possible."""
+        """Returns the files to publish for a replayed epoch, or None if the sink has all of it.
+
+        A partly committed epoch is completed from its original files, if possible.
+        """
         self._refusals.count_rows(self._place.number, epoch, sum([output.rows for output in journalled]))
         with self._lock:
             if not self._is_due(epoch):
@@ -173,18 +180,22 @@ class ExternalSink(NotedSink):
         return outputs
 
     def _cursor_checksum(self, epoch: int, outputs: Sequence[Output]) -> str:
+        """Returns the journal's checksum of an epoch, followed by the checksum of ``outputs`` if that differs."""
         checksum = checksum_of(outputs)
         journalled = self._checksums.setdefault(epoch, checksum)
         return checksum if checksum == journalled else journalled + checksum
 
     def _first_row(self, epoch: int, checksum: str) -> int:
-        """Returns how many rows of an epoch to leave out, because the sink has them."""
+        """Returns how many leading rows of an epoch to skip because the sink already has them.
+
+        If the replay differs from the partly committed version, ``on_partial`` decides.
+        """
         stored = self._cursor
         if stored.epoch != epoch or not stored.rows:
             return 0
         if stored.checksum == checksum:
             return stored.rows
-        what = (
+        problem = (
             f"{shown(self._sink.name)} has only the first {stored.rows:,} rows of epoch {epoch}, whose replay differs"
         )
         resend = (
@@ -196,8 +207,8 @@ class ExternalSink(NotedSink):
         )
         choice = self._place.on_partial
         if choice == "fail":
-            raise UsageError(f"{what}: to continue, on_partial='resend' {resend}; on_partial='resume' {resume}")
-        note(f"{what}: the stream {resend if choice == 'resend' else resume}")
+            raise UsageError(f"{problem}: to continue, on_partial='resend' {resend}; on_partial='resume' {resume}")
+        note(f"{problem}: the stream {resend if choice == 'resend' else resume}")
         return 0 if choice == "resend" else stored.rows
 
     def _commit(self, epoch: int, outputs: Sequence[Output]) -> None:
@@ -210,6 +221,7 @@ class ExternalSink(NotedSink):
             self._outages.retry(self._sink.name, functools.partial(self._try_commit, epoch, checksum, files))
 
     def _try_commit(self, epoch: int, checksum: str, files: Sequence[StagedFile]) -> None:
+        """Makes one attempt to commit an epoch, reconnecting first if necessary."""
         if not self._connection.is_open:
             self._open()
         stored = self._cursor
@@ -227,88 +239,96 @@ class ExternalSink(NotedSink):
         self._cursor = SinkCursor(epoch, rows.checksum)
 
     def _open(self) -> None:
-        """Opens the sink, and takes its cursor if that fits."""
-        found = self._connection.open()
+        """Connects to the sink, and validates and adopts its cursor."""
+        cursor = self._connection.open()
         self._check_destination()
         if self._kind == "none":
             self._cursor = SinkCursor(max(self._last_delivered, self._cursor.epoch), "")
             return
-        if found is None and self._kind == "expiring":
-            found = self._replace_expired()
-        self._check(found or NOTHING)
-        self._cursor = found or NOTHING
+        if cursor is None and self._kind == "expiring":
+            cursor = self._replace_expired()
+        self._check(cursor or NOTHING)
+        self._cursor = cursor or NOTHING
 
     def _check_destination(self) -> None:
-        """Refuses a destination that has the name of the earlier one, but another ID."""
-        found = self._sink.destination_id
-        if not found or found == self._destination_id:
+        """Raises UsageError if the destination was recreated: it has the same name but a different ID."""
+        current_id = self._sink.destination_id
+        if not current_id or current_id == self._destination_id:
             return
         path = os.path.join(self._place.state, b"destination-%d" % self._place.number)
-        noted = (read_own_file(path) or b"").decode(errors="replace").strip() or self._destination_id
-        if noted and noted != found:
+        stored_id = (read_own_file(path) or b"").decode(errors="replace").strip() or self._destination_id
+        if stored_id and stored_id != current_id:
             raise UsageError(
-                f"the destination was deleted and created again: {shown(self._sink.name)} has the ID {shown(found)}, "
-                f"but the stream has written to {shown(noted)}: {_ANEW}; or, to go on without the earlier rows, write "
+                f"the destination was deleted and created again: {shown(self._sink.name)} has the ID {shown(current_id)}, "
+                f"but the stream has written to {shown(stored_id)}: {_ANEW}; or, to go on without the earlier rows, write "
                 f"the new ID into {shown(path)}"
             )
-        if not noted:
-            replace_file(path, found.encode())
-        self._destination_id = found
+        if not stored_id:
+            replace_file(path, current_id.encode())
+        self._destination_id = current_id
 
-    def _check(self, found: SinkCursor) -> None:
-        """Refuses a cursor behind which the stream cannot go on."""
-        kept = self._checkpointed
-        known = {kept.epoch: kept.checksum} | self._checksums
-        has = f"{shown(self._sink.name)} has " + (f"epoch {found.epoch}" if found.epoch else "no epoch")
+    def _check(self, cursor: SinkCursor) -> None:
+        """Raises UsageError if the sink's cursor is ahead of the state, too old, or has another checksum."""
+        checkpointed = self._checkpointed
+        checksums = {checkpointed.epoch: checkpointed.checksum} | self._checksums
+        sink_has = f"{shown(self._sink.name)} has " + (f"epoch {cursor.epoch}" if cursor.epoch else "no epoch")
         state = f"the state {shown(self._place.state)}"
-        if found.epoch > max(known):
+        if cursor.epoch > max(checksums):
             raise UsageError(
-                f"the sink is ahead of the state: {has}, but {state} has given it "
-                f"{f'epochs up to {max(known)}' if max(known) else 'none'}: this is an old copy of the state, or a "
+                f"the sink is ahead of the state: {sink_has}, but {state} has given it "
+                f"{f'epochs up to {max(checksums)}' if max(checksums) else 'none'}: this is an old copy of the state, or a "
                 f"copy runs elsewhere: use the latest copy, or {_ANEW}"
             )
-        if found.epoch < kept.epoch or (found.epoch == kept.epoch and found.rows not in (None, kept.rows)):
+        if cursor.epoch < checkpointed.epoch or (
+            cursor.epoch == checkpointed.epoch and cursor.rows not in (None, checkpointed.rows)
+        ):
             raise UsageError(
-                f"the sink has lost rows: {has}, but {state} can only repeat the epochs after {kept.epoch}: restore a "
-                f"later backup of the destination; or {_ANEW}; or accept the gap, and set the cursor of "
-                f"{self._connection.stream_id} to epoch {kept.epoch} and checksum {kept.checksum}"
+                f"the sink has lost rows: {sink_has}, but {state} can only repeat the epochs after "
+                f"{checkpointed.epoch}: restore a later backup of the destination; or {_ANEW}; or accept the gap, "
+                f"and set the cursor of {self._connection.stream_id} to epoch {checkpointed.epoch} and checksum "
+                f"{checkpointed.checksum}"
             )
-        if found.epoch not in known or known[found.epoch][:_CHECKSUM_DIGITS] != found.checksum[:_CHECKSUM_DIGITS]:
-            own = f"checksum {known[found.epoch]}" if found.epoch in known else "no rows in that epoch"
+        if (
+            cursor.epoch not in checksums
+            or checksums[cursor.epoch][:_CHECKSUM_DIGITS] != cursor.checksum[:_CHECKSUM_DIGITS]
+        ):
+            expected = f"checksum {checksums[cursor.epoch]}" if cursor.epoch in checksums else "no rows in that epoch"
             raise UsageError(
-                f"the sink has other rows than the state: {has} with checksum {shown(found.checksum)}, but {state} has "
-                f"{own}: a copy of the state has written to it: use that copy, or {_ANEW}"
+                f"the sink has other rows than the state: {sink_has} with checksum {shown(cursor.checksum)}, but "
+                f"{state} has {expected}: a copy of the state has written to it: use that copy, or {_ANEW}"
             )
-        if found.epoch < self._cursor.epoch:
+        if cursor.epoch < self._cursor.epoch:
             raise UsageError(
-                f"the sink has lost rows: {has}, but had committed epoch {self._cursor.epoch} of {state}: start the "
-                "stream again, which repeats the missing epochs"
+                f"the sink has lost rows: {sink_has}, but had committed epoch {self._cursor.epoch} of {state}: start "
+                "the stream again, which repeats the missing epochs"
             )
 
     def _replace_expired(self) -> SinkCursor:
-        """Stores the cursor that the state has noted, and returns it.
+        """Rebuilds an expired cursor from the state, stores it in the sink, and returns it.
 
         Raises:
-            UsageError: the sink may have later epochs.
+            UsageError: the sink may have later epochs, and the user has not chosen where to resume.
         """
-        known = {self._checkpointed.epoch: self._checkpointed.checksum} | self._checksums
+        checksums = {self._checkpointed.epoch: self._checkpointed.checksum} | self._checksums
         if self._attempted is None:
-            last = max([epoch for epoch in known if epoch <= self._last_delivered], default=self._checkpointed.epoch)
-            doubted = [epoch for epoch in known if epoch > last]
+            last_epoch = max(
+                [epoch for epoch in checksums if epoch <= self._last_delivered], default=self._checkpointed.epoch
+            )
+            in_doubt = [epoch for epoch in checksums if epoch > last_epoch]
         else:
-            last = self._cursor.epoch
-            doubted = [self._attempted] if self._is_due(self._attempted) else []
+            last_epoch = self._cursor.epoch
+            in_doubt = [self._attempted] if self._is_due(self._attempted) else []
         path = os.path.join(self._place.state, b"resume-%d" % self._place.number)
         answer = (read_own_file(path) or b"").strip()
-        if doubted and answer.isdigit() and int(answer) in (last, *doubted):
-            last = int(answer)
-        elif doubted:
+        if in_doubt and answer.isdigit() and int(answer) in (last_epoch, *in_doubt):
+            last_epoch = int(answer)
+        elif in_doubt:
             raise UsageError(
-                f"the sink's cursor has expired: {shown(self._sink.name)} has the epochs up to {last}, and may have "
-                f"those up to {doubted[-1]}: write {last} into {shown(path)} to send these again, which may repeat "
-                f"rows, or {doubted[-1]} to skip them, which may lose rows"
+                f"the sink's cursor has expired: {shown(self._sink.name)} has the epochs up to {last_epoch}, and may "
+                f"have those up to {in_doubt[-1]}: write {last_epoch} into {shown(path)} to send these again, which "
+                f"may repeat rows, or {in_doubt[-1]} to skip them, which may lose rows"
             )
-        cursor = SinkCursor(last, known[last])
+        cursor = SinkCursor(last_epoch, checksums[last_epoch])
         self._store(cursor)
         with contextlib.suppress(FileNotFoundError):
             os.unlink(path)
@@ -319,7 +339,7 @@ class ExternalSink(NotedSink):
         self._stored_s = time.monotonic()
 
     def _refresh(self) -> None:
-        """Renews an expiring cursor while no epoch has rows; the body of a thread."""
+        """Renews an expiring cursor while no epoch has rows. Runs in its own thread until the sink is closed."""
         every_s = self._sink.refresh_seconds
         pause_s = 0.0
         while not self._has_left.wait(pause_s):
@@ -332,7 +352,7 @@ class ExternalSink(NotedSink):
                     pause_s = self._stored_s + every_s - time.monotonic()
                 except Unavailable:
                     pause_s = min(every_s, REFRESH_RETRY_S)
-                except BaseException as error:  # the stream's own thread raises it
+                except BaseException as error:  # re-raised later in the stream's thread
                     self._refresh_error = error
                     return
 
@@ -341,13 +361,16 @@ class ExternalSink(NotedSink):
             raise self._refresh_error
 
     def retract(self, epoch: int) -> None:
-        """See :meth:`NotedSink.retract`. A cursor is never ahead of the journal, which is synced at each epoch."""
+        """Forgets the epochs after ``epoch``, which the journal lost in a power failure.
+
+        A stored cursor needs no change: the journal is then synced at each epoch, so the cursor is never ahead.
+        """
         super().retract(epoch)
         if self._kind == "none":
             self._cursor = SinkCursor(self._last_delivered, "")
 
     def keep(self, epoch: int) -> tuple[str, ...]:
-        """Writes the cursor for the checkpoint of an epoch."""
+        """Writes the cursor to a file for the checkpoint of ``epoch``, and returns the names of the files written."""
         self._refusals.keep(self._place.number)
         self._raise_refresh_error()
         with self._lock:
@@ -366,6 +389,7 @@ class ExternalSink(NotedSink):
         return f"-cursor-{self._place.number}"
 
     def _read_kept(self) -> _Kept:
+        """Returns the cursor and destination ID from the last checkpoint, or empty ones."""
         for name in self._place.kept:
             if name.endswith(self._suffix):
                 path = os.path.join(self._place.runs, name.encode())
@@ -376,14 +400,14 @@ class ExternalSink(NotedSink):
         return _Kept()
 
     def finish(self) -> None:
-        """Notes that a later start has nothing to write, so that it is refused instead of seeming to succeed."""
+        """Records that the stream was drained, so that a restart is refused instead of appearing to succeed."""
         self._refusals.settle(self._place.number)
         self._unfinished.discard()
         if self.is_finished is not None:
             replace_file(self._finished_path, b"")
 
     def leave(self) -> None:
-        """Closes the sink, and removes what was not published."""
+        """Closes the sink, and removes unpublished files."""
         self._has_left.set()
         if self._refresher is not None:
             self._refresher.join()

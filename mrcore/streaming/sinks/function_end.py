@@ -1,4 +1,4 @@
-"""The sink behind :class:`mrcore.ForEachEpoch`, which calls a function of the user for each epoch."""
+"""Implements :class:`mrcore.ForEachEpoch`, the sink that calls a user function for each epoch."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ if TYPE_CHECKING:
 
 
 class EpochFunction(StreamSink):
-    """Its name leaves out the function's, so that a stream can go on with a function that was mended."""
+    """Calls a user function with each epoch's number and rows.
+
+    ``name`` omits the function's name, so that a stream can resume with a corrected function.
+    """
 
     name = "ForEachEpoch()"
     cursor_kind = "none"

@@ -1,8 +1,9 @@
 """Publishes the epochs of a stream as the live part of a view (:mod:`mrcore.views.generations`).
 
-The files belong to the state of the stream: a snapshot names them, and they stay until a later one is durable. Each
-start goes on from those of the last snapshot, and gets the epochs behind it once more. Readers keep the files of the
-last run until all of these have come. So their answers never go back, and a power failure is mended on the way.
+The files are part of the stream's state: a checkpoint lists them, and they are retained until a later checkpoint is
+durable. Each start resumes from the last checkpoint's files and replays the later epochs. Readers keep using the
+previous run's files until the replay is complete. Their results therefore never move backwards, and the replay also
+repairs damage from a power failure.
 """
 
 from __future__ import annotations
@@ -40,59 +41,64 @@ if TYPE_CHECKING:
     from mrcore.streaming.sinks.served_end import ServedEnd
 
 
-def open_live_part(end: ServedEnd, place: SinkPlace, own: bytes, cut: int | None) -> LivePart | None:
-    """Returns the live part of a view, which is new unless an earlier run has begun it.
+def open_live_part(end: ServedEnd, place: SinkPlace, state_path: bytes, cut: int | None) -> LivePart | None:
+    """Opens the live part of a view, creating it unless an earlier run did.
 
     Args:
-        own: a path in the state: of the live part, or of the mark that it was begun in the folder of the view.
-        cut: the epoch behind which one in the state begins; None: it has begun before.
+        state_path: a path in the state directory: the live part itself, or a marker file which records that it was
+            created in the view's directory.
+        cut: the epoch after which a new live part in the state directory begins; None if it already exists.
 
     Returns:
-        None: the stream counts words, and began before streams wrote what their epochs add.
+        The live part, or None for a word-count stream created before streams wrote per-epoch partial aggregates.
 
     Raises:
-        OutputExistsError: the folder has another view, or cannot be written.
+        OutputExistsError: the directory holds another view, or cannot be written.
         UsageError: a later stream has replaced this one.
     """
     if end.at:
-        return _open_in_view(end, place, own)
+        return _open_in_view(end, place, state_path)
     if cut is not None:
         if place.files.form == "tsv" and place.added is None:
             return None
-        _begin(own, _notes_of(end, place, 0, cut))
-    _renew_digest(own, end)
-    return LivePart(own, place, None, cut)
+        _begin(state_path, _notes_of(end, place, 0, cut))
+    _renew_digest(state_path, end)
+    return LivePart(state_path, place, None, cut)
 
 
-def _open_in_view(end: ServedEnd, place: SinkPlace, mark: bytes) -> LivePart:
-    where = shown(end.at)
+def _open_in_view(end: ServedEnd, place: SinkPlace, marker_path: bytes) -> LivePart:
+    """Opens or creates, and locks, this stream's live part in the view's own directory."""
+    shown_path = shown(end.at)
     with writing(end.at):
         os.makedirs(end.at, exist_ok=True)
-    with contextlib.ExitStack() as opened:
+    with contextlib.ExitStack() as stack:
         with taking_turn(end.at):
             current = read_current(end.at)
             (folder, rank) = place_for(end.at, place.stream)
             if current is not None and current.name != end.rows.view:
-                raise OutputExistsError(f"the view {current.name!r} exists: {where}: use its name, or another folder")
+                raise OutputExistsError(
+                    f"the view {current.name!r} exists: {shown_path}: use its name, or another directory"
+                )
             notes = read_document(os.path.join(folder, STREAM), StreamNotes)
-            if os.path.exists(mark) and (notes is None or (current is not None and is_replaced(notes, current))):
-                raise UsageError(f"the view has advanced without this stream: {where}: start one with a new state")
+            if os.path.exists(marker_path) and (notes is None or (current is not None and is_replaced(notes, current))):
+                raise UsageError(f"the view has advanced without this stream: {shown_path}: start one with a new state")
             if notes is None:
                 _begin(folder, _notes_of(end, place, rank, 0))
-            replace_file(mark, b"")
+            replace_file(marker_path, b"")
             lock = lock_folder(folder)
         if lock is None:
-            raise OutputExistsError(f"two views share one folder: {where}: give each its own folder")
-        opened.callback(os.close, lock)
+            raise OutputExistsError(f"two views share one directory: {shown_path}: give each its own directory")
+        stack.callback(os.close, lock)
         _renew_digest(folder, end)
         part = LivePart(folder, place, lock, None)
-        if current is None:  # nothing is better than a view that is behind
+        if current is None:  # there is no older version to serve while this one catches up
             part.take_over()
-        opened.pop_all()
+        stack.pop_all()
     return part
 
 
 def _notes_of(end: ServedEnd, place: SinkPlace, rank: int, since: int) -> StreamNotes:
+    """Builds the metadata document of a new live part."""
     added = None if place.added is None else added_form(place.added, place.number, end.rows.key)
     form = added or newest_form(end.plan, end.rows.key)
     refusal = "" if added else refusal_of(end.plan, end.rows.key)
@@ -103,7 +109,7 @@ def _notes_of(end: ServedEnd, place: SinkPlace, rank: int, since: int) -> Stream
 
 
 def _renew_digest(folder: bytes, end: ServedEnd) -> None:
-    """Computes the digest of the steps again after an upgrade, because batch jobs compare it with their own."""
+    """Updates the stored digest of the steps after an upgrade, because batch jobs compare it with their own."""
     path = os.path.join(folder, STREAM)
     with taking_turn(folder):
         notes = read_document(path, StreamNotes)
@@ -112,6 +118,7 @@ def _renew_digest(folder: bytes, end: ServedEnd) -> None:
 
 
 def _begin(folder: bytes, notes: StreamNotes) -> None:
+    """Creates the directory of a live part, and writes its metadata."""
     with writing(folder):
         os.makedirs(folder, exist_ok=True)
         sync_file(os.path.dirname(folder))
@@ -119,31 +126,34 @@ def _begin(folder: bytes, notes: StreamNotes) -> None:
 
 
 class LivePart:
-    """A live part that is open; :class:`mrcore.streaming.sinks.epoch_sinks.EpochSink` explains most methods.
+    """The open live part of a view: the files to which a stream adds its epochs.
+
+    Most methods follow :class:`mrcore.streaming.sinks.epoch_sinks.EpochSink`.
 
     Args:
-        lock: a descriptor, which :meth:`leave` closes.
-        cut: the epoch that has just ended, if the live part is new; None: the stream starts.
+        lock: the descriptor of the directory lock, which :meth:`leave` closes.
+        cut: the epoch that has just ended, if the live part is new; None when the stream starts.
 
     Attributes:
-        is_behind: the folder of the view has an older version, which it is to replace when it has read all there is.
+        is_behind: whether the view has an older version, which this one replaces once the stream has caught up.
     """
 
     def __init__(self, folder: bytes, place: SinkPlace, lock: int | None, cut: int | None) -> None:
         self._place = place
         self._lock = lock
         self._mark = f"-live{place.number}-"
-        begun = Live(place.stream, 0, 0, TIME_MIN)
+        initial = Live(place.stream, 0, 0, TIME_MIN)
         for name in [name for name in place.kept if self._mark in name]:
-            begun = self._restore(os.path.join(place.runs, name.encode()))
-        self._files = Generations(folder, begun)
-        self._pins = {place.epoch: begun.parts}  # by the epochs of snapshots
-        self._epoch = place.epoch if cut is None else cut  # the last one that it has got
+            initial = self._restore(os.path.join(place.runs, name.encode()))
+        self._files = Generations(folder, initial)
+        self._pins = {place.epoch: initial.parts}  # the files that each checkpoint needs, by its epoch
+        self._epoch = place.epoch if cut is None else cut  # the last epoch received
         self._whole_epoch = max(place.epoch, place.published)
         notes = self._files.notes
         current = self._files.current
         self._form = notes.form
-        self.is_behind = notes.rank > (current.rank if current else 0) and not notes.since  # else it lacks the past
+        # A part that began in mid-stream (notes.since) lacks earlier rows, so it replaces nothing.
+        self.is_behind = notes.rank > (current.rank if current else 0) and not notes.since
         self._show(self._epoch, TIME_MIN)
 
     @staticmethod
@@ -154,7 +164,7 @@ class LivePart:
             raise CorruptionError(f"invalid view files: {shown(path)}: start with a new state") from error
 
     def publish(self, epoch: int, paths: Sequence[bytes], watermark: int) -> None:
-        """Takes the files that an end has got for an epoch."""
+        """Adds an epoch's staged files to the live part, unless it already has that epoch."""
         if epoch > self._epoch:
             if is_wanted := bool(paths) and self._files.wants(epoch):
                 self._files.add(epoch, self._records(paths))
@@ -163,42 +173,47 @@ class LivePart:
                 self._show(epoch, watermark)
 
     def _records(self, paths: Sequence[bytes]) -> Iterable[Buffer]:
+        """Returns the view records of an epoch's staged files, sorted by key."""
         form = self._form
         if form.is_added:
             added = [path for path in paths if path.endswith(ADDED.encode())]
             return merge(form, [records_of_part(path, is_sum=form.kind == "counts") for path in added])
         sorter = Sorter(form, os.path.dirname(paths[0]))
-        more = [(column.name, column.type) for column in self._place.files.columns[len(form.columns) :]]
+        extra_columns = [(column.name, column.type) for column in self._place.files.columns[len(form.columns) :]]
         for path in paths:
             is_rows = form.kind == "rows"
-            sorter.add(records_of_rows(path, form, more) if is_rows else records_of_pairs(pairs_of_epoch(path), form))
+            sorter.add(
+                records_of_rows(path, form, extra_columns) if is_rows else records_of_pairs(pairs_of_epoch(path), form)
+            )
         return sorter.records()
 
     def _show(self, epoch: int, watermark: int) -> None:
-        """Notes how far the stream is, and tells readers unless they have seen more of an earlier run."""
+        """Records the stream's progress, and publishes it to readers once the replay has caught up."""
         files = self._files
         files.move_on(epoch, watermark)
         if self._epoch >= self._whole_epoch:
             notes = files.notes
             settled = self._place.settled()
-            files.move_on(max(notes.cuts, default=notes.since), notes.watermark)  # epochs without rows come only once
-            self._pins = {at: parts for at, parts in self._pins.items() if at >= settled}
+            # A replay does not deliver epochs without rows.
+            files.move_on(max(notes.cuts, default=notes.since), notes.watermark)
+            self._pins = {pinned_epoch: parts for pinned_epoch, parts in self._pins.items() if pinned_epoch >= settled}
             files.show([part.name for parts in self._pins.values() for part in parts])
 
     def cut(self, epoch: int, watermark: int) -> bytes:
-        """Begins a generation behind an epoch, which the journal has for good. Returns the folder of the files."""
+        """Starts a new generation after a durably journaled epoch. Returns the live part's directory."""
         self._files.cut(epoch, watermark)
         self._show(epoch, watermark)
         let_readers_look()
         return self._files.folder
 
     def take_over(self) -> None:
-        """Makes the live part the current version of the view, unless it was that before."""
+        """Makes the live part the current version of the view, if it is waiting to replace an older one."""
         if self.is_behind:
             take_over(self._files.folder, self._files.notes)
             self.is_behind = False
 
     def keep(self, epoch: int) -> tuple[str, ...]:
+        """Pins the current files for a checkpoint, and returns the name of the file that will list them."""
         live = self._files.live
         name = f"{epoch:012}{self._mark}0"
         self._pins[epoch] = (*self._pins.get(epoch, ()), *live.parts)
@@ -206,6 +221,7 @@ class LivePart:
         return (name,)
 
     def _write(self, name: str, live: Live) -> None:
+        """Syncs the live part's files, and writes their list to the checkpoint file ``name``."""
         if self._place.sync != "none":
             self._files.sync(live.parts)
         write_state(os.path.join(self._place.runs, name.encode()), msgspec.msgpack.encode(live))
@@ -215,16 +231,17 @@ class LivePart:
         self.take_over()
 
     def leave(self) -> None:
-        """Lets go of the files, and removes them if a later stream has replaced this one."""
+        """Unlocks the files, and removes them if a later stream has replaced this one."""
         let_readers_look()
         if self._lock is not None:
             lock = self._lock
             self._lock = None
             view = os.path.dirname(self._files.folder)
-            self._place.do_beside(functools.partial(_let_go, lock, view))  # a snapshot may still be syncing the files
+            self._place.do_beside(functools.partial(_let_go, lock, view))  # a checkpoint may still be syncing the files
 
 
 def _let_go(lock: int, view: bytes) -> None:
+    """Releases a live part's lock, and removes the view's obsolete versions."""
     os.close(lock)
     with contextlib.suppress(MrcoreError), taking_turn(view):  # the next switch tries again
         if (current := read_current(view)) is not None:

@@ -1,25 +1,25 @@
-"""Makes larger files of the epochs of a stream, beside it.
+"""Compacts the epoch directories of a stream's output into larger files, in the background.
 
-A thread does this after a snapshot. It leaves alone what the stream may have to publish again after a crash. A merge of
-some folders has these steps, each of which may be the last one::
+A thread does this after each checkpoint. It skips epochs that the stream may have to publish again after a crash. A
+merge has these steps, and the process may die after any of them::
 
-    write    OUT/_merged/ gets their rows, and is synced
-    show     it becomes OUT/epoch-FIRST-LAST/, which no reader takes yet
-    list     OUT/_CURRENT names it: from now on, readers take it in place of the others
-    put away the others go to OUT/_replaced/, where jobs find them that have begun before
-    remove   ten minutes later
+    write    the rows are written to OUT/_merged/ and synced
+    rename   it becomes OUT/epoch-FIRST-LAST/, which readers still ignore
+    list     OUT/_CURRENT lists it: from now on, readers use it instead of the originals
+    retire   the originals move to OUT/_replaced/, where jobs that started earlier still find them
+    remove   the originals are deleted ten minutes later
 
-The next start undoes a merge that was not listed, and ends one that was.
+The next start rolls back a merge that was not listed, and completes one that was.
 
-Folders of about the same size become one, as often as there are enough of them. So a row is copied a few times, as in
-the logarithmic method of Bentley and Saxe ("Decomposable searching problems I", J. Algorithms 1(4), 1980).
+Directories of about the same size are merged whenever there are enough of them. A row is therefore copied only a few
+times, as in the logarithmic method of Bentley and Saxe ("Decomposable searching problems I", J. Algorithms 1(4), 1980).
 
-``_CURRENT`` lists only merged folders, because listing every epoch would cost a write for each. Folder names alone
-would not do, since a half-written folder looks complete. A process in place of the thread would have to end with the
-stream, however that ends.
+``_CURRENT`` lists only merged directories, because listing every epoch would cost a write for each. Directory names
+alone would not suffice, since a half-written directory looks complete. A thread is used because a separate process
+would have to exit with the stream, however the stream ends.
 
 Readers that ignore ``_CURRENT`` can miss or repeat rows during the renames. ``follow=True`` cannot read such output,
-because it could not tell which rows of a merged file it has seen.
+because it could not determine which rows of a merged file it has already read.
 """
 
 from __future__ import annotations
@@ -51,24 +51,25 @@ if TYPE_CHECKING:
     from mrcore.streaming.program import Output as Files
 
 FOLDERS_MIN = 32
-"""Fewer folders are not worth a merge, unless they fill a file."""
+"""The minimum number of directories worth merging, unless fewer already fill a file."""
 KEPT_S = 600
-"""For so long, jobs that have begun before a merge find the files that it has replaced."""
+"""How long replaced files remain available to jobs that started before the merge."""
 
 
 def choose(sizes: Sequence[int], limit: int) -> tuple[int, int] | None:
-    """Returns which folders are to become one: the index of the first one, and that behind the last one; None: none.
+    """Returns the index range ``(first, stop)`` of the epoch directories to merge next, or None.
 
-    There are never more than some 32 folders for each doubling of their size up to the limit, and those that are full.
+    Apart from full ones, at most about 32 directories remain for each doubling of size up to the limit.
 
     Args:
-        sizes: in bytes, the oldest first.
-        limit: for the bytes of the new one.
+        sizes: the size of each directory in bytes, the oldest first.
+        limit: the maximum size of the merged directory in bytes.
     """
     stop = len(sizes)
     while stop:
         first = stop - 1
         total = sizes[stop - 1]
+        # Extend the range backwards while the next older directory fits and is no larger than the range.
         while first and sizes[first - 1] <= min(total, limit - total):
             first -= 1
             total += sizes[first]
@@ -80,10 +81,10 @@ def choose(sizes: Sequence[int], limit: int) -> tuple[int, int] | None:
 
 
 def mend(output: bytes) -> None:
-    """Ends or undoes a merge at which a process has died, and removes what no job needs any more.
+    """Completes or rolls back a merge interrupted by a crash, and removes expired replaced files.
 
     Args:
-        output: the folder, of which no stream runs.
+        output: the output directory. No stream may be writing to it.
     """
     current = read_current(output)
     if current is None:
@@ -91,16 +92,17 @@ def mend(output: bytes) -> None:
     with writing(output):
         remove_tree(os.path.join(output, OUTPUT_MERGED), ignore_errors=True)
         for name in sorted(list_names(output)):
-            if not current.counts(name):  # not even if it was not listed yet: somebody may look into it
+            # Move even an unlisted merge instead of deleting it: a reader may be scanning it.
+            if not current.counts(name):
                 put_away(output, name)
     remove_old(output)
 
 
 def check_retract(output: bytes, epoch: int) -> None:
-    """Checks that the epochs behind one can be taken back.
+    """Checks that the epochs after ``epoch`` can be retracted.
 
     Raises:
-        CorruptionError: they were merged with others, so the state of the stream is an old copy.
+        CorruptionError: some were already merged, which means that the stream's state is an old copy.
     """
     current = read_current(output)
     if current is not None and any(last > epoch for _, last in current.ranges):
@@ -111,18 +113,18 @@ def check_retract(output: bytes, epoch: int) -> None:
 
 
 def put_away(output: bytes, name: bytes) -> None:
-    """Moves a folder to where only jobs look for it that have found it before."""
+    """Moves an epoch directory to ``_replaced/``, where only jobs that have already listed it will find it."""
     source = os.path.join(output, name)
     target = os.path.join(output, REPLACED, name)
     os.makedirs(os.path.dirname(target), exist_ok=True)
     if os.path.lexists(target):  # left by a merge that was undone, so no job reads its files
         remove_tree(target)
-    os.utime(source)  # from now on, its time counts
+    os.utime(source)  # its retention period starts now
     os.rename(source, target)
 
 
 def remove_old(output: bytes) -> None:
-    """Removes the replaced files that no job needs any more."""
+    """Removes the directories that were replaced more than ``KEPT_S`` seconds ago."""
     folder = os.path.join(output, REPLACED)
     with writing(folder):
         for name in list_names(folder) if os.path.isdir(folder) else ():
@@ -132,17 +134,17 @@ def remove_old(output: bytes) -> None:
 
 
 class EpochMerger:
-    """Merges the epochs of a running stream.
+    """Merges the epoch directories of a running stream on a background thread.
 
     Args:
-        output: the folder, after :func:`mend`.
-        files: what the files in it are like.
-        limit: for the bytes of a merged file.
-        settled: returns the last epoch up to which none is published again.
-        since: the epochs up to this one have other columns, and stay as they are.
+        output: the output directory, on which :func:`mend` has been called.
+        files: the format of its files.
+        limit: the maximum size of a merged file in bytes.
+        settled: returns the epoch up to which nothing is published again.
+        since: epochs up to this one have different columns, and are not merged.
 
     Raises:
-        OutputExistsError: the folder cannot be written.
+        OutputExistsError: the directory cannot be written.
     """
 
     def __init__(self, output: bytes, files: Files, limit: int, settled: Callable[[], int], since: int = 0) -> None:
@@ -151,16 +153,16 @@ class EpochMerger:
         self._limit = limit
         self._settled = settled
         self._since = since
-        self._sizes = dict[bytes, int]()  # of folders that were looked at
+        self._sizes = dict[bytes, int]()  # cached directory sizes
         self._beside = ThreadPool(1, "mrcore-stream-merge")
         self._merging: Future[None] | None = None
         self._is_over = threading.Event()
         self._current = read_current(output)
-        if self._current is None:  # readers look for it before any folder moves
+        if self._current is None:  # readers must see _CURRENT before any directory moves
             self._list(Current())
 
     def begin(self) -> None:
-        """Merges some epochs, unless that still goes on. It does not wait for that.
+        """Starts merging in the background, unless a merge is still running.
 
         Raises:
             MrcoreError: the last merge has failed.
@@ -170,32 +172,33 @@ class EpochMerger:
             self._merging = self._beside.submit(self._work)
 
     def finish(self) -> None:
-        """Waits for the merge that goes on, with the errors of :meth:`begin`."""
+        """Waits for the running merge, and raises its error if it failed."""
         if self._merging is not None:
             self._merging.result()
 
     def leave(self) -> None:
-        """Gives up the merge that goes on."""
+        """Cancels the running merge, and stops the thread."""
         self._is_over.set()
         self._beside.shutdown()
 
     def _work(self) -> None:
+        """Removes expired files, then merges directories until none qualify or the merger is closed."""
         remove_old(self._output)
         while not self._is_over.is_set():
             names = self._names()
-            found = choose([self._size_of(name) for name in names], self._limit)
-            if found is None:
+            merge_range = choose([self._size_of(name) for name in names], self._limit)
+            if merge_range is None:
                 return
-            self._merge(names[slice(*found)])
+            self._merge(names[slice(*merge_range)])
 
     def _names(self) -> list[bytes]:
-        """Returns the folders that may be merged, by the numbers of their epochs."""
+        """Returns the names of the directories that may be merged, in epoch order."""
         assert self._current is not None
         settled = self._settled()
         with writing(self._output):
             names = list_names(self._output)
-        found = [(epochs, name) for name in names if (epochs := epochs_of(name)) and epochs[1] <= settled]
-        return [name for (first, _), name in sorted(found) if first > self._since and self._current.counts(name)]
+        candidates = [(epochs, name) for name in names if (epochs := epochs_of(name)) and epochs[1] <= settled]
+        return [name for (first, _), name in sorted(candidates) if first > self._since and self._current.counts(name)]
 
     def _size_of(self, name: bytes) -> int:
         if name not in self._sizes:
@@ -204,42 +207,51 @@ class EpochMerger:
         return self._sizes[name]
 
     def _merge(self, names: Sequence[bytes]) -> None:
+        """Merges consecutive epoch directories into one, and retires the originals."""
         ranges = [epochs for name in names if (epochs := epochs_of(name))]
         epochs = ranges[0][0], ranges[-1][1]
         if not self._write(names):
             return
         self._show(epochs_name(*epochs))
         assert self._current is not None
-        self._list(Current(tuple(sorted([*[one for one in self._current.ranges if one not in ranges], epochs]))))
+        self._list(
+            Current(
+                tuple(
+                    sorted(
+                        [*[listed_range for listed_range in self._current.ranges if listed_range not in ranges], epochs]
+                    )
+                )
+            )
+        )
         for name in names:
             self._put_away(name)
             del self._sizes[name]
 
     def _write(self, names: Sequence[bytes]) -> bool:
-        """Writes the rows of some folders into another one. Returns whether that is wanted any more."""
-        made = os.path.join(self._output, OUTPUT_MERGED)
-        with writing(made):
-            remove_tree(made, ignore_errors=True)
-            os.mkdir(made)
+        """Writes the rows of the named directories to ``_merged/``. Returns False if the merge was cancelled."""
+        merged_dir = os.path.join(self._output, OUTPUT_MERGED)
+        with writing(merged_dir):
+            remove_tree(merged_dir, ignore_errors=True)
+            os.mkdir(merged_dir)
             folders = [os.path.join(self._output, name) for name in names]
             parts = [os.path.join(folder, part) for folder in folders for part in sorted(list_names(folder))]
-        path = os.path.join(made, b"part-00000." + self._files.ending.encode())
+        path = os.path.join(merged_dir, b"part-00000." + self._files.ending.encode())
         try:
             self._concatenate(parts, path)
-        except _Stopped:  # so the file was removed, and nobody had to wait for a sync
-            remove_empty(made)
+        except _Stopped:  # the partial file was removed without waiting for a sync
+            remove_empty(merged_dir)
             return False
         return True
 
     def _concatenate(self, parts: Sequence[bytes], path: bytes) -> None:
-        """Writes one durable file with the rows of some parts. Text is copied as it is, even if it is compressed."""
+        """Concatenates part files into one synced file. Text is copied verbatim, even if it is compressed."""
         head = self._files.head
         table = self._files.table
         text = self._files.text
         if table is not None and table.form not in COLUMNAR:
             head = head_of(table.form, table.columns)
             table = None
-        if text is not None:  # the files begin with the escaped names
+        if text is not None:  # the files begin with the escaped column names
             head = b"".join(TextEncoder(text).encode([head]))
         with open_part(path, PartWrite(head=head, table=table), sync=True, disk=None) as merged:
             for part in parts:
@@ -255,13 +267,15 @@ class EpochMerger:
             raise _Stopped
 
     def _show(self, name: bytes) -> None:
-        made = os.path.join(self._output, OUTPUT_MERGED)
-        with writing(made):
-            sync_file(made)
-            os.rename(made, os.path.join(self._output, name))
+        """Renames ``_merged/`` to its final name, durably."""
+        merged_dir = os.path.join(self._output, OUTPUT_MERGED)
+        with writing(merged_dir):
+            sync_file(merged_dir)
+            os.rename(merged_dir, os.path.join(self._output, name))
             sync_file(self._output)
 
     def _list(self, current: Current) -> None:
+        """Replaces ``_CURRENT``, which switches readers to the merged directories that it lists."""
         replace_file(os.path.join(self._output, CURRENT), current.text())
         self._current = current
 
@@ -271,4 +285,4 @@ class EpochMerger:
 
 
 class _Stopped(Exception):
-    """Ends a merge, because the stream is over."""
+    """Cancels a merge because the stream has ended."""

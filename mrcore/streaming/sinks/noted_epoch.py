@@ -1,11 +1,11 @@
-"""An end that can take nothing back: it remembers the last epoch with which it is done.
+"""The base for sinks that cannot retract rows: records the last delivered epoch in a file.
 
 ::
 
-    STATE/done-0      its number, as text
+    STATE/done-0      the number of that epoch for sink 0, as text
 
-So such an end gets an epoch once more only if the process has died while it was at work, or before the file had the
-number. A power failure may take the last numbers, and then it gets several epochs once more.
+Such a sink receives an epoch twice only if the process died during the delivery, or before the file was updated. A
+power failure may lose the last updates of the file, in which case several epochs are delivered again.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ DONE = b"done-"
 
 
 class NotedSink:
-    """Delivers each epoch once; see :class:`mrcore.streaming.sinks.epoch_sinks.EpochSink`.
+    """An :class:`mrcore.streaming.sinks.epoch_sinks.EpochSink` that skips epochs recorded as delivered.
 
     Args:
-        deliver: takes the number of an epoch, and the files with its rows.
-        is_synced: whether the number survives a power failure.
+        deliver: called with the number of an epoch and its staged files.
+        is_synced: whether the last delivered epoch is synced, so that it survives a power failure.
 
     Raises:
-        CorruptionError: the file of the number has something else.
+        CorruptionError: the file of the last delivered epoch does not contain a number.
     """
 
     is_finished: bool | None = None
@@ -53,14 +53,14 @@ class NotedSink:
         self._last_delivered = int(text)
 
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
-        """Delivers the rows, unless that has happened before."""
+        """Delivers an epoch unless it was already delivered, and removes its staged files."""
         if self._is_due(epoch):
             self._deliver(epoch, outputs)
             self._note(epoch)
         remove_epoch(self.staged, outputs)
 
     def reconcile(self, epoch: int, journalled: Sequence[Output], outputs: Sequence[Output]) -> Sequence[Output] | None:
-        """Takes the replayed rows, unless the epoch was delivered."""
+        """Returns the replayed files, or None if the epoch was already delivered."""
         return outputs if self._is_due(epoch) else None
 
     def paths_of(self, outputs: Sequence[Output]) -> list[bytes]:
@@ -68,10 +68,11 @@ class NotedSink:
         return [os.path.join(self.staged, output.name.encode()) for output in outputs]
 
     def _is_due(self, epoch: int) -> bool:
+        """Returns whether an epoch has yet to be delivered."""
         return epoch > self._last_delivered
 
     def retract(self, epoch: int) -> None:
-        """Forgets the epochs behind one, which a power failure has taken from the journal."""
+        """Forgets the epochs after ``epoch``, which the journal lost in a power failure."""
         if self._last_delivered > epoch:
             self._note(epoch)
 
@@ -80,15 +81,15 @@ class NotedSink:
         replace_file(self._path, b"%d" % epoch, sync=self._is_synced)
 
     def keep(self, epoch: int) -> tuple[str, ...]:
-        """Keeps nothing: whoever has got the rows has them."""
+        """Returns no checkpoint files: the receiver holds the delivered rows."""
         return ()
 
     def sync(self) -> None:
-        """Does nothing: whoever has got the rows must do this."""
+        """Does nothing: the receiver is responsible for durability."""
 
     def finish(self) -> None:
-        """Does nothing: nobody asks for more than epochs."""
+        """Does nothing: the receiver needs no end-of-stream marker."""
 
     def leave(self) -> None:
-        """Removes what was not published. The next start makes it again."""
+        """Removes unpublished files. The next start recomputes them."""
         remove_tree(self.staged, ignore_errors=True)

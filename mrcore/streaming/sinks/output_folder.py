@@ -1,16 +1,16 @@
-"""The rows of a stream as files: each epoch that has rows is a folder, which appears whole.
+"""Writes a stream's rows as files: each non-empty epoch is a directory that appears atomically.
 
 ::
 
     OUT/epoch-000000000012/part-00000.csv
-    OUT/_staged/                              epochs that are not published yet; readers leave it out
-    OUT/_stream                               whose output it is
-    OUT/_SUCCESS                              the stream was drained: nothing will follow
+    OUT/_staged/                              epochs that are not published yet; readers ignore it
+    OUT/_stream                               identifies the stream that owns the output
+    OUT/_SUCCESS                              the stream was drained: no more epochs will follow
     OUT/_CURRENT, OUT/_merged, OUT/_replaced  see mrcore/streaming/sinks/merged_epochs.py
-    STATE/replayed-0                          JSON: by epoch, the files that a replay gave in place of the journal's
+    STATE/replayed-0                          JSON: by epoch, the files that a replay produced instead of the journal's
 
-A reader therefore sees all rows of an epoch or none, and no file ever changes, whatever process dies. Only a power
-failure may take epochs back, or damage them, unless each one is synced before it is shown.
+A reader therefore sees all rows of an epoch or none, and no file ever changes, even if a process crashes. Only a power
+failure can lose or corrupt epochs, unless each is synced before it is published.
 """
 
 from __future__ import annotations
@@ -44,10 +44,10 @@ if TYPE_CHECKING:
 
 
 class FolderEnd(NamedTuple):
-    """An end whose rows become files; see :class:`mrcore.streaming.sinks.epoch_sinks.StreamEnd`.
+    """Describes an output directory as a :class:`mrcore.streaming.sinks.epoch_sinks.StreamEnd`.
 
     Attributes:
-        compact: epochs are merged into files of up to so many bytes; 0: they are not.
+        compact: the maximum size in bytes of the files into which epochs are merged; 0 disables merging.
     """
 
     path: bytes
@@ -69,7 +69,7 @@ class FolderEnd(NamedTuple):
 
 
 class _Replayed:
-    """Records the files of a replay that differs. The next replay could not tell them from damaged ones otherwise."""
+    """Records the files of replayed epochs that differ, so that the next replay does not treat them as corrupt."""
 
     def __init__(self, place: SinkPlace) -> None:
         self._path = os.path.join(place.state, b"replayed-%d" % place.number)
@@ -87,18 +87,18 @@ class _Replayed:
 
 
 class OutputFolder:
-    """Publishes the rows of epochs; see :class:`mrcore.streaming.sinks.epoch_sinks.EpochSink`.
+    """An :class:`mrcore.streaming.sinks.epoch_sinks.EpochSink` that publishes each epoch as a directory.
 
     Args:
-        path: of the folder, which this makes.
-        stream: id of the stream, whose folder it must be, unless it is empty.
-        sync: ``epoch``: readers see rows when they are durable; ``interval``: :meth:`sync` makes them so.
-        merger: returns what merges epochs; None: nobody does.
-        replayed: only :meth:`reconcile` needs it.
+        path: the output directory, which is created if necessary.
+        stream: the stream's ID. The directory must be empty or belong to this stream.
+        sync: with ``epoch``, rows are synced before they are published; with ``interval``, by :meth:`sync`.
+        merger: creates the epoch merger; None disables merging.
+        replayed: needed only by :meth:`reconcile`.
 
     Raises:
-        OutputExistsError: the folder has other files or another running stream, or cannot be written.
-        UsageError: it is a dataset of a cluster.
+        OutputExistsError: the directory has unrelated files or another running stream, or cannot be written.
+        UsageError: the path is a cluster dataset.
     """
 
     def __init__(
@@ -120,7 +120,7 @@ class OutputFolder:
             undo.callback(self._marker.close)
             self.is_finished: bool | None = OUTPUT_MARKER in self._marker.names
             with writing(path):
-                if OUTPUT_STAGED in self._marker.names:  # by a run that died; its epochs are made again
+                if OUTPUT_STAGED in self._marker.names:  # left by a crashed run; its epochs are recomputed
                     remove_tree(self.staged)
                 os.mkdir(self.staged)
             mend(path)
@@ -129,30 +129,34 @@ class OutputFolder:
         self._unsynced = collections.deque[bytes]()
 
     def publish(self, epoch: int, outputs: Iterable[Output], watermark: int) -> None:
-        """Shows the staged rows of an epoch. If readers see all of them already, nothing changes."""
-        for folder in dict.fromkeys(os.path.dirname(one.name.encode()) for one in outputs):
+        """Renames an epoch's staged directory into the output, unless an intact copy is already there."""
+        for folder in dict.fromkeys(os.path.dirname(output.name.encode()) for output in outputs):
             staged = os.path.join(self.staged, folder)
-            shown_as = os.path.join(self.path, folder)
-            with writing(shown_as):
+            target = os.path.join(self.path, folder)
+            with writing(target):
                 if self._sync == "epoch":
                     _sync_files(staged)
                 try:
-                    os.rename(staged, shown_as)
-                except OSError as error:  # there is one that is not empty
+                    os.rename(staged, target)
+                except OSError as error:  # a non-empty target may exist
                     if error.errno not in (errno.ENOTEMPTY, errno.EEXIST):
                         raise
-                    if self._is_whole(folder, outputs):  # but maybe not durable, if a run has died that showed it
+                    # It may still be unsynced, if the run that published it crashed.
+                    if self._is_whole(folder, outputs):
                         remove_tree(staged)
                     else:
-                        remove_tree(shown_as)
-                        os.rename(staged, shown_as)
+                        remove_tree(target)
+                        os.rename(staged, target)
                 if self._sync == "epoch":
                     sync_file(self.path)
             if self._sync == "interval":
-                self._unsynced.append(shown_as)
+                self._unsynced.append(target)
 
     def reconcile(self, epoch: int, journalled: Sequence[Output], outputs: Sequence[Output]) -> Sequence[Output] | None:
-        """Keeps a folder that is intact. One that is missing or damaged gets the replayed rows."""
+        """Returns the files to publish for a replayed epoch, or None to keep the published version.
+
+        An intact epoch directory is kept. A missing or corrupt one is replaced with the replayed rows.
+        """
         assert self._replayed is not None
         expected = self._replayed.epochs.get(epoch, journalled)
         if outputs == expected:
@@ -160,23 +164,24 @@ class OutputFolder:
         if not expected:
             return None
         folder = os.path.dirname(journalled[0].name.encode())
-        shown_as = os.path.join(self.path, folder)
-        with writing(shown_as):
-            if os.path.isdir(shown_as):
+        target = os.path.join(self.path, folder)
+        with writing(target):
+            if os.path.isdir(target):
                 if self._is_whole(folder, expected):
                     if self._sync != "none":  # the run that published it may have died before the sync
-                        self._unsynced.append(shown_as)
+                        self._unsynced.append(target)
                     return None
-                remove_tree(shown_as)
+                remove_tree(target)
                 sync_file(self.path)
         self._replayed.add(epoch, outputs)
         return outputs
 
     def sync(self) -> None:
-        """Makes durable what was published so far. Any thread may call this."""
+        """Syncs all published rows to disk. Any thread may call this."""
         folders = [self._unsynced.popleft() for _ in range(len(self._unsynced))]
         with writing(self.path):
-            for wait in (False, True):  # so that the journal of the file system, for which new epochs wait, is quick
+            # Write the data back first, to shorten the file system's journal commit, which blocks new epochs.
+            for wait in (False, True):
                 for folder in folders:
                     _write_back(folder, wait=wait)
             for folder in folders:
@@ -184,7 +189,7 @@ class OutputFolder:
             sync_file(self.path)
 
     def retract(self, epoch: int) -> None:
-        """Removes the epochs behind one."""
+        """Removes the published epochs after ``epoch``."""
         check_retract(self.path, epoch)
         with writing(self.path):
             for name in list_names(self.path):
@@ -192,13 +197,13 @@ class OutputFolder:
                     remove_tree(os.path.join(self.path, name))
 
     def keep(self, epoch: int) -> tuple[str, ...]:
-        """Keeps nothing: the folder has it. Now is the time to merge older epochs."""
+        """Starts to merge older epochs. Returns no checkpoint files, because the output directory has all rows."""
         if self._merger is not None:
             self._merger.begin()
         return ()
 
     def finish(self) -> None:
-        """Says that nothing will follow."""
+        """Waits for any merge, syncs the output, and writes ``_SUCCESS``."""
         if self._merger is not None:
             self._merger.finish()
         self.sync()
@@ -207,7 +212,7 @@ class OutputFolder:
         replace_file(os.path.join(self.path, OUTPUT_MARKER), b"")
 
     def leave(self) -> None:
-        """Removes what was not published."""
+        """Cancels any merge, removes unpublished files, and unlocks the output."""
         with contextlib.closing(self._marker):
             if self._merger is not None:
                 self._merger.leave()
@@ -215,14 +220,17 @@ class OutputFolder:
                 remove_tree(self.staged)
 
     def _is_whole(self, folder: bytes, outputs: Iterable[Output]) -> bool:
-        """Whether readers see all rows of an epoch. They do not if the power has failed before these were durable."""
-        paths = {os.path.join(self.path, one.name.encode()): (one.size, one.check) for one in outputs}
-        there = {os.path.join(self.path, folder, name) for name in list_names(os.path.join(self.path, folder))}
-        return there == paths.keys() and all(file_check(path) == check for path, check in paths.items())
+        """Returns whether a published epoch has exactly the expected files and checksums.
+
+        It may not after a power failure before the sync.
+        """
+        paths = {os.path.join(self.path, output.name.encode()): (output.size, output.check) for output in outputs}
+        existing_paths = {os.path.join(self.path, folder, name) for name in list_names(os.path.join(self.path, folder))}
+        return existing_paths == paths.keys() and all(file_check(path) == check for path, check in paths.items())
 
 
 def _write_back(folder: bytes, *, wait: bool) -> None:
-    """Has the system write the bytes of the files in a folder to the disk, or waits until it has done so."""
+    """Starts the write-back of a directory's files to disk, or with ``wait`` waits for it to finish."""
     for name in list_names(folder):
         write_back(os.path.join(folder, name), wait=wait)
 

@@ -1,6 +1,6 @@
-"""Merges the parts of an epoch into the order that one worker gives, for a sink that can see the order of its rows.
+"""Merges an epoch's part files into the order that a single worker produces, for order-sensitive sinks.
 
-Each part of an operator's rows is sorted. Its worker stages the sort keys beside it, and the coordinator merges::
+Each part of an operator's rows is sorted. Its worker stages the sort keys next to it, and the coordinator merges::
 
     epoch-N/part-00001.csv         the rows, whose checksum is in the journal
     epoch-N/part-00001.csv.keys    a run file with a record for each row; see mrcore.kernels.streaming.part_order
@@ -40,13 +40,15 @@ _PART = r"part-\d+"
 
 
 def merge_parts(folder: bytes, outputs: Sequence[Output], files: Files) -> list[Output]:
-    """Returns the files that one worker would have staged, in their order. A merged one has no size or checksum.
+    """Merges the parts, and returns the files that a single worker would have staged, in order.
+
+    The entry of a merged file has no size or checksum.
 
     Args:
-        outputs: of one end and epoch, sorted by name.
+        outputs: the staged files of one sink and epoch, sorted by name.
 
     Raises:
-        CorruptionError: keys are damaged.
+        CorruptionError: the sort keys are corrupt.
     """
     merged = []
     for output, merge in _plan_merges(folder, outputs, files):
@@ -62,7 +64,7 @@ def merge_lazily(
     """Returns the same files as :func:`merge_parts`, but their parts are merged only when a sink reads them.
 
     Args:
-        merges_keys: find the order of the rows now, and keep it in memory.
+        merges_keys: whether to compute the order of the rows now and keep it in memory.
     """
     planned = _plan_merges(folder, outputs, files)
     for _, merge in planned:
@@ -72,21 +74,22 @@ def merge_lazily(
 
 
 def _plan_merges(folder: bytes, outputs: Sequence[Output], files: Files) -> list[tuple[Output, _PartMerge | None]]:
+    """Returns the final files in order, each with the merge that produces it, or None if it needs none."""
     if len(outputs) == 1:
         return [(outputs[0], None)]
     inputs: dict[str, list[Output]] = {}  # the files of each input of the sink, by the name of its part 0
     for output in outputs:
         inputs.setdefault(re.sub(_PART, "part-00000", output.name), []).append(output)
-    placed: dict[str, tuple[Output, _PartMerge | None]] = {}
+    planned: dict[str, tuple[Output, _PartMerge | None]] = {}
     for name, parts in inputs.items():
         if not any(os.path.exists(_path_of(folder, part) + KEYS) for part in parts):
-            placed |= {part.name: (part, None) for part in parts}
+            planned |= {part.name: (part, None) for part in parts}
         elif len(parts) == 1:
-            placed[name] = (parts[0], None)
+            planned[name] = (parts[0], None)
         else:
             merge = _PartMerge(folder, parts, files)
-            placed[name] = (merge.output, merge)
-    return [placed[name] for name in sorted(placed)]
+            planned[name] = (merge.output, merge)
+    return [planned[name] for name in sorted(planned)]
 
 
 def _path_of(folder: bytes, output: Output) -> bytes:
@@ -107,22 +110,25 @@ class _PartMerge:
         self.output = replace(parts[0], name=re.sub(_PART, "merged", parts[0].name), rows=rows, size=0, check="")
 
     def merge_keys(self) -> None:
+        """Computes and caches the merged row order."""
         with self._open() as (_, order):
             self._order = list(order)
 
     def pieces(self) -> Iterator[bytes]:
+        """Yields the merged rows as blocks of text, without the header."""
         start = len(self._files.head)
         with self._open() as (paths, order):
             texts = {number: pieces_of_part(path, start, BLOCK_SIZE) for number, path in paths.items()}
             yield from interleave_rows(texts, order, is_csv=self._files.ending == "csv")
 
     def write(self) -> None:
+        """Writes the merged file, unless it is already written."""
         target = _path_of(self._folder, self.output)
         with self._lock:
             if self._is_written:
                 return
             with writing(target), contextlib.suppress(FileNotFoundError):
-                os.unlink(target)  # of a commit that has failed
+                os.unlink(target)  # left by a failed commit
             if self._files.ending == "arrow":
                 with self._open() as (paths, order):
                     _interleave_batches(paths, order, target)
@@ -135,13 +141,13 @@ class _PartMerge:
 
     @contextlib.contextmanager
     def _open(self) -> Iterator[tuple[dict[int, bytes], Iterable[bytes]]]:
-        """Gives the path of each part by its number, and for all merged rows the numbers of their parts."""
-        with contextlib.ExitStack() as opened:
+        """Yields the paths by part number, and the merge order: blocks with the part number of each row."""
+        with contextlib.ExitStack() as stack:
             paths = {}
             runs = []
             for part in self._parts:
                 path = _path_of(self._folder, part)
-                keys = opened.enter_context(RunReader(path + KEYS))
+                keys = stack.enter_context(RunReader(path + KEYS))
                 segment = keys.segment(0)
                 if segment.records != part.rows:
                     raise CorruptionError(f"{shown(path)} has {part.rows:,} rows, but {segment.records:,} sort keys")
@@ -151,30 +157,33 @@ class _PartMerge:
 
 
 def _interleave_batches(paths: Mapping[int, bytes], order: Iterable[bytes], target: bytes) -> None:
-    """Does for files of Arrow what ``interleave_rows`` does for text. It holds one batch of each part."""
+    """Interleaves the rows of Arrow files into ``target``, holding one batch of each part in memory.
+
+    Each byte of ``order`` is the number of the part that supplies the next row.
+    """
     import numpy
 
     from mrcore.formats.arrow.arrow_library import import_pyarrow
 
     arrow = import_pyarrow("Arrow")
-    with writing(target), contextlib.ExitStack() as opened:
+    with writing(target), contextlib.ExitStack() as stack:
         batches = {}
         for number, path in sorted(paths.items()):
-            reader = arrow.ipc.open_file(opened.enter_context(open(path, "rb")))
+            reader = arrow.ipc.open_file(stack.enter_context(open(path, "rb")))
             batches[number] = filter(len, map(reader.get_batch, range(reader.num_record_batches)))
-        writer = opened.enter_context(arrow.ipc.new_file(opened.enter_context(open(target, "xb")), reader.schema))
-        unread: dict[int, Any] = {number: next(of_part) for number, of_part in batches.items()}
+        writer = stack.enter_context(arrow.ipc.new_file(stack.enter_context(open(target, "xb")), reader.schema))
+        unread: dict[int, Any] = {number: next(part_batches) for number, part_batches in batches.items()}
         for parts in order:
             while size := len(parts):
                 while any(parts.count(number, 0, size) > len(batch) for number, batch in unread.items()):
                     size //= 2
                 assert size, "a staged file has fewer rows than sort keys"
-                taken = []
+                slices = []
                 for number, batch in unread.items():
                     count = parts.count(number, 0, size)
-                    taken.append(batch[:count])
+                    slices.append(batch[:count])
                     unread[number] = batch[count:] if count < len(batch) else next(batches[number], batch[:0])
-                # The taken rows are the wanted ones after a stable sort by part. A second sort inverts that.
+                # The slices hold the output rows stably sorted by part. A second argsort inverts that.
                 by_part = numpy.frombuffer(parts, "uint8", size).argsort(kind="stable")
-                writer.write_table(arrow.Table.from_batches(taken).take(by_part.argsort()))
+                writer.write_table(arrow.Table.from_batches(slices).take(by_part.argsort()))
                 parts = parts[size:]

@@ -1,6 +1,6 @@
-"""The end of a stream whose lines go to standard output, as those of ``tail -f`` do.
+"""The sink that prints a stream's lines to standard output, like ``tail -f``.
 
-Printed lines cannot be taken back. So only the epoch is printed once more at which the process has died; see
+Printed lines cannot be retracted, so after a crash only the interrupted epoch is printed again; see
 :mod:`mrcore.streaming.sinks.noted_epoch`.
 """
 
@@ -20,11 +20,11 @@ STDOUT = 1
 
 
 class PrintedEnd(NamedTuple):
-    """See :class:`mrcore.streaming.sinks.epoch_sinks.StreamEnd`."""
+    """Describes standard output as a :class:`mrcore.streaming.sinks.epoch_sinks.StreamEnd`."""
 
     name: str = "standard output"
     paths: tuple[str, ...] = ()
-    is_raw: bool = False  # a terminal gets control codes unescaped
+    is_raw: bool = False  # whether control codes reach a terminal unescaped
 
     def open(self, place: SinkPlace) -> NotedSink:
         sink: NotedSink = NotedSink(place, lambda epoch, outputs: self._print(sink.paths_of(outputs)))
@@ -35,7 +35,7 @@ class PrintedEnd(NamedTuple):
 
         Raises:
             BrokenPipeError: the reader has closed the pipe.
-            OutputExistsError, DiskFullError: standard output takes no more.
+            OutputExistsError, DiskFullError: standard output cannot be written.
         """
         try:
             for path in paths:

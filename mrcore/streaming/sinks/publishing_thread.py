@@ -27,7 +27,10 @@ if TYPE_CHECKING:
     Call = Callable[[], object]
 
 SWITCH_INTERVAL_S = 0.00025
-"""A sink needs the GIL back after each round trip, and a busy Python function would keep it for 5 ms by default."""
+"""The interpreter's switch interval during commits.
+
+A sink needs the GIL back after each round trip, and a busy Python function would hold it for 5 ms by default.
+"""
 
 _owner = threading.local()
 
@@ -48,27 +51,30 @@ def _switching_quickly() -> Iterator[None]:
         yield
     finally:
         if is_lowered:
-            sys.setswitchinterval(usual_s + 1e-7)  # which is rounded down to microseconds
+            sys.setswitchinterval(usual_s + 1e-7)  # the interpreter rounds down to microseconds
 
 
 class PublishingThread:
-    """Runs calls one after the other for the thread that has made it, which must call :meth:`close`."""
+    """Runs sink calls in order on a background thread. The thread that creates it must call :meth:`close`."""
 
     def __init__(self, outages: Outages) -> None:
         self._outages = outages
         self._stream_thread = threading.current_thread()
-        self._context = contextvars.copy_context()  # has the decimal context, and how notes are worded
+        self._context = contextvars.copy_context()  # carries the decimal context and the wording of notes
         self._pool = ThreadPool(1, "mrcore-publish")
         self._last: Future[None] | None = None
 
     def submit(self, call: Call) -> Future[None]:
-        """Begins a call."""
+        """Queues a call, and returns its future."""
         self._last = self._pool.submit(self._context.run, self._run, [call])
         return self._last
 
     @_switching_quickly()
     def run_commits(self, commits: Sequence[tuple[str, Call]]) -> None:
-        """Runs commits, each given with its group, from within a call. One without a group overlaps with no other."""
+        """Runs (commit group, commit) pairs, different groups concurrently. Call it on the publishing thread.
+
+        A commit without a group never overlaps with another commit.
+        """
         for _, neighbours in itertools.groupby(commits, key=lambda pair: bool(pair[0])):
             groups: dict[str, list[Call]] = {}
             for group, commit in neighbours:
@@ -92,17 +98,18 @@ class PublishingThread:
             call()
 
     def abandon(self, grace_s: float) -> None:
-        """Waits for the call under way, which gives up on its servers after some seconds, and ignores its error."""
+        """Waits for the running call and ignores its error. After ``grace_s``, it stops retrying its servers."""
         if self._last is not None:
             self._wind_down([self._last], grace_s)
 
     def _wind_down(self, futures: Sequence[Future[None]], grace_s: float) -> None:
+        """Waits for the futures, making them give up on unavailable servers after ``grace_s`` seconds."""
         if concurrent.futures.wait(futures, grace_s).not_done:
             with self._outages.giving_up():
                 concurrent.futures.wait(futures)
 
     def close(self, last_call: Call) -> None:
-        """Abandons the call under way, runs a last one, and ends the thread."""
+        """Abandons the running call, runs ``last_call``, and stops the thread."""
         self.abandon(0)
         with self._pool:
             self.submit(last_call).result()

@@ -1,14 +1,14 @@
-"""Applies a stream's ``skip_bad`` to the rows that its sinks refuse, and makes one dead letter of each.
+"""Applies a stream's ``skip_bad`` to the rows that its sinks refuse, and writes one dead letter for each.
 
 ::
 
     STATE/refused-EPOCH-END    see mrcore/connectors/refusals.py; it exists until the epoch is settled
     STATE/refusals             a RefusalTotals, as JSON
 
-The journal has an epoch before a sink sees it, and the last epoch has no successor, so the journal cannot count these
-rows. When a sink has a whole epoch, that is *settled*: its letters are published, the totals are replaced, and its log
-is removed. The second step is the commit point. After a crash before it, the letters are removed from the file by their
-serial numbers, or overwritten in a store.
+The journal cannot count these rows: an epoch is journaled before a sink sees it, and the last epoch has no successor.
+Once a sink has committed a whole epoch, the epoch is *settled* in three steps: its dead letters are published, the
+totals are replaced, and its log is removed. The second step is the commit point. After a crash before it, the dead
+letters are removed from the file by their serial numbers, or overwritten in an object store.
 """
 
 from __future__ import annotations
@@ -38,26 +38,26 @@ if TYPE_CHECKING:
 
 
 class StreamRefusals:
-    """The refused rows of all ends, by their numbers. Different ends may call from different threads."""
+    """Tracks the rows that each sink refuses. ``end`` is a sink's number; sinks may call from different threads."""
 
     def __init__(self, state: StateFolder, limit: SkipLimit) -> None:
         self._state = state
         self._limit = limit
         self._totals = read_refusals(state.path).ends
         self._ends: dict[int, tuple[str, Callable[[int], bool]]] = {}
-        self._logs: dict[int, dict[int, RefusalLog]] = {}  # by end and epoch
-        self._unsettled: dict[int, int] = {}  # how many rows each end has refused in its present attempt
+        self._logs: dict[int, dict[int, RefusalLog]] = {}  # by sink and epoch
+        self._unsettled: dict[int, int] = {}  # the number of rows that each sink has refused in its current attempt
         self._lock = threading.Lock()
         self._failure: BaseException | None = None
 
     def register(self, end: int, name: str, is_due: Callable[[int], bool]) -> None:
-        """Adds an open sink, with a function that returns whether it lacks rows of an epoch."""
+        """Registers an open sink. ``is_due(epoch)`` returns whether the sink still lacks rows of that epoch."""
         self._ends[end] = (name, is_due)
         self._logs[end] = {}
         self._totals.setdefault(end, SinkTotals())
 
     def recover(self, letters: DeadLetters) -> None:
-        """Continues with the logs that an earlier run has left, once all sinks are registered."""
+        """Reopens and settles the refusal logs left by an earlier run. Call it after registering all sinks."""
         self._letters = letters
         for name in sorted(list_names(os.fsdecode(self._state.path))):
             if (numbers := re.fullmatch(REFUSAL_LOG, name)) and (end := int(numbers[2])) in self._ends:
@@ -69,7 +69,7 @@ class StreamRefusals:
             self.settle(end)
 
     def log(self, end: int, epoch: int) -> RefusalLog:
-        """Returns the log of an epoch."""
+        """Returns the refusal log of a sink and epoch, opening it on first use."""
         logs = self._logs[end]
         if epoch not in logs:
             path = os.path.join(self._state.path, b"refused-%012d-%d" % (epoch, end))
@@ -79,7 +79,7 @@ class StreamRefusals:
         return logs[epoch]
 
     def count_rows(self, end: int, epoch: int, rows: int) -> None:
-        """Counts the rows of an epoch for a rate, before the sink gets them. A replay adds none twice."""
+        """Counts an epoch's rows towards the ``skip_bad`` rate, before the commit. Replays do not count twice."""
         with self._lock:
             totals = self._totals[end]
             if epoch > totals.counted_epoch:
@@ -90,7 +90,7 @@ class StreamRefusals:
                 self._totals[end] = replace(totals, counted_epoch=epoch, rows=totals.rows + rows)
 
     def settle(self, end: int) -> None:
-        """Makes the dead letters of the epochs that a sink has committed."""
+        """Publishes the dead letters of the epochs that a sink has committed, and removes their logs."""
         is_due = self._ends[end][1]
         for epoch in [epoch for epoch in sorted(self._logs[end]) if not is_due(epoch)]:
             log = self._logs[end].pop(epoch)
@@ -99,7 +99,10 @@ class StreamRefusals:
                 self._state.remove_refusal_log(log.path)
 
     def settle_replay(self, epoch: int, *, is_new: bool) -> int:
-        """Publishes the letters of a replay, which the journal cannot count either, or drops and counts them."""
+        """Publishes a replay's dead letters if ``is_new``, and otherwise drops them. Returns the number dropped.
+
+        They are counted with the refused rows, because the journal cannot count them either.
+        """
         letters = self._letters.take_spooled()
         if is_new and (first := next(letters, None)):
             stem = f"{epoch:012d}-replay-{self._letters.refused + 1}"
@@ -110,15 +113,16 @@ class StreamRefusals:
         return sum(1 for _ in letters)
 
     def keep(self, end: int) -> None:
-        """Stores what a rate has counted, because a checkpoint's epochs are not replayed."""
+        """Stores the counts for the ``skip_bad`` rate, because epochs before a checkpoint are not replayed."""
         self.settle(end)
         with self._lock:
             if self._limit.per_million and self._failure is None:
                 self._write_totals()
 
     def _publish(self, end: int, epoch: int, log: RefusalLog) -> None:
+        """Appends a log's rows to the dead-letter file, and commits them by writing the totals."""
         with self._lock:
-            if self._failure is not None:  # the file may end with letters that only the next start can remove
+            if self._failure is not None:  # the file may end with dead letters that only the next start can remove
                 raise self._failure
             try:
                 if self._limit.rows:
@@ -139,10 +143,12 @@ class StreamRefusals:
         replace_file(os.path.join(self._state.path, REFUSALS.encode()), msgspec.json.encode(totals))
 
     def _reserve(self, end: int, refused: int) -> int:
+        """Reserves a sink's refused rows against the ``skip_bad`` limit, and returns the total of skipped rows."""
         self._unsettled[end] = refused
         return self._letters.reserve(sum(self._unsettled.values()))
 
     def _objection(self, end: int, refused: int, epoch_rows: int) -> str:
+        """Returns why ``skip_bad`` does not allow a sink to refuse this many rows, or "" if it does."""
         with self._lock:
             totals = self._totals[end]
             recent = totals.earlier_refused + totals.refused + refused
