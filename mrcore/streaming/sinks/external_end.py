@@ -259,9 +259,9 @@ class ExternalSink(NotedSink):
         stored_id = (read_own_file(path) or b"").decode(errors="replace").strip() or self._destination_id
         if stored_id and stored_id != current_id:
             raise UsageError(
-                f"the destination was deleted and created again: {shown(self._sink.name)} has the ID {shown(current_id)}, "
-                f"but the stream has written to {shown(stored_id)}: {_ANEW}; or, to go on without the earlier rows, write "
-                f"the new ID into {shown(path)}"
+                f"the destination was deleted and created again: {shown(self._sink.name)} has the ID "
+                f"{shown(current_id)}, but the stream has written to {shown(stored_id)}: {_ANEW}; or, to continue "
+                f"without the earlier rows, write the new ID into {shown(path)}"
             )
         if not stored_id:
             replace_file(path, current_id.encode())
@@ -274,10 +274,10 @@ class ExternalSink(NotedSink):
         sink_has = f"{shown(self._sink.name)} has " + (f"epoch {cursor.epoch}" if cursor.epoch else "no epoch")
         state = f"the state {shown(self._place.state)}"
         if cursor.epoch > max(checksums):
+            sent = f"epochs up to {max(checksums)}" if max(checksums) else "none"
             raise UsageError(
-                f"the sink is ahead of the state: {sink_has}, but {state} has given it "
-                f"{f'epochs up to {max(checksums)}' if max(checksums) else 'none'}: this is an old copy of the state, or a "
-                f"copy runs elsewhere: use the latest copy, or {_ANEW}"
+                f"the sink is ahead of the state: {sink_has}, but {state} has given it {sent}: this is an old copy "
+                f"of the state, or a copy runs elsewhere: use the latest copy, or {_ANEW}"
             )
         if cursor.epoch < checkpointed.epoch or (
             cursor.epoch == checkpointed.epoch and cursor.rows not in (None, checkpointed.rows)
