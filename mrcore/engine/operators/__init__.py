@@ -1,17 +1,25 @@
-"""Physical operators: the typed steps of which every stage is made.
+"""Physical operators: the typed steps that make up every stage.
 
 An operator is a frozen ``msgspec.Struct`` that derives from :class:`Operator`. It is plain data, so the planner can
-compare it, ``explain()`` can print it, and a task gets it as MessagePack. It has up to two implementations, which give
-the same elements in the same order:
+compare it, ``explain()`` can print it, and a task receives it as MessagePack. It has up to two implementations, which
+produce the same elements in the same order:
 
-- :meth:`Operator.native_step` says what the kernels do with a batch of columns.
-- :func:`mrcore.engine.functions.python_step` makes a function of one element. It defines what the operator means, and
-  a task falls back to it for a batch that the kernels cannot take, such as JSON lines with a key outside the schema.
-  It is no method, because task specs hold operators, and these functions need the specs and contexts of tasks.
+- :meth:`Operator.native_step` describes the work of the kernels on a batch of columns.
+- :func:`mrcore.engine.functions.python_step` builds a function of one element. It defines the operator's semantics, and
+  a task falls back to it for a batch that the kernels cannot handle, such as JSON lines with a key outside the schema.
+  It is not a method, because task specs hold operators, and those functions depend on task specs and contexts.
 
-The function of a user is one more operator, :class:`~mrcore.engine.operators.user_functions.PythonFunction`, and the
-only thing in a plan that is pickled. To add an operator, define it in a module, and name it with its Python
+A user function is an operator too, :class:`~mrcore.engine.operators.user_functions.PythonFunction`, and is the only
+part of a plan that is pickled. To add an operator, define it in a module, and register it with its Python
 implementation in :data:`mrcore.engine.functions.OPERATORS`.
+
+Start with :class:`Operator` and ``row_spec``.
+
+- Definitions: ``row_spec`` (filters, projections, windows), ``row_shuffles`` (sort, top-N, join), ``row_conversions``,
+  ``pairs``, ``text`` and ``user_functions``.
+- Compiled forms: ``program`` (a task's functions), and ``row_steps`` with ``value_maps`` (register programs for the
+  kernels).
+- ``time_zones`` lays out calendar windows.
 """
 
 from __future__ import annotations
@@ -36,21 +44,21 @@ class Operator:
 
     __slots__ = ()
 
-    is_shuffle_key = False  # tells a ShuffleKey, whose module only plans with a sort or a join load
+    is_shuffle_key = False  # identifies a ShuffleKey without importing its module, which only sorts and joins need
 
     @property
     def method(self) -> str:
-        """The method of the API that it stands for, which names tasks in progress reports; empty if there is none."""
+        """The API method that it implements, which labels tasks in progress reports; empty if there is none."""
         return ""
 
     @property
     def calls_user(self) -> bool:
-        """Whether it runs code of the user's, which needs a worker process and may be slow."""
+        """Whether it runs user code, which needs a worker process and may be slow."""
         return False
 
     @property
     def columns_read(self) -> Collection[str] | None:
-        """The columns whose values it looks at; None if it needs whole rows, or takes no rows."""
+        """The columns that it reads, or None if it needs whole rows or its input is not rows."""
         return None
 
     @property
@@ -59,9 +67,9 @@ class Operator:
         return True
 
     def describe(self) -> str:
-        """Returns its text in ``explain()``; empty if it only adapts elements to the operator behind it."""
+        """Returns its text in ``explain()``; empty if it only adapts elements for the next operator."""
         return ""
 
     def native_step(self, columns: Mapping[str, Column]) -> RowStep | None:
-        """Returns the step of the row kernels that does the same to rows of these columns; None if there is none."""
+        """Returns the equivalent step of the row kernels for these input columns, or None if there is none."""
         return None

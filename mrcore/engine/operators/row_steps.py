@@ -1,8 +1,8 @@
-"""Steps on rows that native code takes in one pass over a batch: it leaves rows out, and computes columns.
+"""Compiles filters and projections into one native pass over a batch of rows.
 
-:class:`RowProgram` turns the steps into a program for :mod:`mrcore.kernels.expr.compute`. Equal parts of expressions
-are computed once, and results share registers. :mod:`mrcore.engine.rows.row_pipeline` takes those steps that may make
-several batches of one.
+:class:`RowProgram` turns the steps into a register program for :mod:`mrcore.kernels.expr.compute`. Common
+subexpressions are computed once, and registers are reused. Steps that can expand one batch into several are run by
+:mod:`mrcore.engine.rows.row_pipeline`.
 """
 
 from __future__ import annotations
@@ -50,66 +50,74 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
     from mrcore.kernels.expr.function import Function
 
-ROW_SHARE = 2  # what is computed for one row may take half of the memory
-CONSTANTS_KEPT = 64  # each takes a register for good; further ones are written anew for each batch
+ROW_SHARE = 2  # the values computed for a single row may use 1/2 of the task's memory
+CONSTANTS_KEPT = 64  # constants with a permanent register; any further ones are refilled for each batch
 DAYS_MAX = 719_162  # from 0001-01-01 to 1970-01-01: no date within as many days of 1970 is out of range
+# The operations that check their result for overflow.
 _CHECKED = ("add", "subtract", "multiply", "floor", "absolute", "round", "days_after")
-_OF_CELLS = "cells.call"  # in the place of the operation of a step that reads or makes cells
+_OF_CELLS = "cells.call"  # the operation name of any step that reads or writes binary-encoded cells
 
 
 class RowProgram:
-    """Takes steps on batches of rows.
+    """Runs compiled filters and projections on batches of rows.
 
     Args:
-        columns: of the rows that are read.
-        numbered: the last of the new columns is the number of each row in its batch, before the steps.
+        columns: the input columns.
+        numbered: whether to append a column with each row's index in the input batch.
 
     Attributes:
-        may_fail: whether :meth:`run` raises for some values.
-        may_split: whether :meth:`run_in_parts` makes several batches of some.
+        may_fail: whether :meth:`run` can raise for some values.
+        may_split: whether :meth:`run_in_parts` can return several batches for one.
     """
 
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool = False) -> None:
-        made = CompiledSteps(columns, steps, numbered=numbered)
-        self._faults = [step.expression for step in made.steps]
-        self._gives_decimal = [made.types[step.out].startswith("decimal") for step in made.steps]
-        self.may_fail = made.may_fail()
-        program = [(made.operation_of(step), *step[1:-1]) for step in made.steps]
-        watched = made.watched
-        self.computer = Computer(made.types, len(columns), made.constants, program, made.results, made.sets, watched)
-        self._has_calls = any("." in step.operation for step in made.steps)
-        texts = [made.types[one] for step in made.steps for one in (step.a, step.out)]
-        self.may_split = any(kind in ("string", "json", "binary") or is_cell(kind) for kind in texts)
+        compiled = CompiledSteps(columns, steps, numbered=numbered)
+        self._faults = [step.expression for step in compiled.steps]
+        self._gives_decimal = [compiled.types[step.out].startswith("decimal") for step in compiled.steps]
+        self.may_fail = compiled.may_fail()
+        program = [(compiled.operation_of(step), *step[1:-1]) for step in compiled.steps]
+        watched = compiled.watched
+        self.computer = Computer(
+            compiled.types, len(columns), compiled.constants, program, compiled.results, compiled.sets, watched
+        )
+        self._has_calls = any("." in step.operation for step in compiled.steps)
+        register_types = [compiled.types[register] for step in compiled.steps for register in (step.a, step.out)]
+        self.may_split = any(kind in ("string", "json", "binary") or is_cell(kind) for kind in register_types)
         self._rows_max = BATCH
 
     def run_in_parts(self, columns: Columns) -> Columns | Iterator[Columns]:
-        """Like :meth:`run`, but in several batches if the rows make much text. An ``OverflowError`` precedes them all.
+        """Like :meth:`run`, but returns an iterator of smaller batches if the rows produce too much text.
+
+        An ``OverflowError`` is raised before any batch is returned.
 
         Raises:
             BudgetError: one row needs too much memory.
         """
         if not self.may_split:
             return self._run(columns)
+        # The row limit halves when a batch does not fit, and grows back by an eighth per batch.
         if self._rows_max < BATCH:
             self._rows_max = min(BATCH, self._rows_max + self._rows_max // 8 + 1)
-        if columns.rows <= self._rows_max and (made := self._run_part(columns)) is not None:
-            return made
+        if columns.rows <= self._rows_max and (result := self._run_part(columns)) is not None:
+            return result
         if self.may_fail:
-            with Findings():  # nobody is told twice of values that become null
+            # A dry run raises any error up front. Its warnings are discarded, so that they are not reported twice.
+            with Findings():
                 collections.deque(self._parts(columns), 0)
         return self._parts(columns)
 
     def _parts(self, columns: Columns) -> Iterator[Columns]:
+        """Yields the results for consecutive slices of a batch, retrying with a smaller slice if one does not fit."""
         part = Columns(columns.types)
         start = 0
         while start < columns.rows:
             part.copy_rows(columns, start, stop := min(columns.rows, start + self._rows_max))
-            if (made := self._run_part(part)) is not None:
-                yield made
+            if (result := self._run_part(part)) is not None:
+                yield result
                 start = stop
 
     def _run_part(self, part: Columns) -> Columns | None:
-        """Returns None if fewer rows must be taken."""
+        """Runs the program on a slice. If it needs too much memory, halves the row limit and returns None."""
         try:
             return self.run(part, BATCH_ROOM if part.rows > 1 else 0 if self._has_calls else sys.maxsize)
         except NoRoom as error:
@@ -122,11 +130,11 @@ class RowProgram:
             ) from None
 
     def run(self, columns: Columns, room: int = 0) -> Columns:
-        """Returns the new columns of a batch, which are valid until the next one.
+        """Returns the output columns for a batch. They are valid until the next call.
 
         Raises:
-            OverflowError: an int or a date left its range, or a text is no number; the text names the expression.
-            NoRoom: its text or matches take more than ``room`` bytes; by default, than their share of the task's.
+            OverflowError: an int or date overflowed, or a string is not a number. The message names the expression.
+            NoRoom: computed text or matches exceed ``room`` bytes, by default their share of the task's memory.
         """
         token = ROOM.set(room or max(BATCH_ROOM, TASK_MEMORY.get() // ROW_SHARE))
         try:
@@ -135,8 +143,9 @@ class RowProgram:
             ROOM.reset(token)
 
     def _run(self, columns: Columns) -> Columns:
+        """Runs the kernel, adds the failing expression to its errors, and reports values that became null."""
         try:
-            made = self.computer.run(columns)
+            result = self.computer.run(columns)
         except OverflowError as error:
             call: Any = self._faults[error.args[0]]
             if call.operation in PARSES:
@@ -144,10 +153,12 @@ class RowProgram:
             is_decimal = self._gives_decimal[error.args[0]]
             raise OverflowError(out_of_range(call, *error.args[1:], is_decimal=is_decimal)) from None
         if self.computer.failures:  # date(x) and timestamp(x) fail on the same values, which count once
-            found = {kind_of_failures(self._faults[one[0]]): one for one in reversed(self.computer.failures)}
-            for kind, (_, count, first) in found.items():
+            failures_by_kind = {
+                kind_of_failures(self._faults[failure[0]]): failure for failure in reversed(self.computer.failures)
+            }
+            for kind, (_, count, first) in failures_by_kind.items():
                 report_failures(kind, count, first)
-        return made
+        return result
 
 
 def _bound_of(operation: str, a: int, b: int, c: int) -> int:
@@ -162,18 +173,18 @@ def _bound_of(operation: str, a: int, b: int, c: int) -> int:
 
 
 def _product(factors: list[int | Lit], kind: str) -> Lit | None:
-    """Returns the product of two literals, which a change of a decimal's scale makes; None of other factors."""
-    a, b = [one.value if isinstance(one, Lit) else None for one in factors]
+    """Constant-folds the product of two literals, as rescaling a decimal creates. Returns None for other factors."""
+    a, b = [factor.value if isinstance(factor, Lit) else None for factor in factors]
     return Lit(a * b, kind) if type(a) is int and type(b) is int and abs(a * b) <= INT_MAX and kind != "int" else None
 
 
 def _count_columns(call: Call) -> int:
-    """Returns how many arguments of a call are no options."""
+    """Returns the number of a call's arguments that are operands rather than literal options."""
     return len(call.arguments) - (OPERATIONS[call.operation].options if "." in call.operation else 0)
 
 
 def _has_kernel(operation: str) -> bool:
-    """Whether an operation is native by itself. Others get here only inside of ``ON_CELLS``."""
+    """Whether an operation has a kernel of its own. Other operations are compiled only inside ``ON_CELLS``."""
     return operation in (IS_IN, "extract", *PARSES) or OPERATIONS[operation].native
 
 
@@ -185,18 +196,21 @@ class Step(NamedTuple):
     a: int
     b: int
     c: int
-    expression: Expression  # that an error names
+    expression: Expression  # shown in error messages
 
 
 class CompiledSteps:
-    """Gives each value a register, which is a column of the batch.
+    """Compiles filters and projections to steps on registers, each of which holds one column of a batch.
+
+    The first pass gives every distinct subexpression a register that is written once. Later passes replace long chains
+    of conditionals with hash lookups, compact the live registers after each filter, and reuse dead registers.
 
     Attributes:
-        types: of the registers. The first ones are the columns that are read.
-        constants: registers that have the same value in all rows.
-        sets: registers that have a set of values instead of rows.
-        steps: what to compute, in order.
-        results: the registers of the columns that come out.
+        types: the type of each register. The first registers are the input columns.
+        constants: the registers that have the same value in all rows, with that value.
+        sets: the registers that hold a set of values instead of rows, with those values.
+        steps: the operations, in execution order.
+        results: the registers of the output columns.
     """
 
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, numbered: bool = False) -> None:
@@ -216,12 +230,12 @@ class CompiledSteps:
                 condition = self._register(step.condition, "bool")
                 self._add("keep", condition, (condition,), step.condition)
                 continue
-            made = {name: self._register(one, "") for name, one in step.columns}
+            new_registers = {name: self._register(expression, "") for name, expression in step.columns}
             if not step.keeps:
                 self._places = {}
                 self._kinds = {}
-            self._places |= made
-            self._kinds |= {name: self.types[register] for name, register in made.items()}
+            self._places |= new_registers
+            self._kinds |= {name: self.types[register] for name, register in new_registers.items()}
         self.results = [*self._places.values(), *numbers]
         if sum(step.operation.startswith("choose ") for step in self.steps) >= MAPPED_MIN:
             self._map_values()
@@ -230,19 +244,23 @@ class CompiledSteps:
 
     @property
     def watched(self) -> list[int]:
-        """The numbers of the steps that report values which they make null."""
-        return [at for at, one in enumerate(self.steps) if may_fail_on(one.operation.split()[0], self.types[one.a])]
+        """The indices of the conversion steps whose failed values must be reported."""
+        return [
+            index for index, step in enumerate(self.steps) if may_fail_on(step.operation.split()[0], self.types[step.a])
+        ]
 
     def operation_of(self, step: Step) -> str | Function:
-        """Returns the operation of a step as the kernel takes it; see :mod:`mrcore.kernels.expr.function`."""
+        """Returns the operation name or bound kernel function of a step; see :mod:`mrcore.kernels.expr.function`."""
         call: Any = step.expression
         if step.operation == VALUE_MAP:
             return bind_value_map(call, self.types[step.a], self.types[step.out])
         if step.operation == _OF_CELLS:
             from mrcore.engine.expr.cells_operations import kernel_of
 
-            return kernel_of(call, [self.types[one] for one in (*step[2:-1][: _count_columns(call)], step.out)])
-        if step.operation.startswith(("extract ", "regex.")):  # patterns are compiled above the kernels
+            return kernel_of(
+                call, [self.types[register] for register in (*step[2:-1][: _count_columns(call)], step.out)]
+            )
+        if step.operation.startswith(("extract ", "regex.")):  # the engine compiles patterns, not the kernels
             from mrcore.engine.expr.regex_operations import bind_call
 
             return bind_call(call)
@@ -250,16 +268,19 @@ class CompiledSteps:
             return step.operation
         namespace, _, name = call.operation.partition(".")
         count = len(call.arguments) - OPERATIONS[call.operation].options
-        types = [self.types[one] for one in (*(step.a, step.b, step.c)[:count], step.out)]
-        if (own := OPERATIONS[call.operation].bind) is not None:
-            return own(call, types)  # type: ignore[no-any-return]
+        types = [self.types[register] for register in (*(step.a, step.b, step.c)[:count], step.out)]
+        if (custom_bind := OPERATIONS[call.operation].bind) is not None:
+            return custom_bind(call, types)  # type: ignore[no-any-return]
         bind = importlib.import_module(f"mrcore.kernels.expr.{namespace}_functions").bind
-        return bind(name, types, [one.object for one in call.arguments[count:]])  # type: ignore[no-any-return]
+        return bind(name, types, [option.object for option in call.arguments[count:]])  # type: ignore[no-any-return]
 
-    def may_fail(self, known: Mapping[int, int] | None = None) -> bool:
-        """Whether a step raises for some values, given the largest absolute values of some columns, by index."""
+    def may_fail(self, column_bounds: Mapping[int, int] | None = None) -> bool:
+        """Whether any step can raise, given upper bounds on the absolute values of some input columns, by index.
+
+        The bounds are propagated through the steps, to prove that checked arithmetic cannot overflow.
+        """
         constants = {register: value for register, value in self.constants if type(value) is int}
-        bounds = {**(known or {}), **{register: abs(value) for register, value in constants.items()}}
+        bounds = {**(column_bounds or {}), **{register: abs(value) for register, value in constants.items()}}
         for step in self.steps:
             operation = step.operation.split()[0]
             kind = self.types[step.a]
@@ -272,7 +293,7 @@ class CompiledSteps:
                     return True
             elif "." in operation and OPERATIONS[operation].may_fail:
                 return True
-            bound = _bound_of(operation, *[bounds.get(one, INT_MAX + 1) for one in (step.a, step.b, step.c)])
+            bound = _bound_of(operation, *[bounds.get(register, INT_MAX + 1) for register in (step.a, step.b, step.c)])
             is_checked = operation in _CHECKED and kind != "float"
             if operation == "floor" and constants.get(step.b, -1) != -1:  # only -2**63 // -1 overflows
                 is_checked = False
@@ -282,53 +303,74 @@ class CompiledSteps:
         return False
 
     def _add(self, operation: str, out: int, registers: tuple[int, ...], expression: Expression) -> None:
+        """Appends a step. Unused operand slots repeat the first register."""
         a, b, c = (*registers, registers[0], registers[0])[:3]
         self.steps.append(Step(operation, out, a, b, c, expression))
 
-    def _register(self, expression: Expression, wanted: str) -> int:
-        """Returns the register of an expression; ``wanted`` is the type of a null, if the expression does not say."""
-        made = fold(typed(expression, self._kinds), self._of_leaf, self._of_call)
-        return made if isinstance(made, int) else self._constant(made, wanted or type_of(expression, self._kinds))
+    def _register(self, expression: Expression, null_type: str) -> int:
+        """Compiles an expression and returns its register. ``null_type``, if set, is the type for an untyped null."""
+        compiled = fold(typed(expression, self._kinds), self._of_leaf, self._of_call)
+        return (
+            compiled
+            if isinstance(compiled, int)
+            else self._constant(compiled, null_type or type_of(expression, self._kinds))
+        )
 
     def _of_leaf(self, leaf: Col | Lit) -> int | Lit:
-        """Returns the register of a column. A literal gets one where it is used, which decides the type of a null."""
+        """Returns a column's register, or a literal unchanged: its use determines the type of a null literal."""
         return self._places[leaf.name] if isinstance(leaf, Col) else leaf
 
     def _of_call(self, call: Call, arguments: list[int | Lit]) -> int | Lit:
-        given = [self.types[one] if isinstance(one, int) else type_of_leaf(one, {}) for one in arguments]
-        kind = typed_call(call, list(zip(call.arguments, given, strict=True)))[1].replace("null", "string")
-        has_cells = kind in WIDE_TYPES or any(map(is_cell, given)) or not _has_kernel(call.operation)
+        """Compiles a call whose arguments are already compiled, and returns its register or a folded literal."""
+        argument_types = [
+            self.types[argument] if isinstance(argument, int) else type_of_leaf(argument, {}) for argument in arguments
+        ]
+        kind = typed_call(call, list(zip(call.arguments, argument_types, strict=True)))[1].replace("null", "string")
+        has_cells = kind in WIDE_TYPES or any(map(is_cell, argument_types)) or not _has_kernel(call.operation)
         has_cells = has_cells or call.operation.startswith("cells.")
         if has_cells:
             from mrcore.engine.expr.cells_operations import result_type
 
-            kind = result_type(call, given, kind)
-            if call.operation == ON_CELLS and given[0] == kind:
+            kind = result_type(call, argument_types, kind)
+            if call.operation == ON_CELLS and argument_types[0] == kind:
                 return arguments[0]
         if call.operation == "multiply" and kind != "float" and (product := _product(arguments, kind)):
             return product
         if call.operation == IS_IN:
-            given[1], arguments[1] = given[0], self._new(given[0])
+            argument_types[1], arguments[1] = argument_types[0], self._new(argument_types[0])
             self.sets.append((len(self.types) - 1, entries_of(call.arguments[1])))
         count = _count_columns(call)
-        given, arguments, options = given[:count], arguments[:count], repr(arguments[count:])
-        known = next((found for found in reversed(given) if found != "null"), kind)
-        wanted = ["bool", kind, kind] if call.operation == "choose" else [known] * len(given)
+        argument_types, arguments, options = argument_types[:count], arguments[:count], repr(arguments[count:])
+        # Load the literals into registers. A null gets its parameter's type, or else the type of another argument.
+        default_type = next(
+            (argument_type for argument_type in reversed(argument_types) if argument_type != "null"), kind
+        )
+        null_types = ["bool", kind, kind] if call.operation == "choose" else [default_type] * len(argument_types)
         if "." in call.operation:
-            wanted = [one if one in TYPES else known for one in OPERATIONS[call.operation].takes[:count]]
-        pairs = zip(arguments, wanted, strict=True)
-        registers = tuple([one if isinstance(one, int) else self._constant(one, like) for one, like in pairs])
+            null_types = [
+                parameter_type if parameter_type in TYPES else default_type
+                for parameter_type in OPERATIONS[call.operation].takes[:count]
+            ]
+        pairs = zip(arguments, null_types, strict=True)
+        registers = tuple(
+            [
+                argument if isinstance(argument, int) else self._constant(argument, null_type)
+                for argument, null_type in pairs
+            ]
+        )
         name = f"{call.operation} {self.types[registers[-1]]}"
+        # Emit a step unless the same call on the same registers has been compiled before.
         if (name, options, *registers) not in self._known:
             out = self._new(kind)
             self._known[name, options, *registers] = out
             self._add(_OF_CELLS if has_cells else name, out, registers, call)
         return self._known[name, options, *registers]
 
-    def _constant(self, literal: Lit, wanted: str) -> int:
+    def _constant(self, literal: Lit, null_type: str) -> int:
+        """Returns a register filled with a literal. ``null_type`` is the type for an untyped null."""
         kind = type_of_leaf(literal, {})
         if kind == "null":
-            kind = "string" if wanted == "null" else wanted
+            kind = "string" if null_type == "null" else null_type
         value = literal.object if kind == "float" else literal.value
         key = ("literal", kind, repr(value))
         if key in self._known:
@@ -343,49 +385,61 @@ class CompiledSteps:
         return register
 
     def _new(self, kind: str) -> int:
+        """Allocates a register of type ``kind`` and returns its index."""
         self.types.append(kind)
         return len(self.types) - 1
 
     def _map_values(self) -> None:
+        """Replaces long chains of ``if x == key then value`` with hash table lookups."""
         sets = dict(self.sets)
         repeated = {step.out: sets[step.a][0] for step in self.steps if step.operation == "repeat"}
         self.steps = with_value_maps(self.steps, dict(self.constants) | repeated, self.results)
 
     def _take_kept(self) -> None:
-        """Has each register take the kept rows that is read behind a ``keep``."""
+        """Inserts a ``take`` after each filter (``keep``) for every live register, to drop the rejected rows.
+
+        A backward pass tracks which registers are read later. Constants and sets need no compaction.
+        """
         fixed = dict.fromkeys([register for register, _ in (*self.constants, *self.sets)])
         live = dict.fromkeys([register for register in self.results if register not in fixed])
-        made = list[Step]()
+        reversed_steps = list[Step]()
         for step in reversed(self.steps):
             if step.operation == "keep":
-                made += [Step("take", one, one, one, one, step.expression) for one in live]
-            live |= {one: None for one in (step.a, step.b, step.c) if one not in fixed}
+                reversed_steps += [
+                    Step("take", register, register, register, register, step.expression) for register in live
+                ]
+            live |= {register: None for register in (step.a, step.b, step.c) if register not in fixed}
             if step.operation != "keep":
                 live.pop(step.out, None)
-            made.append(step)
-        self.steps = made[::-1]
+            reversed_steps.append(step)
+        self.steps = reversed_steps[::-1]
 
-    def _reuse_registers(self, read: int) -> None:
-        """Gives a result the register of one that nothing reads any more, so memory does not grow with the steps."""
-        fixed = [*range(read), *[register for register, _ in (*self.constants, *self.sets)]]
-        places = {old: new for new, old in enumerate(fixed)}
-        types = [self.types[one] for one in fixed]
-        last = {one: at for at, step in enumerate(self.steps) for one in step[1:-1]}
-        last |= dict.fromkeys([*fixed, *self.results], len(self.steps))
+    def _reuse_registers(self, input_count: int) -> None:
+        """Renumbers the registers by linear scan, so that memory does not grow with the number of steps.
+
+        After its last use, a register joins the free list of its type. Inputs, constants, sets and results never do.
+        """
+        fixed = [*range(input_count), *[register for register, _ in (*self.constants, *self.sets)]]
+        renumbered = {old: new for new, old in enumerate(fixed)}
+        types = [self.types[register] for register in fixed]
+        last_use = {register: index for index, step in enumerate(self.steps) for register in step[1:-1]}
+        last_use |= dict.fromkeys([*fixed, *self.results], len(self.steps))
         free = collections.defaultdict[str, list[int]](list)
-        for at, (operation, out, a, b, c, expression) in enumerate(self.steps):
-            if out not in places:
+        for index, (operation, out, a, b, c, expression) in enumerate(self.steps):
+            if out not in renumbered:
                 kind = self.types[out]
                 if not free[kind]:
                     free[kind].append(len(types))
                     types.append(kind)
-                places[out] = free[kind].pop()
-            self.steps[at] = Step(operation, places[out], places[a], places[b], places[c], expression)
-            for one in (out, a, b, c):
-                if last[one] == at:
-                    last[one] = -1
-                    free[self.types[one]].append(places[one])
+                renumbered[out] = free[kind].pop()
+            self.steps[index] = Step(
+                operation, renumbered[out], renumbered[a], renumbered[b], renumbered[c], expression
+            )
+            for register in (out, a, b, c):
+                if last_use[register] == index:
+                    last_use[register] = -1
+                    free[self.types[register]].append(renumbered[register])
         self.types = types
-        self.results = [places[one] for one in self.results]
-        self.constants = [(places[register], value) for register, value in self.constants]
-        self.sets = [(places[register], values) for register, values in self.sets]
+        self.results = [renumbered[register] for register in self.results]
+        self.constants = [(renumbered[register], value) for register, value in self.constants]
+        self.sets = [(renumbered[register], values) for register, values in self.sets]

@@ -21,7 +21,7 @@ class Tokenize(Operator, msgspec.Struct, frozen=True, array_like=True, tag="toke
         return "" if self.keys.tokenizer == "lines" else "words"
 
     def describe(self) -> str:
-        """Returns the call that makes these keys. Streams store this text, so it must not change."""
+        """Returns the API call for this tokenization. Streams store this text, so it must not change."""
         keys = self.keys
         if keys.delimiter:
             return f"records(delimiter={keys.delimiter!r})"
@@ -37,18 +37,18 @@ class Tokenize(Operator, msgspec.Struct, frozen=True, array_like=True, tag="toke
 
 
 def show_stop_words(words: tuple[bytes, ...]) -> str:
-    """Returns a short text that differs between lists."""
+    """Returns a short identifier for a stop word list: its length and a hash."""
     digest = xxh3_64_hexdigest(b"\n".join(words))
     return f"<{len(words):,} #{digest}>"
 
 
 class ParseLines(Operator, msgspec.Struct, frozen=True, array_like=True, tag="parse lines"):
-    """Makes elements of the lines that the kernels of an earlier stage wrote.
+    """Parses the lines that the kernels of an earlier stage wrote into elements.
 
     Attributes:
-        content: of a line; a key of :data:`mrcore.engine.functions.native_lines.PARSERS`, or ``row``.
-        columns: of a row, the names and types.
-        encoding: in which keys are decoded; None: they stay bytes.
+        content: the kind of line: a key of :data:`mrcore.engine.functions.native_lines.PARSERS`, or ``row``.
+        columns: for rows, the column names and types.
+        encoding: the encoding with which keys are decoded, or None to keep them as bytes.
     """
 
     content: str

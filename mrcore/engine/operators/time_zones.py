@@ -1,4 +1,4 @@
-"""Calendar days and months of a time zone, as the system's data base of time zones has them."""
+"""Calendar days and months in a time zone, according to the system's time zone database."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ _MICROSECOND = datetime.timedelta(microseconds=1)
 
 
 def check_zone(name: Any) -> None:
-    """Raises a UsageError unless a zone has this name."""
+    """Raises UsageError if ``name`` is not a known time zone."""
     try:
-        if name != "UTC":  # which needs no data base
+        if name != "UTC":  # UTC needs no database
             zoneinfo.ZoneInfo(name)
     except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError, TypeError) as error:
         raise UsageError(f"unknown time zone {name!r}: use an installed IANA zone, such as 'Europe/Berlin'") from error
@@ -30,7 +30,7 @@ def check_zone(name: Any) -> None:
 
 @functools.lru_cache(64)
 def days_of(step: Windows) -> CalendarDays:
-    """Returns where the windows of a step with a zone lie."""
+    """Returns the calendar layout, in days or months, of a window step that has a time zone."""
     shift_at = (lambda time: 0) if step.zone == "UTC" else functools.partial(_shift_at, step.zone)
     if step.first_month is not None:
         return CalendarMonths(step.size, step.every, step.first_month, step.offset, shift_at)
@@ -38,9 +38,9 @@ def days_of(step: Windows) -> CalendarDays:
 
 
 def _shift_at(zone: str, time: int) -> int:
-    """Returns how far the clocks of a zone are ahead of UTC at a time, in microseconds."""
-    near = min(max(time, EVENT_MIN + 2 * DAY), EVENT_MAX - 2 * DAY)  # clocks there may show another year
-    at = (_EPOCH + near * _MICROSECOND).replace(tzinfo=datetime.UTC)
-    shift = at.astimezone(zoneinfo.ZoneInfo(zone)).utcoffset()
+    """Returns a zone's UTC offset at the given time, in microseconds."""
+    clamped = min(max(time, EVENT_MIN + 2 * DAY), EVENT_MAX - 2 * DAY)  # keeps the local time within years 1 to 9999
+    utc_time = (_EPOCH + clamped * _MICROSECOND).replace(tzinfo=datetime.UTC)
+    shift = utc_time.astimezone(zoneinfo.ZoneInfo(zone)).utcoffset()
     assert shift is not None
     return shift // _MICROSECOND

@@ -1,4 +1,4 @@
-"""The operators that call functions of the user's."""
+"""The operators that call user functions."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from mrcore.engine.operators import Operator
 from mrcore.formats.row_form import Column
 
 MAP_PARTITIONS = "map_partitions"  # the kind of a function that gets an iterator of its task's elements
-_METHODS = {"map_record": "map", "batches": "map_batches"}  # kinds of steps that the API calls otherwise
+_METHODS = {"map_record": "map", "batches": "map_batches"}  # step kinds whose API method has another name
 
 
 class UserObject:
-    """A function, method or aggregate of the user's inside an operator. It marks what has to be pickled."""
+    """Wraps a user's function, method or aggregate inside an operator, to mark it for pickling."""
 
     __slots__ = ("value",)
 
@@ -29,7 +29,7 @@ class UserObject:
         return id(self.value)
 
     def __str__(self) -> str:
-        """Returns its name. Of an object of the user's it is that of the class, because a repr may have a password."""
+        """Returns a display name. A user's instance is shown by its class name, as its repr may contain a password."""
         value = self.value
         while isinstance(value, functools.partial):
             value = value.func
@@ -39,31 +39,31 @@ class UserObject:
 
 
 def name_of(function: Any) -> str:
-    """Returns the name of a function or class, without those of the functions around it."""
+    """Returns the qualified name of a function or class, without its enclosing functions."""
     name = str(function.__qualname__)
     return "lambda" if name.endswith("<lambda>") else name.rpartition("<locals>.")[2]
 
 
 def wrap(value: Any) -> UserObject | None:
-    """Returns an optional object of the user's as operators hold it."""
+    """Wraps a value in a :class:`UserObject`, unless it is None."""
     return None if value is None else UserObject(value)
 
 
-def unwrap(held: UserObject | None) -> Any:
+def unwrap(wrapped: UserObject | None) -> Any:
     """Undoes :func:`wrap`."""
-    return None if held is None else held.value
+    return None if wrapped is None else wrapped.value
 
 
 class PythonFunction(Operator, msgspec.Struct, frozen=True, array_like=True, tag="function"):
-    """Calls a function of the user's.
+    """Calls a user function.
 
     Attributes:
         kind: one of :data:`mrcore.kernels.python.chain.STEPS`; ``batches`` for a function of arrays of lines, which
             directly follows the scan; :data:`MAP_PARTITIONS`; or ``aggregate`` inside a
             :class:`~mrcore.engine.operators.pairs.GroupPairs`.
         setup, teardown: methods of a job's class that each task calls once, with its ``ctx``.
-        called_by: the method of the API that took the function, if ``kind`` does not tell it. Such a function is an
-            object of ours around the user's, and its repr is the call.
+        called_by: the API method that received the function, if ``kind`` does not identify it. In that case
+            ``function`` is mrcore's wrapper around the user function, and its repr shows the call.
     """
 
     kind: str
@@ -91,7 +91,7 @@ class FunctionSource(msgspec.Struct, frozen=True, array_like=True):
 
     Attributes:
         text: a module that ends with the function. It is compiled, and never run.
-        line_offset: what to add to a line number of the text to get that in the function's file.
+        line_offset: added to a line number in ``text``, it gives the line number in the function's file.
         variables: the names that the file declares ``global`` or ``nonlocal``, and so may rebind while a task runs.
     """
 
@@ -101,11 +101,11 @@ class FunctionSource(msgspec.Struct, frozen=True, array_like=True):
 
 
 class MapRowBatches(Operator, msgspec.Struct, frozen=True, array_like=True, tag="row batches"):
-    """Calls a function of the user's with Arrow record batches. Only native steps stand between it and the scan.
+    """Calls a user function with Arrow record batches. Only native steps may come between it and the scan.
 
     Attributes:
         function: a :class:`mrcore.engine.operators.program.BatchFunction`.
-        columns: of the batches that it returns.
+        columns: the columns of the batches that it returns.
     """
 
     function: UserObject

@@ -1,7 +1,7 @@
-"""Turns a long chain of ``if x == key then value``, which ``replace()`` and ``when()`` make, into a hash table lookup.
+"""Replaces a long chain of ``if x == key then value``, from ``replace()`` or ``when()``, with a hash table lookup.
 
-It works on the steps of :class:`mrcore.engine.operators.row_steps.CompiledSteps`, while each register is written only
-once. Plans keep the chain, so their types, their text and the Python implementation need no further operation.
+The pass runs on the steps of :class:`mrcore.engine.operators.row_steps.CompiledSteps` while each register is still
+written only once. Plans keep the chain, so type checking, plan text and the Python evaluator need no new operation.
 """
 
 from __future__ import annotations
@@ -19,14 +19,15 @@ if TYPE_CHECKING:
     from mrcore.kernels.expr.value_map import ValueMap
 
 VALUE_MAP = "map"  # the operation of the step that replaces a chain
-MAPPED_MIN = 6  # choices, from which a hash table is faster than a comparison for each
+MAPPED_MIN = 6  # the chain length from which a hash table is faster than one comparison per case
 
 
 def with_value_maps(steps: Sequence[Step], constants: Mapping[int, Any], results: Sequence[int]) -> list[Step]:
-    """Returns steps that compute the same results.
+    """Returns equivalent steps, with each chain of at least ``MAPPED_MIN`` cases replaced by one lookup.
 
     Args:
-        constants: the values of the registers that have the same one in all rows.
+        constants: the value of each constant register.
+        results: the registers of the output columns.
     """
     writers = {step.out: step for step in steps if step.operation != "keep"}
     readers = Counter(results)
@@ -34,7 +35,7 @@ def with_value_maps(steps: Sequence[Step], constants: Mapping[int, Any], results
         readers.update({step.a, step.b, step.c})
 
     def case_of(step: Step | None) -> tuple[int, Any] | None:
-        """Returns the compared register and its key, if a step chooses a constant where these are equal."""
+        """Returns ``(x, key)`` if the step computes ``if x == key then constant``, and otherwise None."""
         if step is None or not step.operation.startswith("choose ") or step.b not in constants:
             return None
         test = writers.get(step.a)
@@ -44,6 +45,7 @@ def with_value_maps(steps: Sequence[Step], constants: Mapping[int, Any], results
         return None if constants.get(test.b) is None else (test.a, constants[test.b])
 
     def fused(step: Step) -> Step:
+        """Returns the lookup that replaces the chain along this step's else branches, or the step if it is short."""
         if (first_case := case_of(step)) is None:
             return step
         compared = first_case[0]
@@ -52,7 +54,7 @@ def with_value_maps(steps: Sequence[Step], constants: Mapping[int, Any], results
         links = 0
         otherwise = step.c
         while link is not None and (case := case_of(link)) is not None and case[0] == compared:
-            mapping.setdefault(case[1], constants[link.b])  # the first equal key counts
+            mapping.setdefault(case[1], constants[link.b])  # the first case for a key wins
             links += 1
             otherwise = link.c
             link = writers.get(otherwise) if readers[otherwise] == 1 else None
@@ -61,7 +63,8 @@ def with_value_maps(steps: Sequence[Step], constants: Mapping[int, Any], results
         description = Call(VALUE_MAP, (set_of([*mapping]), set_of([*mapping.values()])))
         return step._replace(operation=VALUE_MAP, a=compared, b=otherwise, c=compared, expression=description)
 
-    # Going backwards meets the end of a chain first. Its other links then have no reader, and cannot fail.
+    # A backward pass reaches the last step of a chain first. Its other links are then unused and cannot fail, so they
+    # are dropped.
     needed = set(results)
     kept_steps = []
     for step in reversed(steps):
@@ -72,7 +75,7 @@ def with_value_maps(steps: Sequence[Step], constants: Mapping[int, Any], results
 
 
 def bind_value_map(description: Call, key_type: str, value_type: str) -> ValueMap:
-    """Returns the kernel of a step that :func:`with_value_maps` has made."""
+    """Returns the kernel for a lookup step from :func:`with_value_maps`."""
     from mrcore.kernels.expr.value_map import ValueMap
 
     keys, values = map(entries_of, description.arguments)
@@ -81,6 +84,7 @@ def bind_value_map(description: Call, key_type: str, value_type: str) -> ValueMa
 
 
 def _native(constant: Any, kind: str) -> Any:
+    """Converts a literal's stored value to the form that the kernel expects for type ``kind``."""
     if isinstance(constant, str):
         return constant.encode("latin-1" if kind == "binary" else "utf-8")
     return float(constant) if kind == "float" and constant is not None else constant

@@ -1,8 +1,17 @@
-"""The one way to write a part: :func:`open_part` gives the writer for a :class:`~mrcore.engine.spec.PartWrite`.
+"""Writers of output parts. :func:`open_part` returns the writer for a :class:`~mrcore.engine.spec.PartWrite`.
 
-Tasks of every kind use it, and so do stream workers and the driver. Whoever writes has bytes or batches of columns, and
-need not know what kind of file these become. A kind of file is a subclass of :class:`Part` and a line in ``WRITERS``.
-Formats that pyarrow writes are all of the kind ``table``, and are listed in :mod:`mrcore.formats.registry`.
+All tasks use it, and so do stream workers and the driver. The caller supplies bytes or batches of columns, and need not
+know the kind of file. Each kind is a subclass of :class:`Part` with an entry in ``WRITERS``. All formats that pyarrow
+writes have the kind ``table``, and are listed in :mod:`mrcore.formats.registry`.
+
+Start with :class:`Part`.
+
+- Text and tables: ``text_part``, ``table_part`` and ``memory_part``.
+- Intermediate files: ``column_part`` and ``run_part``.
+- Parts with several files: ``list_part`` and ``folder_parts``.
+- Helpers: ``range_writer``, ``write_behind`` and ``key_rows``.
+
+The underlying files are implemented in :mod:`mrcore.storage`.
 """
 
 from __future__ import annotations
@@ -26,7 +35,7 @@ if TYPE_CHECKING:
     MemoryParts = dict[bytes, list[Any]]  # record batches of pyarrow, by the path that their file would have
 
     class WrittenFile(Protocol):
-        """The file beneath a part."""
+        """The underlying file of a part."""
 
         @property
         def size(self) -> int: ...
@@ -47,14 +56,14 @@ WRITERS = {
 
 MEMORY_WRITER = "mrcore.engine.parts.memory_part.MemoryPart"
 MEMORY_OUTPUT: contextvars.ContextVar[tuple[bytes, MemoryParts | None]] = contextvars.ContextVar("memory_output")
-"""The output path of the running task, and where a table for that path is kept instead; None: it becomes a file."""
+"""The running task's output path, and the dict that receives a table for that path; with None, a file is written."""
 
 
 def open_part(path: bytes, target: PartWrite, *, sync: bool, disk: DiskBudget | None) -> Part:
     """Returns the writer of a part, for a ``with`` statement.
 
     Args:
-        sync: the file is on the disk when the statement ends.
+        sync: whether to fsync the file before the ``with`` block exits.
         disk: the budget of intermediate files. A part of the job's result does not count against it.
     """
     output, memory_parts = MEMORY_OUTPUT.get((b"", None))
@@ -65,17 +74,17 @@ def open_part(path: bytes, target: PartWrite, *, sync: bool, disk: DiskBudget | 
 
 
 class Part:
-    """A file that is being written. Entering creates it. Leaving completes it, or removes it after an error.
+    """Base class of part writers. ``with`` creates the file, and completes it on exit or removes it after an error.
 
     The caller may mix :meth:`write` and :meth:`add`; the file has the rows in the order of the calls.
 
     Attributes:
-        line_format: the caller sets it before :meth:`add`: the form and the column names with which a file of text
-            writes rows, as for :class:`mrcore.kernels.values.columns.LineWriter`.
-        ends_file: the caller clears it if the part is a range of a compressed file, and another range follows.
-        records: the caller sets it to the number of records that it has written to a run file.
-        rows: of a column file. This and the following are final once the part is complete.
-        payload, raw_bytes, sizes, samples: for the fields of :class:`mrcore.engine.spec.TaskResult`.
+        line_format: the format and column names with which a text file writes rows, as for
+            :class:`mrcore.kernels.values.columns.LineWriter`. The caller sets it before :meth:`add`.
+        ends_file: cleared by the caller if the part is a range of a compressed file and another range follows.
+        records: set by the caller to the number of records that it wrote to a run file.
+        rows: the row count of a column file. This and the following attributes are final once the part is complete.
+        payload, raw_bytes, sizes, samples: the values for the same fields of :class:`mrcore.engine.spec.TaskResult`.
 
     Raises:
         OutputExistsError: the file exists already or cannot be written.
@@ -101,7 +110,7 @@ class Part:
 
     @property
     def size(self) -> int:
-        """Bytes of the file."""
+        """The size of the file in bytes."""
         return self._file.size
 
     @property
@@ -118,7 +127,7 @@ class Part:
         raise NotImplementedError
 
     def append_file(self, path: bytes, progress: Progress, start: int = 0, stop: int = 0) -> None:
-        """Appends the rows of a file of the same kind; of text, the bytes ``[start, stop)``."""
+        """Appends the rows of a file of the same kind. For text, appends only the bytes ``[start, stop)``."""
         raise NotImplementedError
 
     def append_first(self, path: bytes, count: int) -> None:
@@ -126,19 +135,19 @@ class Part:
         raise NotImplementedError
 
     def end_folder(self, folder: str, records: int) -> None:
-        """Ends the file of the rows since the last call, which belongs into a folder of the output."""
+        """Completes the file with the rows written since the last call, which belongs in the directory ``folder``."""
         raise NotImplementedError
 
     def discard(self) -> None:
-        """Leaves a part that was entered without a ``with`` statement, and removes its file."""
+        """Aborts a part that was entered without a ``with`` statement, and removes its file."""
         self.__exit__(GeneratorExit, GeneratorExit(), None)
 
     def _open(self) -> None:
-        """Creates the file. What has to be closed goes on ``self._opened``, and removes itself after an error."""
+        """Creates the file. Resources go on ``self._opened``, and must remove their files after an error."""
         raise NotImplementedError
 
     def _finish(self) -> None:
-        """Writes what is still buffered, and the end of the file."""
+        """Flushes buffered data and writes the end of the file."""
         raise NotImplementedError
 
     def __enter__(self) -> Self:
@@ -157,15 +166,13 @@ class Part:
 
 
 class RowPart(Part):
-    """The base of parts that take only batches of columns. It parses the lines of CSV that functions make."""
+    """Base class of parts that store batches of columns. It parses the CSV lines from Python steps into batches."""
 
-    _types: Sequence[str]  # of the columns; set by _open()
+    _types: Sequence[str]  # the column types; set by _open()
     _parser: CsvPieces | None = None
 
     def write(self, data: bytes | memoryview) -> None:
-        """Appends rows of CSV, as :func:`mrcore.formats.csv.csv_header.encode_row` writes them, in pieces of any
-        size.
-        """
+        """Appends CSV in the format of :func:`mrcore.formats.csv.csv_header.encode_row`, split at any point."""
         if self._parser is None:
             from mrcore.engine.scan.csv_pieces import CsvPieces
 
@@ -183,11 +190,11 @@ class RowPart(Part):
         self.flush_text()
 
     def flush_text(self) -> None:
-        """Appends the rows that :meth:`write` has held back."""
+        """Appends the rows that are still buffered in the CSV parser."""
         if self._parser is not None:
             for columns in self._parser.finish():
                 self._append(columns)
 
     def _append(self, columns: Columns) -> None:
-        """Writes a batch, whether the caller has given it or it was parsed."""
+        """Writes a batch, which came from :meth:`add` or from parsed CSV."""
         raise NotImplementedError

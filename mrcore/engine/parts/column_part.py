@@ -1,6 +1,4 @@
-"""Writes a part as a column file (:mod:`mrcore.storage.intermediate.column_file`), in which a task leaves rows for
-later stages.
-"""
+"""Writes a part as a column file (:mod:`mrcore.storage.intermediate.column_file`), for later stages to read."""
 
 from __future__ import annotations
 
@@ -16,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class ColumnPart(RowPart):
-    """A column file. Its payload is the size of the rows as CSV where that is known, else that of their values."""
+    """Writes a column file. Its payload is the rows' size as CSV if known, and otherwise the raw size of the values."""
 
     _file: ColumnWriter
 
@@ -55,6 +53,7 @@ class ColumnPart(RowPart):
             progress(0)
 
     def _batches_of(self, path: bytes) -> Iterator[Columns]:
+        """Yields the batches of a column file, reusing one ``Columns`` object."""
         batch = Columns(self._types)
         return (batch for _ in read_batches(path, self._names, batch))
 

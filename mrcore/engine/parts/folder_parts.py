@@ -1,4 +1,4 @@
-"""Writes a part whose rows belong into several folders: a file for each, one after the other, and a list of them."""
+"""Writes a part that spans several partition directories: one file per directory, in turn, plus a list of them."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class FolderParts(ListPart):
-    """Files of text or tables."""
+    """Writes one text or table file for each partition directory."""
 
     def _open(self) -> None:
         super()._open()
@@ -25,18 +25,18 @@ class FolderParts(ListPart):
         self._current_opened = self._opened.enter_context(contextlib.ExitStack())
 
     def write(self, data: bytes | memoryview) -> None:
-        """Appends text to the file of the current folder."""
+        """Appends text to the file of the current directory."""
         self._current_part().write(data)
 
     def add(self, columns: Columns) -> None:
-        """Appends a batch of rows to the file of the current folder."""
+        """Appends a batch of rows to the file of the current directory."""
         self._current_part().add(columns)
 
     def end_folder(self, folder: str, records: int) -> None:
         """Completes the current file. The next row begins another one.
 
         Raises:
-            UsageError: there are too many folders.
+            UsageError: there are too many partition directories.
         """
         part = self._current_part()
         self._current_opened.close()
@@ -57,10 +57,10 @@ class FolderParts(ListPart):
 
 
 def check_folder_count(count: int) -> None:
-    """Refuses an output with too many folders.
+    """Checks the number of partition directories in an output.
 
     Raises:
-        UsageError: it has them.
+        UsageError: there are more than ``FOLDERS_MAX``.
     """
     if count > FOLDERS_MAX:
         raise UsageError(

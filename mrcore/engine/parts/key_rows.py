@@ -1,4 +1,4 @@
-"""Leaves the keys of a native stage, with their counts or files, as rows in a column file."""
+"""Writes the keys of a native stage, with their counts or files, as rows of a column file."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ SHOWN_BYTES = 60
 
 
 def not_utf8(column: str, value: bytes) -> BadRecordError:
-    """Returns the error for bytes that a column of text cannot hold."""
+    """Returns the error for a value that a string column cannot hold because it is not UTF-8."""
     remedy = "give read_text() the encoding of the files, or encoding='utf-8' and errors='replace'"
     if column == "file":
         remedy = "rename it"
-    shown = f"{value[:SHOWN_BYTES]!r}{'...' if len(value) > SHOWN_BYTES else ''}"
-    return BadRecordError(f"a {column} is not UTF-8, which columns need: {shown}: {remedy}")
+    excerpt = f"{value[:SHOWN_BYTES]!r}{'...' if len(value) > SHOWN_BYTES else ''}"
+    return BadRecordError(f"a {column} is not UTF-8, which columns need: {excerpt}: {remedy}")
 
 
 def file_names(path: bytes) -> list[bytes]:
@@ -39,22 +39,22 @@ def write_rows(
     files: list[bytes] | None = None,
     progress: Callable[[int], None] = lambda count: None,
 ) -> None:
-    """Writes the rows of lines that come in chunks of any length.
+    """Parses lines of keys, which may be split across chunks, and writes them to the part as rows.
 
     Args:
-        files: the names of the files, if the lines are those of an index and have their numbers.
+        files: for the lines of an index, the file names to which their file numbers refer.
 
     Raises:
         BadRecordError: a key is not UTF-8.
     """
     columns = part.target.columns
     assert columns is not None
-    held: list[bytes] = []  # the beginning of a line
+    pending: list[bytes] = []  # the chunks of an incomplete line
     for chunk in chunks:
-        held.append(bytes(chunk))
-        if (end := held[-1].rfind(b"\n")) >= 0:
-            text = b"".join(held)
-            held = [held[-1][end + 1 :]]
+        pending.append(bytes(chunk))
+        if (end := pending[-1].rfind(b"\n")) >= 0:
+            text = b"".join(pending)
+            pending = [pending[-1][end + 1 :]]
             try:
                 for batch in read_rows(text, columns[-1].type == "int", files):
                     part.add(batch)
@@ -64,6 +64,7 @@ def write_rows(
 
 
 def _checked(name: bytes) -> bytes:
+    """Returns a file name after checking that it is UTF-8."""
     try:
         name.decode()
     except UnicodeDecodeError:

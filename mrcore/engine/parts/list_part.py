@@ -1,6 +1,6 @@
 """Writes a part that consists of several files.
 
-Its own file is their list (:mod:`mrcore.storage.outputs.part_list`).
+The file at the part's own path lists them (:mod:`mrcore.storage.outputs.part_list`).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class ListPart(Part):
-    """The caller opens each file, and lists it when it is complete. Several may be open at a time."""
+    """A part with several files. The caller opens each one and lists it once complete; several may be open at once."""
 
     def _open(self) -> None:
         self._listed: list[FolderPart] = []
@@ -32,7 +32,7 @@ class ListPart(Part):
         return open_part(part_name(self.path, next(self._numbers)), target, sync=self._sync, disk=disk)
 
     def list_file(self, file: Part, folder: str, records: int) -> None:
-        """Adds a complete file to the list. ``folder`` tells the driver where it belongs."""
+        """Adds a completed file to the list. ``folder`` is the output directory in which the driver must place it."""
         self._listed.append(FolderPart(os.path.basename(file.path), folder, records, file.size, file.check))
 
     def _finish(self) -> None:

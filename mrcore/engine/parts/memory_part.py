@@ -58,8 +58,8 @@ class _BatchCollector(ArrowWriter):
         return file
 
     def _append(self, batch: Batch) -> None:
-        # The copy has the exact size, and pyarrow owns it. The original may be a slice of a mapped input file, or have
-        # Python's buffers, which the builder reuses and which other libraries cannot release without the GIL.
+        # Copy the batch into exactly sized buffers that pyarrow owns. The original may be a slice of a mapped input
+        # file, or use Python buffers, which the builder reuses and other libraries cannot release without the GIL.
         if self._builder.allocate is None:
             batch = self._arrow.ipc.read_record_batch(batch.serialize(), self._schema)
         self.batches.append(batch)

@@ -13,18 +13,21 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.spec import FileRange
 
-_FEW_WRITERS = 3  # a sorting task spends about a third of its time writing, so these seldom wait for each other
+# Up to this many writers use system calls. A sorting task writes for about a third of its time, so they seldom wait for
+# each other.
+_FEW_WRITERS = 3
+# The size of the range that is mapped at a time.
 _WINDOW_BYTES = 4 << 20
-_MADV_POPULATE_WRITE = 23  # of linux/mman.h, since Linux 5.14
+_MADV_POPULATE_WRITE = 23  # from linux/mman.h, since Linux 5.14
 
 
 class RangeWriter:
     """Fills a range of a file that the driver has created. All attempts of a task write the same bytes there.
 
-    System calls take half the processor time of a mapping, whose pages are zeroed first. But Linux file systems
-    serialize ``write`` and ``copy_file_range`` on one file, so many writers use mapped windows where possible. The
-    range's blocks are allocated first and each window's pages are faulted in before they are touched, so that a full
-    disk is an error and not a SIGBUS. If either is refused, the writer uses system calls.
+    System calls need half the CPU time of a memory mapping, whose pages are zeroed first. But Linux file systems
+    serialize ``write`` and ``copy_file_range`` on one file, so with many concurrent writers it uses mapped windows
+    where possible. The range's blocks are preallocated and each window's pages are faulted in before use, so that a
+    full disk raises an error rather than SIGBUS. If either step fails, the writer falls back to system calls.
 
     Raises:
         DiskFullError: no space is left.
@@ -79,21 +82,21 @@ class RangeWriter:
                 count = os.copy_file_range(fd, self._fd, count, start, self._into.offset + self.size)
             else:
                 return 0
-        except OSError:  # the caller reads and writes instead, which tells the file at fault
+        except OSError:  # the caller falls back to read and write, whose errors identify the failing file
             return 0
         self._advance(count)
         return count
 
     def _mapped(self) -> mmap.mmap | None:
-        """Returns a window whose position is that of the next byte; None if the file cannot be mapped."""
+        """Returns a mapped window positioned at the next byte to write, or None if system calls must be used."""
         if self._window is None and self._maps:
-            at = self._into.offset + self.size
-            start = at - at % mmap.ALLOCATIONGRANULARITY
-            stop = min(at - at % _WINDOW_BYTES + _WINDOW_BYTES, self._into.offset + self._into.size)
+            position = self._into.offset + self.size
+            start = position - position % mmap.ALLOCATIONGRANULARITY
+            stop = min(position - position % _WINDOW_BYTES + _WINDOW_BYTES, self._into.offset + self._into.size)
             try:
                 self._window = mmap.mmap(self._fd, stop - start, offset=start)
                 self._window.madvise(_MADV_POPULATE_WRITE)
-                self._window.seek(at - start)
+                self._window.seek(position - start)
             except (OSError, ValueError):
                 self._unmap()
                 self._maps = False
@@ -105,6 +108,7 @@ class RangeWriter:
             self._window = None
 
     def _advance(self, count: int) -> None:
+        """Accounts for ``count`` written bytes, unmaps a full window, and starts writeback when it is due."""
         self.size += count
         if self._window is not None:
             if self._window.tell() < len(self._window):

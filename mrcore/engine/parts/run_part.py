@@ -7,7 +7,7 @@ from mrcore.storage.intermediate.runfile import RunWriter
 
 
 class RunPart(Part):
-    """A run file of the kind ``values``. It takes blocks as :class:`mrcore.kernels.python.output.Output` makes them."""
+    """Writes a run file of kind ``values`` from the blocks of :class:`mrcore.kernels.python.output.Output`."""
 
     _file: RunWriter
 

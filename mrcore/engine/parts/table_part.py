@@ -33,15 +33,15 @@ class TablePart(RowPart):
         self._writer = self._format.create(file.write, table.columns)
         self.pass_arrays = self._writer.pass_arrays
         self._opened.push(self._abandon_on_error)
-        self._converted = FixedBatches()  # so that the bytes do not show where the appended files end
+        self._converted = FixedBatches()  # makes the output independent of the boundaries between appended files
 
     def append_file(self, path: bytes, progress: Progress, start: int = 0, stop: int = 0) -> None:
-        """Appends the rows of a whole file of this format. pyarrow does that alone, so other threads are not held up.
+        """Appends all rows of a file in this format. pyarrow does all the work, so other threads are not blocked.
 
-        Parquet also takes files of Arrow, which the parts of an ordered result are.
+        A Parquet part also accepts Arrow files, which is the format of the parts of an ordered result.
 
         Raises:
-            InputError: the file cannot be read, or is damaged.
+            InputError: the file cannot be read, or is corrupt.
         """
         with open_input(path) as fd:
             try:

@@ -1,4 +1,4 @@
-"""Writes a part of text: its head and its lines, escaped and compressed as the target says."""
+"""Writes a text part: its header and lines, escaped and compressed as the target specifies."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ READ_BYTES = 1 << 20
 
 
 class TextPart(Part):
-    """A file of its own, or a range of the job's single output file."""
+    """Writes text to a separate file, or to a range of the job's single output file."""
 
     _file: PartWriter | RangeWriter
     _encoder: TextEncoder | None = None
-    _formatter: LineWriter | None = None  # holds the text of the last rows until it has a chunk
+    _formatter: LineWriter | None = None  # buffers formatted rows until it has a full chunk
 
     def _open(self) -> None:
         if self.target.into is None:
@@ -59,7 +59,7 @@ class TextPart(Part):
 
     def append_file(self, path: bytes, progress: Progress, start: int = 0, stop: int = 0) -> None:
         """Appends a range of a file of plain text."""
-        if self._encoder is None and not isinstance(self._file, PartWriter):  # a range takes the bytes without a buffer
+        if self._encoder is None and not isinstance(self._file, PartWriter):  # a RangeWriter can copy without a buffer
             with open_input(path) as fd:
                 while start < stop and (count := self._file.copy(fd, start, stop - start)):
                     start += count
@@ -87,15 +87,16 @@ class TextPart(Part):
                 self._encode(text)
 
     def _encode(self, text: bytes | memoryview) -> None:
+        """Writes text to the file, through the encoder if there is one."""
         for data in (text,) if self._encoder is None else self._encoder.feed(text):
             self._file.write(data)
 
 
 def read_range(path: bytes, start: int, stop: int) -> Iterator[bytes]:
-    """Yields these bytes of a file, in pieces.
+    """Yields the bytes ``[start, stop)`` of a file, in chunks.
 
     Raises:
-        CorruptionError: the file is shorter.
+        CorruptionError: the file ends before ``stop``.
     """
     with open_input(path) as fd, reading(path):
         while start < stop:

@@ -1,4 +1,4 @@
-"""Writes a part in a thread of its own, so that checksum, codec and disk do not hold up a task that runs alone."""
+"""Writes a part in a background thread, so that checksums, compression and I/O do not block a task running alone."""
 
 from __future__ import annotations
 
@@ -8,24 +8,24 @@ import threading
 from collections.abc import Callable, Iterator
 
 _PIECE_BYTES = 256 << 10
-_PIECES_MAX = 4  # that wait
+_PIECES_MAX = 4  # queued pieces at which the caller blocks
 
 
 @contextlib.contextmanager
 def write_behind(write: Callable[[bytes], None]) -> Iterator[Callable[[bytes | memoryview], None]]:
-    """Yields a function that has ``write`` called later with copies of its text, in order.
+    """Yields a function that queues copies of its data for a background thread, which calls ``write`` in order.
 
-    When the statement ends, so has the thread. An error of ``write`` is raised by a later call, or by the statement.
+    The thread is joined when the ``with`` block exits. An error from ``write`` is raised by a later call, or on exit.
     """
     pieces: queue.Queue[bytes | None] = queue.Queue(_PIECES_MAX)
     errors: list[Exception] = []
 
     def write_all() -> None:
         while (piece := pieces.get()) is not None:
-            if not errors:  # it goes on taking pieces, so that the caller never waits in vain
+            if not errors:  # keep draining after an error, so that the caller never blocks on a full queue
                 try:
                     write(piece)
-                except Exception as error:  # which is raised in the caller's thread
+                except Exception as error:  # re-raised in the caller's thread
                     errors.append(error)
 
     def put(text: bytes | memoryview) -> None:
@@ -41,7 +41,7 @@ def write_behind(write: Callable[[bytes], None]) -> Iterator[Callable[[bytes | m
     finally:
         try:
             pieces.put(None)
-        except BaseException:  # the attempt was interrupted just now, which happens only once
+        except BaseException:  # the attempt was interrupted here; that happens only once, so the retry succeeds
             pieces.put(None)
             raise
         finally:

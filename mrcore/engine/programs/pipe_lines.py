@@ -18,28 +18,28 @@ class LineEnds:
         self._is_after_cr = False
 
     def unify(self, buffer: bytearray, start: int, stop: int) -> int:
-        """Changes the next piece, ``buffer[start:stop]``, in place. Returns where it ends now."""
-        ends_pair = self._is_after_cr and buffer.startswith(b"\n", start, stop)
-        if not ends_pair and buffer.find(b"\r", start, stop) < 0:
+        """Normalizes the line ends of the next piece, ``buffer[start:stop]``, in place. Returns its new end offset."""
+        completes_crlf = self._is_after_cr and buffer.startswith(b"\n", start, stop)
+        if not completes_crlf and buffer.find(b"\r", start, stop) < 0:
             self._is_after_cr &= start == stop
             return stop
         self._is_after_cr = buffer.endswith(b"\r", start, stop)
-        text = buffer[start + ends_pair : stop].replace(b"\r\n", b"\n").replace(b"\r", b"\n")
+        text = buffer[start + completes_crlf : stop].replace(b"\r\n", b"\n").replace(b"\r", b"\n")
         buffer[start : start + len(text)] = text
         return start + len(text)
 
 
 class PipeLines:
-    """The reading end of a pipe.
+    """Reads whole lines from a pipe.
 
     Args:
-        line_bytes_max: the longest line that it holds.
-        cuts_lines: a longer line becomes several, instead of an error.
+        line_bytes_max: the maximum line length to which the buffer grows.
+        cuts_lines: whether a longer line is split into several instead of raising an error.
         cr_ends_line: see :class:`LineEnds`. Otherwise only LF ends a line.
 
     Attributes:
-        is_at_end: all writers have closed the pipe.
-        has_partial_line: they have done so in the middle of a line, which has got an LF.
+        is_at_end: whether all writers have closed the pipe.
+        has_partial_line: whether the pipe closed in the middle of a line, to which an LF was appended.
     """
 
     def __init__(self, fd: int, line_bytes_max: int, *, cuts_lines: bool, cr_ends_line: bool) -> None:
@@ -50,12 +50,12 @@ class PipeLines:
         self._cuts_lines = cuts_lines
         self._line_ends = LineEnds() if cr_ends_line else None
         self._buffer = bytearray(BUFFER_BYTES)
-        self._start = 0  # of the line that is not complete
+        self._start = 0  # offset of the incomplete line
         self._stop = 0
 
     @property
     def partial_line(self) -> bytes:
-        """What was read behind the last whole line."""
+        """The bytes read after the last complete line."""
         return bytes(self._buffer[self._start : self._stop])
 
     def read(self) -> memoryview:
@@ -65,7 +65,7 @@ class PipeLines:
             LineTooLong: the incomplete line has reached the limit.
         """
         self._move_to_front()
-        if self._stop == len(self._buffer) - 1:  # the last byte is for an LF that is missing
+        if self._stop == len(self._buffer) - 1:  # the last byte is reserved for a missing LF
             if self._stop < self._line_bytes_max:
                 self._buffer = self._buffer + bytes(min(self._stop, self._line_bytes_max + 1 - self._stop))
             elif self._cuts_lines:
@@ -85,6 +85,7 @@ class PipeLines:
         return memoryview(self._buffer)[: self._start]
 
     def _move_to_front(self) -> None:
+        """Moves the incomplete line to the start of the buffer."""
         if self._start:
             rest = self._buffer[self._start : self._stop]
             self._buffer[: len(rest)] = rest
@@ -92,6 +93,7 @@ class PipeLines:
             self._stop = len(rest)
 
     def _end_line(self) -> memoryview:
+        """Terminates the incomplete line with an LF, and returns it."""
         self._buffer[self._stop] = ord("\n")
         self._stop += 1
         self._start = self._stop
