@@ -118,8 +118,14 @@ class RowProgram:
 
     def _run_part(self, part: Columns) -> Columns | None:
         """Runs the program on a slice. If it needs too much memory, halves the row limit and returns None."""
+        if part.rows > 1:
+            room = BATCH_ROOM
+        elif self._has_calls:
+            room = 0  # the default limit of run()
+        else:
+            room = sys.maxsize
         try:
-            return self.run(part, BATCH_ROOM if part.rows > 1 else 0 if self._has_calls else sys.maxsize)
+            return self.run(part, room)
         except NoRoom as error:
             if part.rows > 1:
                 self._rows_max = part.rows // 2
