@@ -1,4 +1,4 @@
-"""The function of ``Dataset.pipe_through``: gives a partition to a program as lines, and yields its lines."""
+"""Implements ``Dataset.pipe_through``: feeds a partition to an external program as lines, and yields its output."""
 
 from __future__ import annotations
 
@@ -18,22 +18,23 @@ from mrcore.engine.python.user_code import shown_value
 from mrcore.errors import UserCodeError, shown
 from mrcore.storage.inputs.attachments import FILES_VARIABLE
 
-_BATCH_BYTES = 64 << 10  # about so much text is made of elements at a time
-_LINE_SHARE = 16  # of a task's memory, for one line of the program
+_BATCH_BYTES = 64 << 10  # target size of each write to the program
+_LINE_SHARE = 16  # one output line may use 1/16 of the task's memory
 _REMEDIES = Remedies(
     missing="install it on all workers, or send it with files= of the executor",
     silent="raise timeout=",
-    flood="let it write less",
-    status="if that is no failure, as of grep without a match, pass check=False",
+    flood="make it write less",
+    status="if this status is expected, as for grep without a match, pass check=False",
 )
 
 
 @dataclass(frozen=True, slots=True)
 class PipeThrough:
-    """See :meth:`mrcore.Dataset.pipe_through`.
+    """The partition function of :meth:`mrcore.Dataset.pipe_through`.
 
     Attributes:
-        file_states: size and time of the files that the words name, so that a resumed job notices an edited script.
+        file_states: the size and modification time of each file named in the command, so that a resumed job detects an
+            edited script.
     """
 
     words: tuple[str, ...]
@@ -74,27 +75,28 @@ class PipeThrough:
                 yield from self._split(bytes(lines), is_bytes=is_bytes)
 
     def _split(self, text: bytes, *, is_bytes: bool) -> Iterable[bytes | str]:
+        """Splits newline-terminated output into lines, decoded as UTF-8 unless ``is_bytes``."""
         if is_bytes:
             return text[:-1].split(b"\n")
         try:
             return text[:-1].decode().split("\n")
         except UnicodeDecodeError as error:
             line = text[text.rfind(b"\n", 0, error.start) + 1 :].partition(b"\n")[0]
-            what = f"{self!r} wrote a line that is not UTF-8: {shown(line[:100])}"
-            raise UserCodeError(f"{what}: give it bytes, as by map(str.encode), to get bytes") from None
+            problem = f"{self!r} wrote a line that is not UTF-8: {shown(line[:100])}"
+            raise UserCodeError(f"{problem}: to get bytes, pass it bytes, for example with map(str.encode)") from None
 
 
 def _with_data_files(words: tuple[str, ...]) -> list[bytes]:
     """Replaces the names of the files that were sent with the job by their paths on this machine."""
-    sent: dict[str, str] = json.loads(os.environ.get(FILES_VARIABLE, "{}"))
-    paths = [sent.get(word.removeprefix("./"), word) for word in words]
-    if os.path.basename(paths[0]) != os.path.basename(words[0]):  # a copy, which has lost the mode of the user's file
+    attached_files: dict[str, str] = json.loads(os.environ.get(FILES_VARIABLE, "{}"))
+    paths = [attached_files.get(word.removeprefix("./"), word) for word in words]
+    if os.path.basename(paths[0]) != os.path.basename(words[0]):  # the copy has lost the original's execute permission
         os.chmod(paths[0], stat.S_IRUSR | stat.S_IXUSR)
     return list(map(os.fsencode, paths))
 
 
 def _texts(elements: Iterator[Any]) -> Iterator[bytes]:
-    """Yields the lines of the elements, several at a time."""
+    """Yields the elements as blocks of lines, adapting the elements per block to reach about ``_BATCH_BYTES``."""
     count = 1
     while batch := list(itertools.islice(elements, count)):
         try:
@@ -103,8 +105,8 @@ def _texts(elements: Iterator[Any]) -> Iterator[bytes]:
             text = b"\n".join(map(_line_of, batch))
         if text.count(b"\n") >= len(batch):
             element = next(element for element in batch if b"\n" in _line_of(element))
-            what = f"an element for pipe_through() has more than one line: {shown_value(element)}"
-            raise UserCodeError(f"{what}: call lines() or map(json.dumps) before it")
+            problem = f"an element for pipe_through() has more than one line: {shown_value(element)}"
+            raise UserCodeError(f"{problem}: call lines() or map(json.dumps) before it")
         yield text + b"\n"
         count = max(1, min(2 * count, count * _BATCH_BYTES // (len(text) + 1)))
 
@@ -118,5 +120,7 @@ def _field_of(value: object) -> bytes:
         return value
     if isinstance(value, str | int | float):
         return str(value).encode()
-    what = f"pipe_through() takes text, numbers and tuples of these, got {type(value).__name__}: {shown_value(value)}"
-    raise UserCodeError(f"{what}: make text of each element first, as by map(json.dumps)")
+    problem = (
+        f"pipe_through() takes text, numbers and tuples of these, got {type(value).__name__}: {shown_value(value)}"
+    )
+    raise UserCodeError(f"{problem}: convert each element to text first, for example with map(json.dumps)")

@@ -1,9 +1,9 @@
-"""A running program: writes its input and reads its output in one thread, and ends it with all that it has started.
+"""Runs an external program: feeds its input, reads its output, and finally kills it and all its descendants.
 
-No shell sees the command. The program stays in the process group of its worker, so that whoever kills that group ends
-it, too. Its descendants are found by a variable of their environment, even after they have left the group.
+The command is not passed to a shell. The program stays in its worker's process group, so killing that group kills the
+program too. Descendants are identified by an environment variable, even after they have left the group.
 
-One thread polls all three pipes, so it cannot deadlock, and never hands over the GIL.
+A single thread polls all three pipes, so it cannot deadlock, and the GIL is never handed between threads.
 """
 
 from __future__ import annotations
@@ -28,18 +28,18 @@ from mrcore.engine.programs.program_log import ProgramLog
 from mrcore.errors import BudgetError, UserCodeError, reason, shown
 
 LOG_BYTES_MAX = 64 << 20
-"""More than this on standard error, beside counters and statuses, is a flood."""
+"""A program fails if it writes more than this to standard error, not counting counter and status lines."""
 CHILDREN_GRACE_S = 2.0
-"""For so long, the children of a program may go on after it has exited, as those of ``tee >(...)`` do."""
-_WORKER_MARK = b"MRCORE_WORKER"  # by which the parent of a killed worker finds what that has started
+"""How long a program's children may keep running after it has exited, as those of ``tee >(...)`` do."""
+_WORKER_MARK = b"MRCORE_WORKER"  # lets the parent of a killed worker find the processes that the worker started
 _PROGRAM_MARK = "MRCORE_PROGRAM"
-_LOOK_S = 0.1  # how often a silent program is looked at
-_KILLS_MAX = 1000  # rounds, each of a millisecond
-_COMMAND_CHARS_MAX = 300  # in a message
+_LOOK_S = 0.1  # interval between checks of a silent program
+_KILLS_MAX = 1000  # maximum rounds of killing descendants, a millisecond apart
+_COMMAND_CHARS_MAX = 300  # characters of the command shown in an error message
 
 
 class Remedies(NamedTuple):
-    """What the user can do about each kind of failure, in the words of the command or method that runs the program."""
+    """The advice for each kind of failure, worded for the command or method that runs the program."""
 
     missing: str
     silent: str
@@ -48,15 +48,15 @@ class Remedies(NamedTuple):
 
 
 class Command(NamedTuple):
-    """What to run, and within which limits.
+    """A command to run, and its limits.
 
     Attributes:
-        role: what errors call the program, such as ``the mapper``.
-        executable: its path; None: the first word is looked up in ``PATH``.
-        variables: are added to those of this process, from which mrcore's own are removed.
-        timeout_s: for how long it may neither read nor write; 0: for ever.
-        log_bytes_max: None: any amount of standard error is accepted.
-        checks_status: an exit status other than 0 is a failure. Death by a signal always is.
+        role: the name of the program in errors, such as ``the mapper``.
+        executable: the program's path, or None to look up the first word in ``PATH``.
+        variables: added to this process's environment, from which mrcore's own variables are removed.
+        timeout_s: how long the program may go without reading or writing; 0 for no limit.
+        log_bytes_max: the limit on standard error, or None for no limit.
+        checks_status: whether a non-zero exit status is a failure. Death by a signal always is.
     """
 
     role: str
@@ -80,11 +80,11 @@ class Program:
     fails, with the end of its log as the traceback, and ``BudgetError`` if it writes a line that is too long.
 
     Args:
-        task: for errors, such as ``map task 3 of a.txt``.
-        tick: is called several times a second, and may raise to stop the program.
+        task: describes the task in errors, such as ``map task 3 of a.txt``.
+        tick: called several times per second; it may raise to stop the program.
 
     Attributes:
-        has_left_input: it has closed its input while more was to come, which was dropped.
+        has_left_input: whether the program closed its input early, so that the remaining input was dropped.
     """
 
     def __init__(self, command: Command, log: ProgramLog, task: str, tick: Callable[[], None]) -> None:
@@ -95,13 +95,13 @@ class Program:
         self._tick = tick
         self._mark = os.urandom(12).hex()
         self._poll = select.poll()
-        self._fds: list[int] = []  # all that are open
+        self._fds: list[int] = []  # all open descriptors
         self._input_fd = -1
         self._process: subprocess.Popen[bytes] | None = None
-        self._silent_s = 0.0  # spent waiting since it last read or wrote
+        self._silent_s = 0.0  # time spent waiting since the program last read or wrote
         self._next_look = 0.0
         self._exited_at: float | None = None
-        self._is_finished = False  # it is known that no process is left
+        self._is_finished = False  # set once no process of the program remains
         self._output: PipeLines
         self._errors: PipeLines
 
@@ -121,7 +121,7 @@ class Program:
         self._log.close()
 
     def feed(self, text: bytes | bytearray | memoryview) -> Iterator[memoryview]:
-        """Writes all of a text to the program, and yields what it writes meanwhile."""
+        """Writes all of ``text`` to the program, and yields the lines that the program outputs in the meantime."""
         rest = memoryview(text)
         while rest and self._input_fd >= 0:
             try:
@@ -145,9 +145,10 @@ class Program:
     # ---- starting
 
     def _start(self) -> None:
+        """Creates the three pipes, starts the process, and registers the pipes for polling."""
         command = self._command
-        own = {name: value for name, value in os.environb.items() if _is_passed_on(name)}
-        variables = {b"PYTHONHASHSEED": b"0", **own, **(command.variables or {})}
+        inherited = {name: value for name, value in os.environb.items() if _is_passed_on(name)}
+        variables = {b"PYTHONHASHSEED": b"0", **inherited, **(command.variables or {})}
         variables[_PROGRAM_MARK.encode()] = self._mark.encode()
         stdin, self._input_fd = self._pipe()
         output_fd, stdout = self._pipe()
@@ -188,11 +189,12 @@ class Program:
     def _pipe(self) -> tuple[int, int]:
         ends = os.pipe()
         self._fds += ends
-        with contextlib.suppress(OSError):  # the user's pipes have reached their limit; this one stays small
+        with contextlib.suppress(OSError):  # at the per-user limit on pipe memory, keep the default size
             fcntl.fcntl(ends[0], fcntl.F_SETPIPE_SZ, BUFFER_BYTES)
         return ends
 
     def _why_not_started(self, path: bytes, error: OSError) -> tuple[str, str]:
+        """Returns the cause and the remedy for a program that could not be executed."""
         first_line = _first_line(path)
         if error.errno == errno.ENOENT and first_line.startswith(b"#!"):
             if first_line.endswith(b"\r"):
@@ -205,9 +207,10 @@ class Program:
     # ---- running
 
     def _run_to_end(self) -> Iterator[memoryview]:
+        """Yields the remaining output, waits for the program and its descendants to exit, and checks its status."""
         while not (self._output.is_at_end and self._errors.is_at_end):
             yield from self._read(may_wait=True)
-        pause_s = 0.0002  # a process ends a moment after its descriptors
+        pause_s = 0.0002  # a process exits shortly after its descriptors close
         while not self._has_exited() or self._descendants():
             time.sleep(pause_s)
             self._silent_s += pause_s
@@ -217,10 +220,13 @@ class Program:
         self._check_status()
 
     def _read(self, *, may_wait: bool) -> Iterator[memoryview]:
-        """Reads what there is. It waits until there is something, or room for input, but not for long."""
+        """Polls the pipes once, logs standard error, and yields any output lines.
+
+        With ``may_wait``, it blocks for up to one poll interval until there is output or the input is writable.
+        """
         events = self._poll.poll(1000 * _LOOK_S if may_wait else 0)
         if may_wait and not events:
-            self._silent_s += _LOOK_S  # and not the time by the clock, which goes on while a job is suspended
+            self._silent_s += _LOOK_S  # not elapsed time, which also advances while a job is suspended
         for fd, _ in events:
             if fd == self._errors.fd:
                 self._log.take(bytes(self._lines_of(self._errors)))
@@ -229,22 +235,25 @@ class Program:
         self._look()
 
     def _lines_of(self, pipe: PipeLines) -> memoryview:
+        """Reads once from a pipe and returns its complete lines. This resets the inactivity timeout."""
         self._silent_s = 0.0
         try:
             lines = pipe.read()
         except LineTooLong:
-            what = f"{self._command.role} wrote a line of more than {show_size(self._command.line_bytes_max)}"
-            raise BudgetError(f"{what}: {self._place()}: end its lines with LF, or raise the memory budget") from None
+            problem = f"{self._command.role} wrote a line of more than {show_size(self._command.line_bytes_max)}"
+            raise BudgetError(
+                f"{problem}: {self._place()}: end its lines with LF, or raise the memory budget"
+            ) from None
         if pipe.is_at_end:
             self._poll.unregister(pipe.fd)
         return lines
 
     def _look(self) -> None:
-        """Raises if the program has to be given up."""
+        """Reports progress, and raises if the program logged too much, timed out, or left children running."""
         command = self._command
         if command.log_bytes_max is not None and self._log.logged_bytes > command.log_bytes_max:
-            what = f"wrote more than {show_size(command.log_bytes_max)} to standard error"
-            raise self._failure(what, self._status(), command.remedies.flood)
+            problem = f"wrote more than {show_size(command.log_bytes_max)} to standard error"
+            raise self._failure(problem, self._status(), command.remedies.flood)
         if (now := time.monotonic()) < self._next_look:
             return
         self._next_look = now + _LOOK_S / 2
@@ -252,8 +261,8 @@ class Program:
         self._log.tell_status()
         if not self._has_exited():
             if 0 < command.timeout_s <= self._silent_s:
-                what = f"has neither read nor written for {command.timeout_s:g} s"
-                raise self._failure(what, self._status(), command.remedies.silent)
+                problem = f"has neither read nor written for {command.timeout_s:g} s"
+                raise self._failure(problem, self._status(), command.remedies.silent)
         elif self._exited_at is None:
             self._exited_at = now
         elif now - self._exited_at > CHILDREN_GRACE_S and (self._has_writers() or self._descendants()):
@@ -265,11 +274,12 @@ class Program:
         return self._process.poll() is not None
 
     def _has_writers(self) -> bool:
-        """Whether any process still has the program's standard output or error."""
+        """Whether any process still has the program's standard output or error open."""
         hung_up = [fd for fd, event in self._poll.poll(0) if event & select.POLLHUP]
         return any(not pipe.is_at_end and pipe.fd not in hung_up for pipe in (self._output, self._errors))
 
     def _descendants(self) -> list[int]:
+        """Returns the ids of the processes that carry this program's marker in their environment."""
         # A worker adopts orphans, so it need not search all processes of the machine while it has no child.
         if _WORKER_MARK in os.environb and not resources.children(os.getpid()):
             return []
@@ -278,14 +288,16 @@ class Program:
     # ---- ending
 
     def _check_status(self) -> None:
+        """Raises if the program was killed by a signal, or exited with a non-zero status that is being checked."""
         assert self._process is not None and self._process.returncode is not None
         status = self._process.returncode
         if status < 0 or (status and self._command.checks_status):
-            what = "died in the middle of a line" if self._output.has_partial_line else "failed"
+            problem = "died in the middle of a line" if self._output.has_partial_line else "failed"
             is_silent = status > 0 and not self._log.logged_bytes
-            raise self._failure(what, self._status(), self._command.remedies.status if is_silent else "")
+            raise self._failure(problem, self._status(), self._command.remedies.status if is_silent else "")
 
     def _status(self) -> str:
+        """Describes the exit status for an error message. A program that is still running is about to be killed."""
         assert self._process is not None
         status = self._process.poll()
         if status is None:
@@ -295,13 +307,17 @@ class Program:
         return f"killed by signal {-status} ({signal.strsignal(-status)})"
 
     def _place(self) -> str:
+        """Returns the truncated command line and the task, for an error message."""
         command = shown(shlex.join(map(os.fsdecode, self._command.words)))
         return f"{command[:_COMMAND_CHARS_MAX]}{'...' if len(command) > _COMMAND_CHARS_MAX else ''}, {self._task}"
 
-    def _failure(self, what: str, status: str, remedy: str) -> UserCodeError:
+    def _failure(self, problem: str, status: str, remedy: str) -> UserCodeError:
+        """Returns the error for a failed program, with the end of its standard error as the traceback."""
         if self._process is not None and self._errors.partial_line:
             self._log.take(self._errors.partial_line + b"\n")
-        error = UserCodeError(": ".join(filter(None, (f"{self._command.role} {what}", self._place(), status, remedy))))
+        error = UserCodeError(
+            ": ".join(filter(None, (f"{self._command.role} {problem}", self._place(), status, remedy)))
+        )
         if lines := self._log.last_lines():
             error.user_traceback = "\n  ".join(
                 [f"The last lines of the standard error of {self._command.role}:", *lines]
@@ -309,6 +325,7 @@ class Program:
         return error
 
     def _kill_all(self) -> None:
+        """Kills the program, then its descendants, repeating because they may start new processes meanwhile."""
         if self._process is not None:
             self._process.kill()
             self._process.wait()
@@ -340,7 +357,10 @@ def find_program(name: bytes) -> bytes | None:
 
 
 def _is_passed_on(name: bytes) -> bool:
-    """mrcore's other variables may hold tokens and the keys of stores."""
+    """Whether the program inherits an environment variable. Most ``MRCORE_`` ones are withheld.
+
+    They may hold tokens and object store credentials.
+    """
     return name == _WORKER_MARK or not name.startswith(b"MRCORE_")
 
 

@@ -1,4 +1,4 @@
-"""Takes what a program writes to standard error: counters and a status in Hadoop's syntax, and lines for the log.
+"""Parses a program's standard error: counters and statuses in Hadoop's syntax, and ordinary log lines.
 
 ::
 
@@ -24,16 +24,16 @@ if TYPE_CHECKING:
 
 REPORTER = b"reporter:"
 KEPT_BYTES = 1 << 20
-"""Of the beginning of a program's log. The end is kept, too."""
+"""The bytes kept from the start of a program's log. Its tail is kept too."""
 _TAIL_BYTES = 2 << 10
 _TAIL_LINES = 20
 _STATUS_INTERVAL_S = 0.1  # each status is a message to the driver
-_GROUP_CHARS_MAX = 128  # Hadoop cuts names so
+_GROUP_CHARS_MAX = 128  # Hadoop truncates names to these lengths
 _NAME_CHARS_MAX = 64
 _COUNTER = re.compile(rb"counter:[\0- ]*([^,]*),([^,]*),([-+]?[0-9]{1,19}),*[\0- ]*")
 _MALFORMED = Kind(
     "reports_malformed",
-    "lines of standard error that are no valid counter or status were ignored",
+    "lines of standard error that are not a valid counter or status were ignored",
     "write reporter:counter:GROUP,NAME,AMOUNT or reporter:status:TEXT",
 )
 
@@ -42,11 +42,11 @@ class ProgramLog:
     """The standard error of one program.
 
     Args:
-        ctx: takes counters and the status.
-        prefix: of the lines that report them.
+        ctx: receives the counters and the status.
+        prefix: the prefix of counter and status lines.
 
     Attributes:
-        logged_bytes: of all other lines.
+        logged_bytes: the total size of all other lines.
     """
 
     def __init__(self, ctx: Context, prefix: bytes = REPORTER) -> None:
@@ -54,28 +54,28 @@ class ProgramLog:
         self._ctx = ctx
         self._prefix = prefix
         self._tail = b""
-        self._status: bytes | None = None  # that the driver has not been told
+        self._status: bytes | None = None  # the latest status not yet sent to the driver
         self._status_due = 0.0
 
     def take(self, text: bytes) -> None:
-        """Takes whole lines."""
+        """Processes complete lines of standard error: applies counters and statuses, and logs the other lines."""
         if self._prefix in text:
             text = self._without_reports(text)
-        if (room := KEPT_BYTES - self.logged_bytes) > 0:
-            _write(text[:room])
+        if (remaining := KEPT_BYTES - self.logged_bytes) > 0:
+            _write(text[:remaining])
         self.logged_bytes += len(text)
         self._tail = (self._tail + text[-_TAIL_BYTES:])[-_TAIL_BYTES:]
         self.tell_status()
 
     def tell_status(self) -> None:
-        """Passes a new status on, unless the last one is very recent."""
+        """Sends a pending status to the driver, at most once per ``_STATUS_INTERVAL_S``."""
         if self._status is not None and time.monotonic() >= self._status_due:
             self._ctx.status(self._status.decode(errors="replace"))
             self._status = None
             self._status_due = time.monotonic() + _STATUS_INTERVAL_S
 
     def close(self) -> None:
-        """Writes the end of a log that was too long to be kept whole."""
+        """Sends any pending status, and writes the tail of a log that was truncated."""
         self._status_due = 0.0
         self.tell_status()
         if (unwritten := self.logged_bytes - KEPT_BYTES) > len(self._tail):
@@ -88,6 +88,7 @@ class ProgramLog:
         return [shown(line.expandtabs()) for line in self._tail.splitlines()[-_TAIL_LINES:]]
 
     def _without_reports(self, text: bytes) -> bytes:
+        """Applies the counter and status lines in ``text``, and returns the remaining lines."""
         lines = text.splitlines(keepends=True)
         status_prefix = self._prefix + b"status:"
         statuses = set()
@@ -105,8 +106,9 @@ class ProgramLog:
         return b"".join([line for line in lines if not line.startswith(self._prefix)]) if has_others else b""
 
     def _count(self, line: bytes, times: int) -> None:
-        if (found := _COUNTER.fullmatch(line, len(self._prefix))) is not None:
-            group, name, amount = found.groups()
+        """Applies a counter line that occurred ``times`` times, or warns if it is malformed or would overflow."""
+        if (match := _COUNTER.fullmatch(line, len(self._prefix))) is not None:
+            group, name, amount = match.groups()
             counter = self._ctx.counter(f"{shown(group)[:_GROUP_CHARS_MAX]},{shown(name)[:_NAME_CHARS_MAX]}")
             if abs(counter.value + int(amount) * times) <= COUNT_MAX:
                 counter.add(int(amount) * times)
@@ -115,7 +117,7 @@ class ProgramLog:
 
 
 def _write(text: bytes) -> None:
-    """Writes to the log of the task, whose failure is no failure of the job."""
+    """Writes to the task's log. Errors are ignored, because they must not fail the job."""
     with contextlib.suppress(OSError):
         while text:
             text = text[os.write(2, text) :]

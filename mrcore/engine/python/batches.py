@@ -1,9 +1,9 @@
-"""Gives records in batches to functions over NumPy arrays: ``f(data, offsets)``.
+"""Passes batches of records to user functions on NumPy arrays: ``f(data, offsets)``.
 
-``data`` are the bytes of some text as they were read, ``offsets`` the (start, stop) of its records;
-nothing is copied. The function yields pairs, or pairs of two equally long arrays.
+``data`` is a zero-copy view of the input text, and ``offsets`` has the (start, stop) of each record. The function
+yields pairs, or pairs of two arrays of equal length.
 
-A batch is named after its first record, and is skipped as a whole or not at all.
+A batch is identified by the offset of its first record, and can only be skipped as a whole.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from mrcore.kernels.python.chain import Chain
 
 BATCH_RECORDS = 1 << 16
-NO_RECORD = -1  # in the cell: no record is at work
+NO_RECORD = -1  # the value of the progress cell while no record is being processed
 
 
 class BatchFeed:
@@ -31,9 +31,10 @@ class BatchFeed:
 
     Args:
         function: ``function(data, offsets)``.
-        chain: takes each pair.
-        tokenizer: what a record is: one of :data:`mrcore.kernels.text.tokenize.TOKENIZERS`.
-        cell: see :class:`mrcore.kernels.python.pairs.RecordFeed`; ``skip`` and ``skipped`` are also as there.
+        chain: receives each pair.
+        tokenizer: defines the records; one of :data:`mrcore.kernels.text.tokenize.TOKENIZERS`.
+        cell: receives the offset of the current batch. This, ``skip`` and ``skipped`` work as in
+            :class:`mrcore.kernels.python.pairs.RecordFeed`.
     """
 
     def __init__(
@@ -52,30 +53,31 @@ class BatchFeed:
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
         """Passes on the records of ``data[start:stop]`` that end inside it; returns the offset to feed from next."""
-        at = start
+        position = start
         view = np.frombuffer(memoryview(data), np.uint8)
         view.flags.writeable = False
-        while at < stop:
-            count, after = fill_spans(data, at, stop, final, self._tokenizer, self._offsets)
+        while position < stop:
+            count, next_position = fill_spans(data, position, stop, final, self._tokenizer, self._offsets)
             if not count:
-                return after if after == stop else at
+                return next_position if next_position == stop else position
             self.offset = self.base + int(self._offsets[0, 0])
             if self.skip is not None and self.offset in self.skip:
                 self.skipped += count
             else:
                 self._run(view, count)
-            at = after
+            position = next_position
             if count < BATCH_RECORDS:
                 break
-        return at
+        return position
 
     def _run(self, view: np.ndarray, count: int) -> None:
+        """Calls the user function on a batch of ``count`` records, and pushes its results into the chain."""
         self._cell[0] = self.offset
         self.records += count
-        made = self._function(view, self._offsets[:count])
-        if made is None or isinstance(made, np.ndarray):
-            raise TypeError(f"map_batches() got {type(made).__name__}: yield pairs, or a pair of arrays")
-        self._chain.push_arrays(made, "map_batches", np.ndarray, _pairs)
+        results = self._function(view, self._offsets[:count])
+        if results is None or isinstance(results, np.ndarray):
+            raise TypeError(f"map_batches() got {type(results).__name__}: yield pairs, or a pair of arrays")
+        self._chain.push_arrays(results, "map_batches", np.ndarray, _pairs)
         self._cell[0] = NO_RECORD
 
 

@@ -1,11 +1,12 @@
-"""Pickles the user's code so that it can run again after its source was edited.
+"""Pickles the user's code so that it can run again after its source has been edited.
 
-Functions, classes and modules of the user go by value, even if they can be imported. Classes are not left to
-cloudpickle: it would load the old methods into the live class, if this process has pickled that.
+The user's functions, classes and modules are pickled by value, even if they are importable. Classes bypass cloudpickle,
+which would load the old methods into the live class if this process had pickled that class.
 
-A class that still has its fingerprint when the pickle is loaded is not copied. The fingerprint covers all that the
-class reaches, so such a class never meets the edited version of one that was copied. The same goes for a global that
-cannot be copied. Thus a class of pydantic, a lock or a large array is in the way only if it has changed.
+On loading, a class whose fingerprint is unchanged resolves to the live class instead of a copy. The fingerprint covers
+everything that the class references, so a live class never uses the edited version of a copied one. A global that
+cannot be copied is resolved in the same way. A pydantic class, a lock or a large array therefore causes an error only
+if it has changed.
 """
 
 from __future__ import annotations
@@ -36,7 +37,10 @@ _PLAIN_METACLASS_MODULES = ("abc", "builtins", "enum", "typing")
 
 
 def dump_code(functions: object, bytes_max: int) -> bytes:
-    """Returns two pickles that share a memo: of some functions, and of their copies. Raises what pickling raises."""
+    """Returns two pickles that share a memo: the functions, then the copied definitions by name.
+
+    Pickling errors propagate.
+    """
     out = LimitedFile(bytes_max)
     pickler = _CodePickler(out)
     pickler.dump(functions)
@@ -45,21 +49,25 @@ def dump_code(functions: object, bytes_max: int) -> bytes:
 
 
 def load_code(pickled: bytes, current_functions: object) -> tuple[Any, Copies]:
-    """Returns the functions, and the copies of their modules' definitions. Raises what unpickling raises."""
+    """Loads the functions and the copied definitions from :func:`dump_code`. Unpickling errors propagate."""
     unpickler = pickle.Unpickler(io.BytesIO(pickled))
     with RunningCode(current_functions).running():
         return unpickler.load(), unpickler.load()
 
 
 class _CodePickler(ValuePickler):
-    """With ``tried``, it only finds out whether that class or global can be copied, and leaves out the others."""
+    """Pickles user code by value.
+
+    With ``tried``, it is a trial run that only tests whether that one class or global can be copied, omitting others.
+    """
 
     def __init__(self, out: LimitedFile, tried: object = None) -> None:
         super().__init__(out)
         self._bytes_max = out.bytes_max
         self._tried = tried
         self._libraries = LibraryModules()
-        self._global_names: dict[int, tuple[str, str]] = {}  # by the addresses of their values
+        # (module, name) of each global, by the address of its value.
+        self._global_names: dict[int, tuple[str, str]] = {}
         self.copies: dict[tuple[str, str], Any] = {}
 
     def reducer_override(self, value: Any) -> Any:
@@ -75,6 +83,7 @@ class _CodePickler(ValuePickler):
         return super().reducer_override(value)
 
     def _definition_parts(self, value: Any) -> Any:
+        """Returns the reduce tuple for a user's function or class."""
         name = (value.__module__, value.__qualname__)
         if found(*name) is value:
             self.copies[name] = value
@@ -87,23 +96,26 @@ class _CodePickler(ValuePickler):
         is_plain = all(module in _PLAIN_METACLASS_MODULES or self._is_users(module) for module in modules)
         if not is_plain or not self._is_copied(value):
             return _define, (name, self._fingerprint(value), None, ())
-        make, arguments, state, _, _, fill = (enum_parts if isinstance(value, enum.EnumType) else class_parts)(value)
-        return _define, (name, self._fingerprint(value), make, arguments), (name, fill, state), None, None, _fill
+        create, arguments, state, _, _, fill = (enum_parts if isinstance(value, enum.EnumType) else class_parts)(value)
+        return _define, (name, self._fingerprint(value), create, arguments), (name, fill, state), None, None, _fill
 
     def _note_globals(self, module: str, namespace: dict[str, Any]) -> dict[str, Any]:
+        """Records the names of a module's globals, other than dunders, and returns those globals."""
         members = {name: value for name, value in list(namespace.items()) if not name.startswith("__")}
         self._global_names |= {address_of(value): (module, name) for name, value in members.items()}
         return members
 
     def _is_users(self, module: str) -> bool:
+        """Whether a module is user code rather than an installed library."""
         return self._libraries.version(module) is None
 
     def _is_copied(self, value: object) -> bool:
+        """Whether a value can be pickled by value within the size limit. A trial run copies only the value on trial."""
         if self._tried is not None:
             return value is self._tried
         try:
             _CodePickler(LimitedFile(self._bytes_max), value).dump(value)
-        except Exception:  # it runs the user's code
+        except Exception:  # pickling runs user code, which may raise anything
             return False
         return True
 
@@ -112,12 +124,14 @@ class _CodePickler(ValuePickler):
 
 
 def _current(name: tuple[str, str]) -> Any:
+    """Returns the live definition for a ``(module, qualified name)``, from its module or the running code."""
     assert RUNNING.code is not None
     in_module = found(*name)
     return RUNNING.code.find(*name) if in_module is None else in_module
 
 
 def _define(name: tuple[str, str], fingerprint: str, make: Callable[..., Any] | None, arguments: Any) -> Any:
+    """Unpickles a definition: returns the live one if its fingerprint is unchanged, and otherwise a copy."""
     if fingerprint_of(current := _current(name), counts_files=False) == fingerprint:
         return current
     if make is None:
@@ -126,6 +140,7 @@ def _define(name: tuple[str, str], fingerprint: str, make: Callable[..., Any] | 
 
 
 def _fill(kind: type, state: tuple[tuple[str, str], Callable[[type, Any], None], Any]) -> None:
+    """Sets the attributes of an unpickled class, unless it resolved to the live class."""
     name, fill, attributes = state
     if kind is not _current(name):
         fill(kind, attributes)

@@ -1,14 +1,15 @@
-"""Turns the pairs that users' functions yield into sorted runs within a budget.
+"""Turns the pairs that user functions yield into sorted runs, within a memory budget.
 
-If the job adds up integers, a table adds them before they reach the sort buffer, as in
-:mod:`mrcore.engine.text.combiner`. Another table does the same for floats, if the budget has room for it. All other
-values go straight into the buffer. When the buffer is full, it is written as a sorted run, and the job's aggregate or
-combiner folds each group on the way.
+If the job sums integers, a hash table combines them before they reach the sort buffer, as in
+:mod:`mrcore.engine.text.combiner`. A second table does the same for floats, if the budget allows. All other values go
+straight into the buffer. A full buffer is written as a sorted run, and the job's aggregate or combiner folds each group
+on the way.
 
-Users' own functions depend on the order of a key's values, which a table loses. But there are two kinds of values among
-which order means nothing: ints that the function only adds, and the ones of ``yield word, 1``, which are counted and
-later repeated for any function. If the sample at the start of a task has only such *leading values*, a table takes the
-following pairs. At the first other value, the table is emptied into the buffer, and the task goes on without it.
+User functions can depend on the order of a key's values, which a table loses. Order is irrelevant for two kinds of
+values, however: ints that the function only adds, and the constant 1 of ``yield word, 1``, which can be counted and
+later repeated for any function. If the sample at the start of a task has only such *leading values*, the following
+pairs go into a table. At the first other value, the table is flushed into the buffer, and the task continues without
+it.
 """
 
 from __future__ import annotations
@@ -50,14 +51,14 @@ if TYPE_CHECKING:
     from mrcore.engine.text.combiner import Runs
 
 SAMPLE_PAIRS = 20_000  # first pairs of a task, whose keys decide the key ranges of the sort
-KEPT_SAMPLE_BYTES = 256 << 10  # of a sample that is copied; it fits the free sixteenth of the least memory
-TABLE_BYTES_MIN = 2 << 20  # what a CountTable needs
+KEPT_SAMPLE_BYTES = 256 << 10  # limit on a sample that is copied; it fits the spare 1/16 of the smallest budget
+TABLE_BYTES_MIN = 2 << 20  # the minimum size of a CountTable
 RECORD_BYTES = 24  # approximate size of a pair in the buffer
 # the table of floats takes an eighth of the memory, up to 32 MiB
 FLOATS_SHARE = 8
 FLOATS_BYTES = 32 << 20
-FLOATS_MEMORY = 64 << 20  # with less memory there is no table of floats, because the buffer needs the room
-# pairs that bypass the table; doubled if the next is no better
+FLOATS_MEMORY = 64 << 20  # below this budget there is no float table, because the buffer needs the memory
+# Pairs that bypass the table after it combined too few keys. The number doubles each time that this repeats.
 BYPASS_PAIRS = 1 << 20
 BYPASS_PAIRS_MAX = 1 << 24
 
@@ -84,7 +85,10 @@ class PairStore:
         self.divide(has_table=scheme.table)
 
     def divide(self, *, has_table: bool) -> None:
-        """Adds or drops the table of ints, which must be empty. So must the buffer, if its size changes with that."""
+        """Adds or drops the int table, and resizes the sort buffer to the remaining memory.
+
+        The table must be empty, and so must the buffer if its size changes.
+        """
         scheme = self.scheme
         if not has_table:
             self.table = None
@@ -97,11 +101,11 @@ class PairStore:
             self.has_ranges = False  # whether the buffer's key ranges were chosen
 
     def buffer_size(self, *, has_table: bool) -> int:
-        """Returns the bytes of the buffer, with or without a table of ints next to it."""
-        left = self.scheme.memory - self.floats_bytes - (self.scheme.memory >> 4)
+        """Returns the size of the sort buffer in bytes, with or without an int table sharing the budget."""
+        available = self.scheme.memory - self.floats_bytes - (self.scheme.memory >> 4)
         if has_table:
-            left -= self._table_bytes
-        return min(max(BUFFER_BYTES, self._buffer_bytes_min), left)
+            available -= self._table_bytes
+        return min(max(BUFFER_BYTES, self._buffer_bytes_min), available)
 
     @property
     def has_room_for_table(self) -> bool:
@@ -140,11 +144,12 @@ class Collector:
     """Collects the pairs of one map task; the owner of its :class:`mrcore.kernels.python.pairs.PairWriter`.
 
     Args:
-        run: takes sorted runs.
-        key_type: of the keys, as :class:`mrcore.kernels.python.codec.KeyCodec` has it; empty: the first key decides.
-        keys: the codec, in place of one that is made of ``key_type``.
-        is_sampled: whether it may sample its first pairs, and so find leading values. Without a combiner, the reader
-            of the runs must then expect counted ones.
+        run: receives the sorted runs.
+        where: returns the task's location, for error messages.
+        key_type: the key type for :class:`mrcore.kernels.python.codec.KeyCodec`; if empty, the first key decides.
+        keys: a key codec to use instead of creating one from ``key_type``.
+        is_sampled: whether to sample the first pairs, which may enable the table for ints or constant 1s. Without a
+            combiner, the reader of the runs must then expect repeated 1s to be stored as counts.
     """
 
     def __init__(
@@ -177,7 +182,7 @@ class Collector:
         self._leading = None
         if is_sampled and (aggregate is None or has_user_aggregate):
             self._leading = "ints" if self._is_sum else "ones"
-        # A user's function may round, so the pairs that it folds together must not depend on the worker's last task.
+        # A user function may round, so the pairs that it folds together must not depend on the worker's previous task.
         takes_sample = is_sampled and not store.scheme.table and (has_user_fold or not store.has_ranges)
         uses_table = store.scheme.table or (self._leading is not None and not takes_sample)
         if not uses_table and store.buffer_bytes < store.buffer_size(has_table=False):
@@ -196,13 +201,13 @@ class Collector:
         )
         self._floats = None if store.floats is None else FloatAdder(self.writer, store.floats, store.floats_bytes)
         self.sink = self._floats or self.writer  # takes the chain's pairs
-        # see _is_folded()
+        # The table flushes into the current buffer, and writer.added at the first of them; see _is_folded().
         self._passes = 0
         self._added = 0
         self._bypass = BYPASS_PAIRS
         self._sample: CountTable | None = None
-        # Key ranges can change only in an empty buffer. To write the sample as a run of its own changes how a user's
-        # function rounds, so it is added again instead. Task 0 has that extra run, as in all releases.
+        # Key ranges can change only while the buffer is empty. Writing the sample as a separate run would change how a
+        # user function rounds, so the sample is re-added instead. Task 0 does write that run, as in all releases.
         self._keeps_sample = has_user_fold and ctx.task > 0
         if takes_sample:
             self._sample = CountTable("lines", small=True)
@@ -213,14 +218,15 @@ class Collector:
         self.records = 0
 
     def _place(self, key: Any, partitions: int) -> int:
+        """Calls the user's partition function, and checks that it returns an int."""
         assert self.shuffle.place is not None
-        place = self.shuffle.place(key, partitions)
-        if not hasattr(place, "__index__"):  # bool and NumPy's ints have it too
-            raise TypeError(f"the partition of a key must be an int, got {type(place).__name__}")
-        return operator.index(place)
+        partition = self.shuffle.place(key, partitions)
+        if not hasattr(partition, "__index__"):  # bool and NumPy's ints have it too
+            raise TypeError(f"the partition of a key must be an int, got {type(partition).__name__}")
+        return operator.index(partition)
 
     def flush_table(self) -> None:
-        """Moves the keys of the full table to the buffer."""
+        """Flushes the full table into the sort buffer, and bypasses it for a while if it combined too few keys."""
         table = self.store.table
         assert table is not None
         if table.distinct > BYPASS_RATIO * table.tokens:
@@ -231,6 +237,10 @@ class Collector:
         self._empty_table(self.store.buffer_bytes // RECORD_BYTES)
 
     def _empty_table(self, records: int) -> None:
+        """Moves the table's entries into the sort buffer, spilling as needed.
+
+        If the buffer is empty, its key ranges are first chosen from the table, for about ``records`` pairs.
+        """
         table = self.store.table
         buffer = self.store.buffer
         if table is None or not table.distinct:
@@ -258,7 +268,7 @@ class Collector:
         self._write()
 
     def sampled(self) -> None:
-        """Chooses the key ranges of the sort from the first pairs, and turns to the table if it could take them all."""
+        """Ends sampling: chooses the sort's key ranges, and enables the table if it suits all sampled values."""
         assert self._sample is not None
         store = self.store
         blocks: list[bytes] = []
@@ -280,7 +290,7 @@ class Collector:
                 self.writer.add_stored(key, values)
 
     def leave_table(self) -> None:
-        """Goes on without the table of leading values."""
+        """Flushes and drops the table, after a value arrived that it cannot combine."""
         self.writer.finish()
         self._empty_table(self.store.buffer_bytes // RECORD_BYTES)
         self.store.table = None
@@ -297,7 +307,7 @@ class Collector:
         return True
 
     def finish(self) -> None:
-        """Writes what is left."""
+        """Flushes the tables and writes the final run."""
         if self._floats is not None:
             self._floats.finish()
         self.writer.finish()
@@ -309,6 +319,7 @@ class Collector:
         del self.writer, self.sink, self._floats
 
     def _write(self) -> None:
+        """Writes the sort buffer as sorted runs, applying the combiner to each group, and clears it."""
         leave_if_forked(self._pid)
         buffer = self.store.buffer
         self.memory_peak = max(self.memory_peak, self.store.memory_bytes)
@@ -317,7 +328,7 @@ class Collector:
             while buffer.begin_run():
                 for partition in range(buffer.partitions):
                     self._write_segment(partition, folder)
-        except BaseException as error:  # its record was read long ago, so the error names the key
+        except BaseException as error:  # the input record is no longer known, so the error names the key
             if folder is None or folder.failed_key is None:
                 raise
             key = shown_value(self.keys.key_of(folder.failed_key[self._prefix_bytes :]))
@@ -325,7 +336,7 @@ class Collector:
                 function = "combine()" if self.shuffle.aggregate is None else repr(self.shuffle.aggregate)
                 with UserErrors(lambda: f"{function} of key {key}, {self._where()}"):
                     if isinstance(error.__cause__, StopIteration) and raised_by_us(error):
-                        raise error.__cause__ from None  # fold_blocks(), a generator, has made it a RuntimeError
+                        raise error.__cause__ from None  # the generator fold_blocks() turned it into a RuntimeError
                     raise
             if isinstance(error, YieldError):
                 raise UserCodeError(f"{error}: key {key}, map task {self.ctx.task}") from None
@@ -333,7 +344,7 @@ class Collector:
         buffer.clear()
 
     def _is_folded(self) -> bool:
-        """Whether all that the buffer holds came from the table at once, so that no key is in it twice."""
+        """Whether the buffer holds only a single flush of the table, so that its keys are already unique."""
         return self._passes == 1 and self._added == self.writer.added
 
     def _write_segment(self, partition: int, folder: Folder | None) -> None:
@@ -347,7 +358,7 @@ class Collector:
             self.run.segment(partition, folded, lambda: self.records)
 
     def _folder(self) -> Folder | None:
-        """Returns what folds a group before it is written; None: groups are written as they are."""
+        """Returns the combiner that folds each group before it is written, or None to write groups unchanged."""
         aggregate: Any = self.shuffle.aggregate
         if self._verify:
             return StatesFolder(self._verified, self.values, self.keys, self._prefix_bytes, report_second_loop)
@@ -363,19 +374,21 @@ class Collector:
                 is_sum=self._is_sum,
             )
         if aggregate is None or type(aggregate) is Collect or (type(aggregate) is Quantile and not aggregate.approx):
-            return None  # states are values
+            return None  # their state is the list of values, so there is nothing to fold
         if type(aggregate) is Reduce:
             return BinaryFolder(aggregate.function, self.values, self._is_sum)
         native = folder_of(aggregate, self.values)
         return native or StatesFolder(aggregate.fold, self.values, on_second_loop=report_second_loop)
 
     def _verified(self, key: Any, values: Iterable[Any]) -> Iterator[Any]:
+        """Folds one group while verifying the user's aggregate or combiner on it."""
         aggregate = self.shuffle.aggregate
         if aggregate is not None:
             return tried(self.shuffle, key, values, self.ctx, aggregate.fold)
         return tried(self.shuffle, key, values, self.ctx, lambda values: self._combined(key, values))
 
     def _combined(self, key: Any, values: Iterable[Any]) -> Iterator[Any]:
+        """Calls the user's ``combine`` on one group, and yields the values of the resulting pairs."""
         assert self.shuffle.combine is not None
         pairs = elements_of_group(self.shuffle.combine(key, values, self.ctx), key, "combine", self.ctx)
         return (value_of(pair, key) for pair in pairs)

@@ -1,7 +1,7 @@
 """Reconciles the column types of lines that several tasks wrote for one file.
 
-A task gives each column the type of its own first value. In the file, a column has the type of the first piece with a
-value in it. A piece with other types is parsed and written again, which is rare, and runs no code of the user's.
+Each task types a column by the first value that it writes. In the merged file, a column has the type from the first
+piece that has a value in it. A piece with other types is parsed and rewritten, which is rare and runs no user code.
 """
 
 from __future__ import annotations
@@ -30,41 +30,47 @@ Types = tuple[str | None, ...]
 
 
 def merged_types(pieces: Sequence[Types]) -> Types:
-    """Returns the column types of one file with all pieces. A column with several types of numbers is a ``number``.
+    """Returns the column types for the concatenation of the pieces. Mixed numeric types merge to ``number``.
 
-    A partition that has only the key None does not decide, because in the file the other keys come before it.
+    A partition whose only key is None does not determine the type, because the other keys precede it in the file.
 
     Raises:
-        UserCodeError: one piece has lines of text as they are, and another piece has another type.
+        UserCodeError: one piece has raw lines of text, and another piece has a different type.
     """
     columns = max(map(len, pieces), default=0)
     merged: list[str | None] = []
     for column in range(columns):
         piece_types = [types[column] for types in pieces if types[column]]
         if ONLY_NONE in piece_types:
-            piece_types = [each for each in piece_types if each != ONLY_NONE] + ["literal"]
+            piece_types = [piece_type for piece_type in piece_types if piece_type != ONLY_NONE] + ["literal"]
         first = piece_types[0] if piece_types else None
-        if columns == 1 and any(each != first and not LINES.isdisjoint((each, first)) for each in piece_types):
-            raise UserCodeError(mixed_lines(str(first), str(next(each for each in piece_types if each != first))))
+        if columns == 1 and any(
+            piece_type != first and not LINES.isdisjoint((piece_type, first)) for piece_type in piece_types
+        ):
+            raise UserCodeError(
+                mixed_lines(str(first), str(next(piece_type for piece_type in piece_types if piece_type != first)))
+            )
         if first == "literal" and not CALLS.isdisjoint(piece_types):
             first = "repr"
         merged.append("number" if first in NUMBERS and len(NUMBERS.intersection(piece_types)) > 1 else first)
     return tuple(merged)
 
 
-def differ(found: Types, wanted: Types) -> bool:
-    """Whether a column would be written differently if it had the wanted type."""
+def differ(actual_types: Types, target_types: Types) -> bool:
+    """Whether any column would be written differently with its target type."""
     return any(
-        None not in (one, other) and one != other and not ({one, other} <= NUMBERS or {one, other} <= LITERALS)
-        for one, other in zip(found, wanted, strict=True)
+        None not in (actual, target)
+        and actual != target
+        and not ({actual, target} <= NUMBERS or {actual, target} <= LITERALS)
+        for actual, target in zip(actual_types, target_types, strict=True)
     )
 
 
 class Retyped:
-    """The lines of a file, in blocks, with columns of the wanted types.
+    """Iterates over blocks of a file's lines, rewritten from the column types ``found`` to ``wanted``.
 
     Attributes:
-        types: of the columns, after the lines so far.
+        types: the column types after the lines produced so far.
     """
 
     def __init__(self, path: bytes, found: Types, wanted: Types) -> None:
@@ -73,32 +79,36 @@ class Retyped:
         self.types = wanted
 
     def __iter__(self) -> Iterator[bytes]:
-        made: list[bytes] = []
-        wanted = self.types
-        output = Output(lambda data: made.append(bytes(data)), columns=len(wanted), literal=_literal, types=wanted)
+        blocks: list[bytes] = []
+        target_types = self.types
+        output = Output(
+            lambda data: blocks.append(bytes(data)), columns=len(target_types), literal=_literal, types=target_types
+        )
         chain = Chain((), output)
         with reading(self._path), open(self._path, "rb") as file:
             while lines := file.readlines(_BATCH_BYTES):
                 chain.push_all([parse_line(line, self._found, _load) for line in lines], "a function")
                 output.finish()
                 self.types = output.types
-                yield from made
-                made.clear()
+                yield from blocks
+                blocks.clear()
 
 
 class _Pickled(NamedTuple):
-    """An object whose text is the same in a column of any type."""
+    """A value that stays pickled, because its text does not depend on the column type."""
 
     data: bytes
 
 
 class _PlainUnpickler(pickle.Unpickler):
+    """An unpickler that refuses to load any class or function."""
+
     def find_class(self, module: str, name: str) -> Any:
         raise pickle.UnpicklingError(name)
 
 
 def _load(data: bytes) -> Any:
-    """Loads a number, such as NaN, because it has a plain text in a column of numbers. Other objects stay pickled."""
+    """Unpickles a number, such as NaN, which a numeric column writes as plain text. Other objects stay pickled."""
     with contextlib.suppress(pickle.UnpicklingError):
         if type(value := _PlainUnpickler(io.BytesIO(data)).load()) in (int, float):
             return value

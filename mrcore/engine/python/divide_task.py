@@ -27,7 +27,7 @@ class _Pickle:
 
 
 def run_divide(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """See :func:`mrcore.engine.task.run_task`."""
+    """Copies consecutive elements into the partitions of a run file, with the given count for each partition."""
     assert isinstance(spec.operator, DivideElements) and isinstance(spec.source, ElementSource)
     env.drop()
     counts = spec.operator.counts
@@ -48,6 +48,7 @@ def _dumps(value: object) -> bytes:
 
 
 def _elements(source: ElementSource, env: TaskEnv) -> Iterator[object]:
+    """Yields the elements of the source's run files, without unpickling any."""
     for file in source.segments:
         with RunReader(env.run_file(file.name, file.partition)) as reader:
             for segment in reader.segments(file.partition):
