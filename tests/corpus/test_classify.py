@@ -142,11 +142,11 @@ def test_labels_are_those_of_fasttext(here):
         ("--model languages.bin --keep en --label de", 2, "exclude each other"),
         ("--model languages.bin --column id", 3, "column 'id' exists already"),
         ("--model languages.bin --by lang", 3, "no document has the column 'lang'"),
-        ("--model languages.bin --keep en --partition-by lang", 3, "--column (column=) adds that of a model"),
+        ("--model languages.bin --keep en --partition-by lang", 3, "as a column, pass --column (column=)"),
         ("--model languages.bin --label en --partition-by label", 2, "there would be one partition"),
         ("--model missing.ftz", 3, "no such file"),
         ("--model cut.bin", 3, "cut.bin: it is truncated: download it again"),
-        ("--model in/0000.jsonl", 3, "it is no fastText model"),
+        ("--model in/0000.jsonl", 3, "it is not a fastText model"),
     ],
 )
 def test_errors(shell, model, words, status, said):

@@ -158,7 +158,7 @@ def test_key_ranges_divide_a_partition_between_groups(tmp_path):
         ({"descending_fields": 1}, r"write \[1\]"),
         ({"descending_fields": (False, True)}, "not a list of indexes"),
         ({"map_only": True, "combine": mr.Sum()}, "combine needs a shuffle"),
-        ({"map_batches": lambda self, data, offsets: ()}, r"directly behind read_text\(\)"),
+        ({"map_batches": lambda self, data, offsets: ()}, r"directly after read_text\(\)"),
     ],
 )
 def test_attributes_that_make_no_sense(case):

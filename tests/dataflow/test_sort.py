@@ -89,7 +89,7 @@ def test_a_pipe_is_sorted_and_cached():
         (lambda path: mr.read_text(path).sort(2), "must be a str such as '2,2n'"),
         (lambda path: mr.read_text(path).sort(separator=9), "must be one character"),
         (lambda path: mr.read_text(path).sort(numeric=True, month=True), "incompatible"),
-        (lambda path: mr.read_text(path).count().sort(numeric=True), "the others are for text"),
+        (lambda path: mr.read_text(path).count().sort(numeric=True), "the other options are for text"),
         (lambda path: mr.read_text(path).extract("(?P<a>.)").sort(), "needs columns"),
         (lambda path: mr.read_text(path, follow=True).sort(), "unbounded"),
     ],

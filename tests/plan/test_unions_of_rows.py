@@ -67,7 +67,7 @@ def test_a_table_refuses_ints_beside_text(years):
     pytest.importorskip("pyarrow")
     texts = years[0].with_columns(amount=mr.col("amount").cast(str))
     for both in (years[0].union(texts), texts.union(years[0])):
-        with pytest.raises(mr.UsageError, match=r"without a common type: column 'amount': .*cast\(str\)"):
+        with pytest.raises(mr.UsageError, match=r"have no common type: column 'amount': .*cast\(str\)"):
             both.to_arrow(HERE)
 
 

@@ -156,5 +156,5 @@ def test_a_failure_leaves_no_file(tmp_path, how):
 
 def test_a_line_cut_short_is_damage(tmp_path):
     (tmp_path / "part").write_bytes(b"1\t2\n3")
-    with pytest.raises(CorruptionError, match="byte 4: 1 columns, not 2"):
+    with pytest.raises(CorruptionError, match="byte 4: expected 2 columns, got 1"):
         list(read_typed(os.fsencode(tmp_path / "part"), ("int", "int")))

@@ -79,7 +79,7 @@ def test_any_damage_to_a_table_file_is_found(source, tmp_path):
     mapped = map_table(bytes(path), table.key_types, table.value_types, 2)
     data = path.read_bytes()
     assert mapped.view() == table.view() and mapped.memory_bytes == table.memory_bytes // 2
-    with pytest.raises(CorruptionError, match="table: the table has other columns"):
+    with pytest.raises(CorruptionError, match="table: the join table does not have the expected"):
         map_table(bytes(path), table.key_types, ())
     for at in range(0, len(data), 37):
         for number, damaged in enumerate((data[:at], data[:at] + bytes([data[at] ^ 4]) + data[at + 1 :])):

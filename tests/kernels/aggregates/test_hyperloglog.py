@@ -319,7 +319,7 @@ def test_registers_that_no_sketch_has_are_refused(precision: int) -> None:
             sketch.merge(wrong)
     for at in (0, m // 2, m - 1):
         for value in (most + 1, 255):
-            with pytest.raises(ValueError, match=f"holds {value}: at precision {precision} none is above {most}"):
+            with pytest.raises(ValueError, match=f"holds {value}, .* at precision {precision} is {most}"):
                 sketch.merge(bytes([most]) * at + bytes([value]) + bytes(m - at - 1))
     assert sketch.registers == before
     sketch.merge(bytes(m - 1) + bytes([most]))

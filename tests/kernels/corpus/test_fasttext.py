@@ -376,7 +376,7 @@ def test_only_a_quantized_model_takes_memory_to_decode():
 def test_each_truncation_and_trailing_bytes_are_refused(shape):
     file = PlainModel(shape).file()
     for size in range(len(file)):
-        with pytest.raises(ModelError, match="no fastText model" if size < 4 else "truncated"):
+        with pytest.raises(ModelError, match="not a fastText model" if size < 4 else "truncated"):
             Model(file[:size])
     with pytest.raises(ModelError, match="sizes of its matrices"):
         Model(file + b"\0")
@@ -385,9 +385,9 @@ def test_each_truncation_and_trailing_bytes_are_refused(shape):
 @pytest.mark.parametrize(
     ("field", "numbers", "message"),
     [
-        ("magic", [0, MAGIC + 1], "no fastText model"),
+        ("magic", [0, MAGIC + 1], "not a fastText model"),
         ("version", [-1, 10, 13], "neither version"),
-        ("model", [0, 1, 2], "no classifier"),
+        ("model", [0, 1, 2], "not a classifier"),
         ("dim", [-1, 0, 2**31 - 1], "arguments"),
         ("dim", [2, 4], "matrices"),
         ("loss", [0, 5], "arguments"),

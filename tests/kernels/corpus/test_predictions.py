@@ -33,7 +33,7 @@ def test_the_limits_apply_to_the_rounded_probability(kept, least):
 def test_wrong_lists_are_refused():
     batch = decoded([""])
     for predictions in [], [(2, 0.5)]:
-        with pytest.raises(ValueError, match=r"0 predictions|label 2"):
+        with pytest.raises(ValueError, match=r"one per document, got 0|label 2"):
             shuffled(lambda to, predictions=predictions: send_predictions(batch, to, 0, predictions, LABELS))
     with pytest.raises(CorruptionError):
         apply_predictions(batch, [b"ab"], set(), 0, b"")

@@ -37,5 +37,5 @@ def test_texts_are_those_of_python(kind: str) -> None:
 def test_too_few_values_or_offsets_are_refused() -> None:
     with pytest.raises(ValueError, match="too few values"):
         texts_of(json_batches([(1,)], ("int",)), 2)
-    with pytest.raises(ValueError, match="1 offsets of 1 lists"):
+    with pytest.raises(ValueError, match="2 offsets for 1 lists, got 1"):
         texts_of([], 1, array.array("q", [0]))

@@ -136,7 +136,7 @@ def test_a_further_column_gets_the_numbers_of_the_rows(count):
     assert decoder.decode(data, 0, len(data), rows)
     decoder.number(2**40)
     assert (columns.values(0), columns.values(1)) == (["a"] * count, list(range(2**40, 2**40 + count)))
-    with pytest.raises(ValueError, match="no column for numbers"):
+    with pytest.raises(ValueError, match="for row numbers"):
         BatchDecoder(Columns(["string"]), len(TYPES), [], True)
-    with pytest.raises(ValueError, match="no column for numbers"):
+    with pytest.raises(ValueError, match="for row numbers"):
         BatchDecoder(Columns(["int"]), len(TYPES), [0]).number(0)

@@ -81,7 +81,7 @@ def test_clear_gives_back_what_a_giant_token_took_and_keeps_the_rest() -> None:
 
 @each("mistake", ["words", ""])
 def test_an_unknown_tokenizer_is_refused(mistake: str) -> None:
-    with pytest.raises(ValueError, match=r"unknown tokenizer .*: one of whitespace, ascii"):
+    with pytest.raises(ValueError, match=r"unknown tokenizer .*: use one of whitespace, ascii"):
         CountTable(mistake)
 
 

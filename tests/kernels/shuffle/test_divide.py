@@ -41,16 +41,16 @@ def test_records_are_divided_by_the_first_columns_of_their_keys(records, parts):
 
 @pytest.mark.parametrize("key", [b"", b"@no end", b"\x30abc", b"\x1aa"])
 def test_keys_that_do_not_have_so_many_columns(key):
-    with pytest.raises(CorruptionError, match="a record of a block does not parse"):
+    with pytest.raises(CorruptionError, match="a record does not parse"):
         divide(encode_bytes_record(key, b""), 2, 1)
 
 
 def test_bytes_that_are_no_records():
-    with pytest.raises(CorruptionError, match="a record of a block does not parse"):
+    with pytest.raises(CorruptionError, match="a record does not parse"):
         divide(b"\x05abc", 2)
 
 
 @pytest.mark.parametrize("parts", [0, 257])
 def test_numbers_of_parts(parts):
-    with pytest.raises(ValueError, match="from 1 to 256 are possible"):
+    with pytest.raises(ValueError, match="must be from 1 to 256"):
         divide(b"", parts)

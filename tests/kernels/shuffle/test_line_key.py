@@ -89,7 +89,7 @@ def test_an_invalid_order_is_refused(order):
 
 def test_only_one_line_or_record_has_a_key():
     for order in line_order(["1"]), line_order(record_size=4):
-        with pytest.raises(ValueError, match="not one line or record"):
+        with pytest.raises(ValueError, match="expected one line or record"):
             LineKeys(order).key(b"a\nb")
 
 

@@ -196,7 +196,7 @@ def test_a_tables_keys_come_with_their_counts_as_encoded_ints(size: int) -> None
 
 def test_text_is_not_fed_and_blocks_stay_within_the_memory() -> None:
     buffer = SortBuffer(4 << 20, kind="values")
-    with pytest.raises(ValueError, match="for other values"):
+    with pytest.raises(ValueError, match="needs a sort buffer of kind 'sum'"):
         buffer.feed(b"text", 0, 4, True)
     sorter = Sorter(bytes_min(1) + (1 << 20))
     sorter.take(many(200_000, 1000))

@@ -87,5 +87,5 @@ def test_a_failed_read_is_reported_with_its_errno(tmp_path):
     with pytest.raises(ReadFailed) as caught:
         indexed(file, fd=-1).first_from(RECORDS[0][0])
     assert caught.value.args == (file.segment.offset, errno.EBADF)
-    with pytest.raises(AssertionError, match="has returned"):
+    with pytest.raises(AssertionError, match="returned instead of raising"):
         indexed(file, fd=-1, on_failure=lambda offset, number: None).first_from(RECORDS[0][0])

@@ -364,7 +364,7 @@ def test_a_value_of_another_type_fails_its_call(kind, value):
 
 
 def test_an_encoder_needs_a_name_for_each_column():
-    with pytest.raises(ValueError, match="1 names of 2 columns"):
+    with pytest.raises(ValueError, match="1 names for 2 columns"):
         RowEncoder(["a"], ["int", "int"], None)
 
 

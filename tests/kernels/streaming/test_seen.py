@@ -125,7 +125,7 @@ def test_partitions_have_ids_of_their_own_and_changes_bring_them_back():
 def test_a_block_that_is_none_is_refused():
     ids = clock_of(5)[0].seen
     for size in (1, 25, BLOCK + 24):
-        with pytest.raises(ValueError, match="no block of ids"):
+        with pytest.raises(ValueError, match="not a valid size for a block of ids"):
             ids.put(bytes(size))
-    with pytest.raises(ValueError, match="known for 0"):
+    with pytest.raises(ValueError, match="got 0 microseconds"):
         clock_of(0)

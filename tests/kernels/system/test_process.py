@@ -37,14 +37,14 @@ def test_a_sum_below_a_limit() -> None:
         assert atomic_add_below(shared, 1, delta, limit) == expected
     assert counters(shared, 2) == [0, 10]
     for delta, limit in ((-1, 5), (5, -1)):
-        with pytest.raises(ValueError, match="below 0: -1"):
+        with pytest.raises(ValueError, match="below 0, got -1"):
             atomic_add_below(shared, 1, delta, limit)
 
 
 @each(("size", "index"), [(0, 0), (7, 0), (8, 1), (15, 1), (4096, 512), (8, 2**40)])
 def test_a_counter_outside_of_the_memory_is_refused(size: int, index: int) -> None:
     for call in (atomic_add, atomic_max):
-        with pytest.raises(IndexError, match=f"counter {index} of {size} bytes"):
+        with pytest.raises(IndexError, match=f"counter {index} is outside the shared buffer of {size} bytes"):
             call(bytearray(size), index, 1)
         with pytest.raises(OverflowError):
             call(bytearray(size), -1, 1)

@@ -105,7 +105,7 @@ def test_tables_for_one_or_more_a():
     anywhere = Dfa(classes, [1] * 3, [dead, [(0, False), (2, False), (1, False)], [(0, True), (2, True), (1, True)]])
     anchored = Dfa(classes, [1] * 3, [dead, [(0, False), (2, False), (0, False)], [(0, True), (2, True), (0, True)]])
     assert found(DfaFinder(anywhere, anywhere, anchored), b"aaba\n\nb\nbaaa") == (2, b"aa\na\naaa\n")
-    with pytest.raises(ValueError, match="only the lines"):
+    with pytest.raises(ValueError, match="only selects lines"):
         found(DfaFinder(anywhere), b"a")
 
 

@@ -53,5 +53,5 @@ def test_lines_around_the_size_of_the_buffer(size):
 def test_damaged_records_are_an_error(records):
     printer = LinePrinter()
     printer.begin_file(None, 9)
-    with pytest.raises(ValueError, match="damaged"):
+    with pytest.raises(ValueError, match="corrupt"):
         printed(printer, records, 0)

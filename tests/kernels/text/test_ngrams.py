@@ -324,7 +324,7 @@ def test_an_output_that_cannot_be_written_is_refused() -> None:
 
 
 def test_numbers_that_make_no_sense_are_refused() -> None:
-    with pytest.raises(ValueError, match="unknown tokenizer 'words': one of whitespace, ascii, lines"):
+    with pytest.raises(ValueError, match="unknown tokenizer 'words': use one of whitespace, ascii, lines"):
         NgramExpander("words", 1, 1)
     for n_min, n_max in ((0, 1), (2, 1), (1, NGRAMS_MAX + 1)):
         with pytest.raises(ValueError, match=f"n-grams of {n_min} to {n_max} tokens"):

@@ -264,14 +264,14 @@ def test_a_block_cut_off_anywhere_but_at_a_record_border_is_corrupt() -> None:
         if size in borders:
             assert text_of([whole[:size]], [b"p", b"q"], True) == reference.postings(borders[size], [b"p", b"q"], True)
         else:
-            with pytest.raises(CorruptionError, match="leaves its block"):
+            with pytest.raises(CorruptionError, match="past the end of its block"):
                 text_of([whole[:size]], [b"p", b"q"], True)
 
 
 @each("size", [2, 2**31, 2**32 + 1, 2**63 - 1, 2**63, 2**64 - 9, 2**64 - 1, 2**64])
 def test_lengths_past_the_block_are_corrupt(size: int) -> None:
     for block in (reference.encode_varint(size) + b"k", b"\x01k" + reference.encode_varint(size) + b"\x01"):
-        with pytest.raises(CorruptionError, match="leaves its block"):
+        with pytest.raises(CorruptionError, match="past the end of its block"):
             text_of([block], [b"p"], False)
 
 

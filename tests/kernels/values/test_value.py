@@ -109,7 +109,7 @@ def test_other_ways_to_write_a_value(kind, text, wanted):
     ],
 )
 def test_what_is_no_value(kind, text):
-    with pytest.raises(ValueError, match="no " + kind.partition("(")[0]):
+    with pytest.raises(ValueError, match="not a valid " + kind.partition("(")[0]):
         read_value(kind, text.encode())
 
 
@@ -136,5 +136,5 @@ def test_what_no_column_has_stays_an_object(value: Any):
 
 
 def test_a_date_that_python_lacks_is_an_error():
-    with pytest.raises(OverflowError, match="a date out of Python's range"):
+    with pytest.raises(OverflowError, match="a date is out of Python's range"):
         value_of("date", 3_000_000)

@@ -25,7 +25,7 @@ REFUSED = {
     "a parent in a tar": (tar_of("a/../../b", TEXT), "a/../../b"),
     "a parent in a zip": (zip_of("../b", TEXT), "../b"),
     "a hard link to a parent": (tar_of("a", TEXT, ("b", tarfile.LNKTYPE, "../c")), "../c"),
-    "a pipe": (tar_of("a", TEXT, ("pipe", tarfile.FIFOTYPE, "")), "pipe is no file"),
+    "a pipe": (tar_of("a", TEXT, ("pipe", tarfile.FIFOTYPE, "")), "pipe is not a file"),
 }
 
 
@@ -61,7 +61,7 @@ def test_nothing_is_written_outside(tmp_path):
     link = ("link", tarfile.SYMTYPE, str(outside))
     assert (unpack(tmp_path, tar_of(f"{outside}/a", TEXT, link)) / "link").readlink() == outside
     for kind in tarfile.REGTYPE, tarfile.DIRTYPE, tarfile.SYMTYPE, tarfile.LNKTYPE:
-        with pytest.raises(InputError, match="link does not fit"):
+        with pytest.raises(InputError, match="link conflicts with"):
             unpack(tmp_path, tar_of("a", TEXT, link, ("link/b", kind, "a")), f"data-{kind.decode()}")
     assert os.listdir(outside) == []
 

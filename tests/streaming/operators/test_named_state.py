@@ -104,7 +104,7 @@ def test_a_change_that_state_cannot_survive_is_refused_with_the_difference(tmp_p
 
 def test_an_unnamed_operator_is_not_guessed_among_others_of_its_kind(tmp_path):
     first_run(counted(timed(tmp_path)), tmp_path)
-    with pytest.raises(mr.UsageError, match="the number of its kind has changed"):
+    with pytest.raises(mr.UsageError, match="the number of operators of its kind has changed"):
         start(counted(counted(timed(tmp_path))), tmp_path, upgrade=True).wait()
 
 

@@ -40,4 +40,4 @@ def test_an_olddir_that_does_not_exist_gets_a_note(tmp_path, capsys):
     (tmp_path / "a.log").write_text("a\n")
     end = mr.read_text(tmp_path / "a.log", follow=True).write_text(tmp_path / "out", run=False)
     mr.submit([end], state=tmp_path / "state", olddir=tmp_path / "nowhere").drain()
-    assert f"no such folder: {tmp_path / 'nowhere'}" in capsys.readouterr().err
+    assert f"no such directory: {tmp_path / 'nowhere'}" in capsys.readouterr().err
