@@ -3,8 +3,8 @@
 Each node is lowered once, to an operator. Operators after an exchange run in the reduce tasks of the same stage. After
 the reducer of a fused stage they start a new stage instead, which reads the output of the fused one.
 
-Lowering is the only code outside :mod:`mrcore.stages` that knows the kinds of stages. It imports the module of a kind
-where it makes a stage of it, so that a job loads no others.
+Lowering is the only code outside :mod:`mrcore.stages` that knows the kinds of stages. It imports a kind's module only
+when it creates such a stage, so that a job loads no others.
 """
 
 from __future__ import annotations
@@ -64,13 +64,13 @@ if TYPE_CHECKING:
 
 Columns = tuple[Column, ...]
 
-FLAT_MAPS_MAX = 5000  # in one task: each takes some hundred bytes of the stack
-BROADCAST_JOINS_MAX = 32  # in one stage; each also takes a batch of all columns
-ONE_TASK_ROWS_MAX = 250_000  # of a limit for which few tasks run and stop early; a larger one is a slice
+FLAT_MAPS_MAX = 5000  # per task; each uses a few hundred bytes of stack
+BROADCAST_JOINS_MAX = 32  # per stage; each also needs a batch of all columns
+ONE_TASK_ROWS_MAX = 250_000  # up to this limit, few tasks run and stop early; a larger limit becomes a slice
 PYTHON_MERGE_ROWS_MAX = 1000  # Python merges this many rows in less time than another stage takes
-NESTED_UNIONS_MAX = 32  # with steps between them in one stage, whose size is the square of that
+NESTED_UNIONS_MAX = 32  # per stage, if there are steps between them; the stage's size is quadratic in this
 _REREAD = (nodes.Scan, nodes.Table, nodes.Items, nodes.Tokens, nodes.Cached, nodes.Limit, nodes.RowIndex)
-"""Several stages can read these as they are."""
+"""Nodes that several consumers can each read again, without materializing them first."""
 _PLACEHOLDER = Column("row", "int")
 
 
@@ -94,7 +94,7 @@ def graph_of(
         name: the job's display name, unless it is one fused stage; by default the names of its transformations.
         memory: the user's limit in bytes; None if not given.
         attachments: the job's variables and data files, on which cached elements may depend.
-        skips_bad: the job leaves out bad rows.
+        skips_bad: the job skips malformed rows.
     """
 
     def stages_of(subplan: Node) -> StageGraph:
@@ -164,7 +164,7 @@ def scan_of(node: Node) -> Source | None:
 
 
 def decoded_keys(keys: KeyExtraction, paths: tuple[str | bytes, ...]) -> KeyExtraction:
-    """Returns the keys of a text with the decoding of its paths, if they have one."""
+    """Returns the key extraction settings with the text decoding of ``paths`` applied, if they specify one."""
     decoding: str = getattr(paths, "decoding", "")
     if not decoding:
         return keys
@@ -179,8 +179,8 @@ def decoded_keys(keys: KeyExtraction, paths: tuple[str | bytes, ...]) -> KeyExtr
 class _Lowering:
     """Visits the nodes of a plan in topological order, and collects its stages.
 
-    Each node has an *open* stage, which gives its elements and which its consumer may extend. Closing a stage adds it
-    to the graph, and opens one that scans its output.
+    Each node maps to an *open* stage, which produces the node's elements and which its consumer may extend with more
+    operators. *Closing* a stage adds it to the graph, and opens a new stage that scans its output.
     """
 
     def __init__(self, plan: Node) -> None:
@@ -192,10 +192,11 @@ class _Lowering:
         self._has_keyed = any(isinstance(node, nodes.Keyed) for node in self._nodes)
         self._stages: list[Stage] = []
         self._ends: list[int] = []
-        self._open: dict[bytes, Stage] = {}  # by the digests of nodes
-        self._readers: dict[tuple[bytes, bool, int | None], Stage] = {}  # of shared fused stages; see _input()
+        self._open: dict[bytes, Stage] = {}  # by node digest
+        self._readers: dict[tuple[bytes, bool, int | None], Stage] = {}  # scans of shared fused stages; see _input()
 
     def run(self) -> StageGraph:
+        """Lowers every node and returns the finished graph."""
         for node in self._nodes:
             stage = self._lower(node, [self._input(below, node) for below in node.inputs])
             if self._consumers[node.digest] > 1 and not self._is_computed_again(node, stage):
@@ -263,7 +264,7 @@ class _Lowering:
     # ---- nodes with several consumers
 
     def _is_computed_again(self, node: Node, stage: Stage) -> bool:
-        """Whether each consumer of a node gets its open stage, instead of reading one output."""
+        """Whether each consumer of a shared node recomputes it, instead of reading one materialized output."""
         if isinstance(node, _REREAD) or _is_fused(stage) or _only_scans_rows(stage) or node.digest in self._timed:
             return True
         if (self._has_keyed or _has_times(stage)) and _timed_scan(stage) is not None:
@@ -272,25 +273,31 @@ class _Lowering:
             return key.is_of_join  # joins with a common input share its shuffle instead; see share_shuffles()
         if not isinstance(node, nodes.Group) or self._has_pipe:
             return False
-        # Several joins may have the same inputs. Shared groups would be Python objects, so each reads them itself.
+        # Several joins may have the same inputs. Shared groups would be stored as Python objects, so each join reads
+        # the inputs itself.
         keys = [source.key for source in stage.sources]
         are_whole_rows = all(key is not None and key.is_of_join and key.columns for key in keys)
         return are_whole_rows and all(map(_never_falls_back, stage.sources))
 
     def _input(self, node: Node, consumer: Node) -> Stage:
-        """Returns the open stage that a node reads. Each consumer that is fused with it gets a copy of a fused one."""
+        """Returns the open stage from which ``consumer`` reads ``node``.
+
+        If the node is a shared fused stage, each consumer that can be fused with it gets its own copy. The other
+        consumers share its materialized output.
+        """
         if self._consumers[node.digest] == 1:
             return self._open.pop(node.digest)  # so that a long chain does not retain all of its prefixes
         stage = self._open[node.digest]
         if not _is_fused(stage) or is_native(consumer) or _is_written_by_kernel(consumer):
             return stage
         ordered = self._takes_in_order(consumer)
-        use = node.digest, ordered, consumer.parts if isinstance(consumer, nodes.InParts) else None
-        if use not in self._readers:
-            self._readers[use] = self._close_fused(stage, ordered=ordered)
-        return self._readers[use]
+        reader_key = node.digest, ordered, consumer.parts if isinstance(consumer, nodes.InParts) else None
+        if reader_key not in self._readers:
+            self._readers[reader_key] = self._close_fused(stage, ordered=ordered)
+        return self._readers[reader_key]
 
     def _takes_in_order(self, node: Node) -> bool:
+        """Whether a node needs any of its inputs in logical order."""
         return Required.LOGICAL in required_of_inputs(node, self._required[node.digest])
 
     # ---- closing stages
@@ -298,10 +305,10 @@ class _Lowering:
     def _close(
         self, stage: Stage, emit: Emit | None = None, *, ordered: bool, kept: bool = False, cell: Cell | None = None
     ) -> Stage:
-        """Adds a stage to the graph, and returns an open one that reads its elements.
+        """Adds a stage to the graph, and returns a new open stage that scans its output.
 
         Args:
-            ordered, kept, cell: as of :class:`Stage`.
+            ordered, kept, cell: as in :class:`Stage`.
         """
         emit = emit or Elements()
         if not _takes_cells_of_groups(stage, emit):
@@ -325,7 +332,10 @@ class _Lowering:
         return Stage((Source(Output(len(self._stages) - 1), () if parser is None else (parser,)),))
 
     def _with_native_lookups(self, stage: Stage, source: Source) -> Source:
-        """Only the kernels run broadcast joins. If a later operator needs Python, they get a stage before it."""
+        """Returns a source whose broadcast joins run natively, since Python cannot run them.
+
+        If a later operator needs Python, the joins move to a stage of their own, which the returned source scans.
+        """
         from mrcore.plan.physical.fusion import native_map, native_steps, scanned
 
         if not source.sides or native_map(stage, source) is not None:
@@ -335,8 +345,8 @@ class _Lowering:
             if (native := native_steps(source.operators[:count], columns)) is not None:
                 break
         assert native is not None and not any(isinstance(step, Lookup) for step in source.operators[count:])
-        joined = Source(source.read, (*source.operators[:count], selection_of(native.columns)), source.sides)
-        return self._close_as_rows(Stage((joined,)), native.columns).sources[0].then(*source.operators[count:])
+        join_source = Source(source.read, (*source.operators[:count], selection_of(native.columns)), source.sides)
+        return self._close_as_rows(Stage((join_source,)), native.columns).sources[0].then(*source.operators[count:])
 
     def _close_as_rows(
         self,
@@ -349,14 +359,17 @@ class _Lowering:
         partition_by: tuple[str, ...] = (),
         limit: int | None = None,
     ) -> Stage:
-        """Like :meth:`_close` for a stage that has rows of these columns, and leaves them in column files."""
-        columns = tuple([Column(column.name, column.type) for column in columns])  # without how a file has them
+        """Closes a stage so that it writes ``columns`` to column files, and returns an open stage that scans them."""
+        columns = tuple([Column(column.name, column.type) for column in columns])  # drop details of the input format
         emit = Lines("rows", columns=columns, limit=limit, partition_by=partition_by)
         self._close(stage, emit, ordered=ordered, kept=kept, cell=cell)
         return Stage((Source(MaterializedRows(len(self._stages) - 1, ColumnFiles(), columns)),))
 
     def _close_fused(self, stage: Stage, *, ordered: bool, kept: bool = False, cell: Cell | None = None) -> Stage:
-        """Closes a stage if it is fused: as rows if column files can hold its groups, else as lines."""
+        """Closes a stage if it is fused, and returns an open stage to which operators can be added.
+
+        The fused stage writes column files if they can hold its groups, and lines otherwise.
+        """
         if not _is_fused(stage):
             return stage
         results = _aggregated_columns(stage)
@@ -374,7 +387,7 @@ class _Lowering:
         cell: Cell | None = None,
         partition_by: tuple[str, ...] = (),
     ) -> Stage:
-        """Returns a stage that only scans some columns of another one's rows, which may be in column files already."""
+        """Returns a plain scan of ``columns`` from column files, closing ``stage`` to write them if necessary."""
         if _is_fused(stage):
             stage = self._close_fused(stage, ordered=ordered, kept=kept, cell=cell)
             kept = False
@@ -388,12 +401,16 @@ class _Lowering:
     # ---- nodes without a shuffle
 
     def _cached(self, node: nodes.Cached) -> Stage:
+        """Lowers a cached dataset to a scan of its stored files."""
         stored = node.stored
         stage = Stage((Source(stored, () if stored.parser is None else (stored.parser,)),))
         return self._close_as_rows(stage, stored.columns, ordered=True, kept=True) if stored.columns else stage
 
     def _union(self, node: nodes.Union, branches: list[Stage], *, ordered: bool) -> Stage:
-        """A branch that ends in a shuffle becomes a stage of its own. The others become the sources of one stage."""
+        """Lowers a union to one stage with the sources of all branches.
+
+        Branches that end in a shuffle are closed first.
+        """
         sources: list[Source] = []
         for branch in branches:
             # Each source has a copy of all later operators, so nested unions grow with the square of their depth.
@@ -406,55 +423,67 @@ class _Lowering:
         return Stage(tuple(sources))
 
     def _broadcast_join(self, node: nodes.Join, probe: Stage, build: Stage) -> Stage:
-        """Each process holds the rows of ``build`` in memory. Only the kernels can look rows up in them."""
+        """Lowers a broadcast hash join: materializes ``build``, and adds a lookup to each source of ``probe``.
+
+        Each process holds the build side in memory. Only the kernels can probe it.
+        """
         from mrcore.plan.rewrite.row_shuffles import join_operator_of
 
         assert node.columns is not None
         probe_columns, build_columns = node.columns
-        of_probe, of_build = required_of_inputs(node, self._required[node.digest])
-        side = self._materialize(build, build_columns, ordered=of_build is Required.LOGICAL).sources[0].read
-        assert isinstance(side, MaterializedRows)
+        probe_order, build_order = required_of_inputs(node, self._required[node.digest])
+        build_scan = self._materialize(build, build_columns, ordered=build_order is Required.LOGICAL).sources[0].read
+        assert isinstance(build_scan, MaterializedRows)
         is_full = any(len(source.sides) >= BROADCAST_JOINS_MAX for source in probe.sources)
         if probe.reducer is not None or is_full or not all(map(_never_falls_back, probe.sources)):
-            probe = self._materialize(probe, probe_columns, ordered=of_probe is Required.LOGICAL)
+            probe = self._materialize(probe, probe_columns, ordered=probe_order is Required.LOGICAL)
         join = join_operator_of(node)
         sources = []
         for source in probe.sources:
             lookup = join.broadcast(len(source.sides), build_columns)
-            sources.append(Source(source.read, (*source.operators, lookup), (*source.sides, side)))
+            sources.append(Source(source.read, (*source.operators, lookup), (*source.sides, build_scan)))
         return Stage(tuple(sources))
 
     def _over(self, node: nodes.Over, inputs: list[Stage]) -> Stage:
-        """The rows of each input must be counted and read twice, so they are in column files, or in Parquet."""
+        """Lowers window functions, or their join, to an analytic stage.
+
+        Each input must be counted and read twice, so it is scanned from column files or Parquet.
+        """
         from mrcore.stages.analytic.plan import Analytic
 
-        of_inputs = required_of_inputs(node, self._required[node.digest])
+        input_orders = required_of_inputs(node, self._required[node.digest])
         sources: list[Source] = []
-        for rows, columns, required in zip(inputs, node.columns, of_inputs, strict=True):
+        for rows, columns, required in zip(inputs, node.columns, input_orders, strict=True):
             source = _plain_scan(rows, columns, takes_input=not sources)
             sources.append(source or self._materialize(rows, columns, ordered=required is Required.LOGICAL).sources[0])
-        given = {column.name: column for column in node.columns[0]}
-        columns = (*[given[name] for name in node.step.kept], *node.step.results(*node.columns))
+        input_columns = {column.name: column for column in node.columns[0]}
+        columns = (*[input_columns[name] for name in node.step.kept], *node.step.results(*node.columns))
         return self._close_as_rows(Stage(tuple(sources), reducer=Analytic(node.step)), columns)
 
     def _keyed(self, node: nodes.Keyed, inputs: list[Stage]) -> Stage:
-        """The tasks that read an input take its last steps. They know the last event if these begin with its clock."""
+        """Lowers ``process()`` or a join by time to a keyed stage.
+
+        Where possible, the tasks that scan an input also run its final steps. If those steps start with the clock, the
+        tasks see the last event themselves, so the node's extra inputs are not needed.
+        """
         from mrcore.stages.keyed.plan import KeyedByTime, SerialKeyedByTime
 
         count = len(node.step.input_sides)
         scans = [_timed_scan(rows, columns) for rows, columns in zip(inputs[:count], node.columns, strict=False)]
         has_clocks = all(scan is not None and isinstance(scan.read, Rows) for scan in scans)
-        taken = count if has_clocks else len(inputs)
+        source_count = count if has_clocks else len(inputs)
         sources = [
             scan or self._materialize(rows, columns, ordered=True).sources[0]
-            for scan, rows, columns in itertools.islice(itertools.zip_longest(scans, inputs, node.columns), taken)
+            for scan, rows, columns in itertools.islice(
+                itertools.zip_longest(scans, inputs, node.columns), source_count
+            )
         ]
         kind = SerialKeyedByTime if node.is_serial else KeyedByTime
         reducer = kind(node.step, wrap(node.code), has_clocks and len(inputs) > count)
         return self._close_as_rows(Stage(tuple(sources), reducer=reducer), node.step.results)
 
     def _limit(self, node: nodes.Limit, stage: Stage) -> Stage:
-        """Rows stay rows, unless Python merges them behind a shuffle."""
+        """Lowers a limit. Rows are written to column files, unless Python has to merge them after a shuffle."""
         columns = node.columns or _sorted_columns(stage)
         if columns and stage.exchange is not None and aggregation_of(stage) is None:
             columns = columns if _is_reduced_natively(_then(stage, selection_of(columns)), columns) else ()
@@ -466,7 +495,7 @@ class _Lowering:
         return self._close_as_rows(stage, columns, ordered=True, limit=node.limit)
 
     def _slice(self, node: nodes.Slice, stage: Stage) -> Stage:
-        """The rows are left in order, and the driver cuts their files."""
+        """Lowers a slice: the stage writes its rows in order, and the driver selects the range from the files."""
         columns = tuple([Column(column.name, column.type) for column in node.columns])
         stage = _then(self._close_fused(stage, ordered=True), selection_of(columns))
         limit = node.rows_read
@@ -477,7 +506,7 @@ class _Lowering:
         return Stage((Source(MaterializedRows(len(self._stages) - 1, ColumnFiles(), columns)),))
 
     def _even_row_parts(self, node: nodes.EvenRowParts, stage: Stage) -> Stage:
-        """The rows are left in order, and each task of their scan takes a range of them."""
+        """Lowers an even division into part files: rows are materialized in order, and each task scans one range."""
         if not node.columns or not can_materialize(node.columns):
             return self._close(stage, ElementParts(parts=node.parts), ordered=True)
         read = self._materialize(stage, node.columns, ordered=True).sources[0].read
@@ -485,7 +514,7 @@ class _Lowering:
         return Stage((Source(RowsInParts(read.stage, read.form, read.columns, parts=node.parts)),))
 
     def _row_index(self, node: nodes.RowIndex, stage: Stage) -> Stage:
-        """The rows are left in order, and their scan counts them."""
+        """Lowers a row index: rows are materialized in order, and the scan that follows numbers them."""
         read = self._materialize(stage, node.columns, ordered=True).sources[0].read
         assert isinstance(read, MaterializedRows)
         index = Call("add", (Col(ROW_NUMBER.name), Lit(node.offset))) if node.offset else Col(ROW_NUMBER.name)
@@ -493,6 +522,7 @@ class _Lowering:
         return Stage((Source(msgspec.structs.replace(read, columns=(*read.columns, ROW_NUMBER)), (numbered,)),))
 
     def _checkpoint(self, node: nodes.Checkpoint | nodes.Cache, stage: Stage, *, ordered: bool) -> Stage:
+        """Lowers a checkpoint or cache: materializes the stage, in column files if possible, and returns its scan."""
         if isinstance(node, nodes.Materialized):
             if node.partition_by and stage.exchange is not None:  # only map tasks partition their rows
                 stage = self._materialize(stage, node.columns)
@@ -506,23 +536,23 @@ class _Lowering:
         return self._close(stage, ordered=ordered, kept=True, cell=cell)
 
     def _before_batches(self, node: nodes.RowBatches, stage: Stage, *, ordered: bool) -> Stage:
-        """Returns a stage that scans the rows for a function of record batches: in files, or of an earlier stage."""
-        given = node.code.given
+        """Returns the input of ``map_batches``, which must be a scan of files or of an earlier stage's output."""
+        input_columns = node.code.given
         if isinstance(node.input, nodes.Table):
             (source,) = stage.sources
             if not source.operators:
                 return stage
             assert isinstance(source.read, Rows)
-            steps, needed = prune(source.leading_steps, [column.name for column in given])
-            columns = tuple([column for column in source.read.columns if column.name in needed])
+            steps, needed_names = prune(source.leading_steps, [column.name for column in input_columns])
+            columns = tuple([column for column in source.read.columns if column.name in needed_names])
             return Stage((Source(msgspec.structs.replace(source.read, columns=columns), steps),))
-        are_scanned = [
+        are_plain_scans = [
             isinstance(source.read, Rows | MaterializedRows) and not source.operators for source in stage.sources
         ]
-        if stage.exchange is None and all(are_scanned):
+        if stage.exchange is None and all(are_plain_scans):
             return stage
-        if can_materialize(given):
-            return self._materialize(stage, given, ordered=ordered)
+        if can_materialize(input_columns):
+            return self._materialize(stage, input_columns, ordered=ordered)
         if _is_fused(stage):  # it writes lines, which another stage converts to rows
             stage = self._close(stage, ordered=ordered)
         return self._close(stage, ordered=ordered)
@@ -546,6 +576,7 @@ class _Lowering:
         return self._close_fused(stage, ordered=False)
 
     def _end(self, node: nodes.End, stage: Stage, *, ordered: bool) -> Stage:
+        """Lowers an action or sink: closes the stage with the matching output and records it as a result."""
         emit: Emit = Number()
         if isinstance(node, nodes.Size) and stage.reducer is None:
             from mrcore.stages.text.plan import Size
@@ -575,13 +606,13 @@ class _Lowering:
         return reader
 
     def _in_order(self, stage: Stage, columns: Columns) -> Stage:
-        """Returns a stage without a shuffle that scans the elements of another one, in their order."""
+        """Closes a stage and returns a stage without a shuffle that scans its elements in order."""
         if _is_reduced_natively(stage, columns):
             return self._materialize(stage, columns, ordered=True)
         return self._close(stage, ordered=True)
 
     def _in_logical_order(self, stage: Stage) -> Stage:
-        """Like :meth:`_in_order`, for a stage that will end in a shuffle."""
+        """Returns a stage that reads the elements of ``stage`` in logical order, to feed another shuffle."""
         stage = self._close_fused(stage, ordered=True)
         if stage.exchange is not None:
             stage = self._close(stage, ordered=True)
@@ -596,6 +627,7 @@ class _Lowering:
     # ---- shuffles
 
     def _shuffle(self, node: Node, stage: Stage) -> Stage:
+        """Lowers a node that needs a shuffle. A stage has only one, so any earlier shuffle is closed first."""
         if isinstance(node, nodes.GroupBy):
             return _aggregated(node, self._before_aggregation(node, stage))
         if isinstance(node, nodes.Sort):
@@ -616,7 +648,7 @@ class _Lowering:
         return Stage(stage.sources, exchange, _reducer_of(node))
 
     def _before_aggregation(self, node: nodes.GroupBy, stage: Stage) -> Source:
-        """Returns the scan of an aggregation's input, with row steps alone behind it."""
+        """Returns an aggregation's input as a scan followed only by row steps, materializing it first if necessary."""
         (source, *others) = stage.sources
         if isinstance(node.input, nodes.Table):
             return source
@@ -629,8 +661,8 @@ class _Lowering:
             if (steps := steps_without_fallback(source)) is not None:
                 read = msgspec.structs.replace(source.read, columns=scanned(source).columns)
                 return Source(read, steps, source.sides)
-        used = columns_used(node.by, node.aggregates)
-        columns = tuple([Column(column.name, column.type) for column in node.columns if column.name in used])
+        used_names = columns_used(node.by, node.aggregates)
+        columns = tuple([Column(column.name, column.type) for column in node.columns if column.name in used_names])
         if not columns:  # the rows are only counted, but a column file needs a column
             stage = _then(self._close_fused(stage, ordered=False), Select(((_PLACEHOLDER.name, Lit(1)),)))
             columns = (_PLACEHOLDER,)
@@ -643,26 +675,27 @@ def _is_fused(stage: Stage) -> bool:
 
 
 def _aggregated_columns(stage: Stage) -> Columns:
-    """Returns the columns of the groups that a stage makes natively; none for any other stage."""
+    """Returns the output columns of a native aggregation stage, or ``()`` for any other stage."""
     aggregation = aggregation_of(stage)
     return () if aggregation is None else aggregation.results
 
 
 def _then(stage: Stage, *operators: Operator) -> Stage:
-    """Returns an open stage with further operators: behind its reducer, or else in each of its sources."""
+    """Returns the stage with operators appended: after its reducer if it has a shuffle, otherwise to each source."""
     if stage.exchange is not None:
         return msgspec.structs.replace(stage, after=(*stage.after, *operators))
     return msgspec.structs.replace(stage, sources=tuple([source.then(*operators) for source in stage.sources]))
 
 
 def _tokenized(stage: Stage, keys: KeyExtraction) -> Stage:
+    """Returns a text scan stage changed to emit the tokens that ``keys`` describes."""
     (source,) = stage.sources
     assert isinstance(source.read, Text)
     return Stage((Source(msgspec.structs.replace(source.read, keys=decoded_keys(keys, source.read.paths))),))
 
 
 def _encoded(stage: Stage, lines: Lines) -> Stage:
-    """Returns a stage with the operators that prepare its rows for their files."""
+    """Returns the stage with the operators that encode its rows for the output ``lines``."""
     from mrcore.engine.operators.row_conversions import DivideIntoFolders, EncodeRows
 
     if lines.folders:
@@ -671,7 +704,7 @@ def _encoded(stage: Stage, lines: Lines) -> Stage:
 
 
 def _reducer_of(node: nodes.Group | nodes.Repartition) -> StageKind | GroupPairs:
-    # choose_tiers() has replaced counts and indexes that the kernels cannot make.
+    # choose_tiers() has already replaced the counts and indexes that the kernels cannot compute.
     if isinstance(node, nodes.Group) and isinstance(node.aggregate, nodes.Counting):
         from mrcore.stages.text.plan import Count
 
@@ -693,17 +726,17 @@ def _reducer_of(node: nodes.Group | nodes.Repartition) -> StageKind | GroupPairs
 
 
 def _aggregated(node: nodes.GroupBy, source: Source) -> Stage:
-    """Returns the stage that aggregates the rows of a source, which reads and computes only what the groups need."""
+    """Returns the stage that aggregates a source, pruned to the columns and steps that the aggregation needs."""
     from mrcore.plan.physical.bucket_steps import with_buckets
     from mrcore.stages.aggregate.plan import HashAggregate
 
     read = source.read
     assert isinstance(read, Rows | MaterializedRows)
     is_table = isinstance(node.input, nodes.Table) and not source.operators
-    known = (fields_of(node.input) or ()) if is_table else read.columns
-    steps, needed = prune(*with_buckets(known, source.leading_steps, node))
-    columns = tuple([column for column in known if column.name in needed])
-    # The columns of a group are those of the batches that come out of the steps, in their order.
+    input_columns = (fields_of(node.input) or ()) if is_table else read.columns
+    steps, needed_names = prune(*with_buckets(input_columns, source.leading_steps, node))
+    columns = tuple([column for column in input_columns if column.name in needed_names])
+    # The aggregation's input columns must match the batches that the steps output, in the same order.
     grouping = Grouping(columns_after(columns, steps), node.by, node.aggregates, node.shown)
     source = Source(msgspec.structs.replace(read, columns=columns), steps, source.sides)
     exchange = Exchange(is_optional=isinstance(node, nodes.UnorderedGroupBy))
@@ -711,7 +744,7 @@ def _aggregated(node: nodes.GroupBy, source: Source) -> Stage:
 
 
 def _with_projection(stage: Stage, node: nodes.Select) -> Stage | None:
-    """Returns a scalar aggregate that also projects its row; None if the stage is none, or cannot take this step."""
+    """Fuses a projection into a scalar aggregation stage. Returns None if the stage or projection does not qualify."""
     reducer = aggregation_of(stage)
     if reducer is None or reducer.grouping.by:
         return None
@@ -727,7 +760,10 @@ def _with_projection(stage: Stage, node: nodes.Select) -> Stage | None:
 
 
 def _takes_cells_of_groups(stage: Stage, emit: Emit) -> bool:
-    """Whether a stage can write its groups itself. An aggregation makes no text of cells, so another stage must."""
+    """Whether a stage can write its groups directly to ``emit``.
+
+    An aggregation cannot convert cells (encoded nested or wide values) to text, so that needs another stage.
+    """
     results = _aggregated_columns(stage)
     cells = {column.name for column in results if is_cell(column.type)}
     if not cells or isinstance(emit, Number):
@@ -752,7 +788,11 @@ def _only_scans_rows(stage: Stage) -> bool:
 
 
 def _plain_scan(stage: Stage, columns: Columns, *, takes_input: bool) -> Source | None:
-    """Returns the scan of some columns, if an open stage only selects these of column files, Parquet or a frame."""
+    """Returns a direct scan of ``columns`` if the stage only selects them from column files, otherwise None.
+
+    Args:
+        takes_input: also accept a scan of the user's Parquet files or data frame.
+    """
     source = stage.sources[0]
     read = source.read
     if stage != Stage((Source(read, source.operators),)) or not isinstance(read, Rows | MaterializedRows):
@@ -772,11 +812,15 @@ def _plain_scan(stage: Stage, columns: Columns, *, takes_input: bool) -> Source 
 
 
 def _has_times(stage: Stage) -> bool:
+    """Whether any source of the stage has an event-time step."""
     return any(isinstance(step, EventTimeStep) for source in stage.sources for step in source.operators)
 
 
 def _with_native_times(stage: Stage, columns: Columns) -> Stage:
-    """Returns an open stage that gives some columns as a fused one, if its scans have steps on event time."""
+    """Returns a fused stage that outputs ``columns`` if ``stage`` is native scans with event-time steps.
+
+    Otherwise returns ``stage`` itself.
+    """
     if stage != Stage(stage.sources) or not _has_times(stage):
         return stage
     from mrcore.stages.keyed.plan import TimedRows
@@ -786,11 +830,11 @@ def _with_native_times(stage: Stage, columns: Columns) -> Stage:
     return Stage(sources, reducer=TimedRows()) if len(sources) == len(scans) else stage
 
 
-def _timed_scan(stage: Stage, wanted: Columns = ()) -> Source | None:
-    """Returns the source of an open stage if native code can take all its steps, also those on event time.
+def _timed_scan(stage: Stage, output_columns: Columns = ()) -> Source | None:
+    """Returns the stage's only source if all its steps, including event-time steps, run natively; otherwise None.
 
     Args:
-        wanted: the only columns that it has to give, as the last step names them; empty: all.
+        output_columns: prune the source to these outputs of its last step; empty: keep all.
     """
     source = stage.sources[0]
     read = source.read
@@ -800,18 +844,21 @@ def _timed_scan(stage: Stage, wanted: Columns = ()) -> Source | None:
         or len(source.leading_steps) < len(source.operators)
     ):
         return None
-    known = (*read.columns, *(read.inner if isinstance(read, Rows) else ()))
-    if not all(map(is_native_step, source.leading_steps)) or not can_materialize(wanted):
+    input_columns = (*read.columns, *(read.inner if isinstance(read, Rows) else ()))
+    if not all(map(is_native_step, source.leading_steps)) or not can_materialize(output_columns):
         return None
-    steps = with_last_named(known, source.leading_steps)
-    steps, needed = prune(steps, [column.name for column in wanted or columns_after(known, steps)])
-    columns = tuple([column for column in known if column.name in needed])
-    if len(columns) < len(needed) or any(column.type in WIDE_TYPES for column in columns):
+    steps = with_last_named(input_columns, source.leading_steps)
+    steps, needed_names = prune(
+        steps, [column.name for column in output_columns or columns_after(input_columns, steps)]
+    )
+    columns = tuple([column for column in input_columns if column.name in needed_names])
+    if len(columns) < len(needed_names) or any(column.type in WIDE_TYPES for column in columns):
         return None
     return Source(msgspec.structs.replace(read, columns=columns), steps, source.sides)
 
 
 def _never_falls_back(source: Source) -> bool:
+    """Whether a source's operators, apart from its shuffle key, run natively for every row."""
     from mrcore.plan.physical.fusion import steps_without_fallback
 
     if source.key is not None:
@@ -820,7 +867,7 @@ def _never_falls_back(source: Source) -> bool:
 
 
 def _sorted_columns(stage: Stage) -> Columns:
-    """Returns the columns of a stage that sorts rows natively, if column files can hold them; else none."""
+    """Returns the output columns of a native sort stage if column files can hold them, otherwise ``()``."""
     if stage.merge is None:
         return ()
     from mrcore.engine.operators.row_shuffles import RowSort
@@ -841,7 +888,7 @@ def _is_reduced_natively(stage: Stage, columns: Columns) -> bool:
 
 
 def _is_written_by_kernel(node: Node) -> bool:
-    """Whether a node makes rows of counts or of an index, which the fused stage below it can write itself."""
+    """Whether a node converts counts or an index to rows that the fused stage below it can write directly."""
     if not isinstance(node, nodes.Apply) or not getattr(node.code, "is_implied", False):
         return False
     from mrcore.plan.text_rows import is_left_natively
@@ -850,6 +897,7 @@ def _is_written_by_kernel(node: Node) -> bool:
 
 
 def _check_depth(stage: Stage) -> None:
+    """Raises UsageError if a task would chain so many ``flat_map()`` calls that the stack could overflow."""
     for operators in (stage.after, *[source.operators for source in stage.sources]):
         kinds = [operator.kind for operator in operators if isinstance(operator, PythonFunction)]
         if kinds.count("flat_map") + kinds.count("map_record") > FLAT_MAPS_MAX:

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def operator_of(node: nodes.Node) -> Operator | None:
-    """Returns the operator of a node; None if the node is a scan, a shuffle, an end, or otherwise shapes the stages."""
+    """Returns the operator of a node, or None for scans, shuffles, sinks and other nodes that delimit stages."""
     match node:
         case nodes.Where():
             return row_spec.Where(node.condition)
@@ -36,7 +36,8 @@ def operator_of(node: nodes.Node) -> Operator | None:
 def operator_for(kind: str, function: Any, hooks: nodes.Hooks = nodes.Hooks()) -> Operator:  # noqa: B008
     """Returns the operator of a function or an aggregate in a logical plan.
 
-    The API puts functions of its own there, too. Bundles of the service are pickled plans, so that form has to stay.
+    The API also puts built-in functions into plans, and these are mapped to dedicated operators here. They must remain
+    functions in the logical plan, because service bundles contain pickled plans.
     """
     called_by = ""
     if str(getattr(function, "__module__", "")).startswith("mrcore."):
@@ -47,6 +48,7 @@ def operator_for(kind: str, function: Any, hooks: nodes.Hooks = nodes.Hooks()) -
 
 
 def _own_operator(kind: str, function: Any) -> Operator | None:
+    """Returns the dedicated operator for one of mrcore's own functions, or None if it has none."""
     from mrcore.engine.functions.builtins import builtin_for
 
     if (builtin := builtin_for(kind, function)) is not None or kind == "aggregate":

@@ -1,9 +1,9 @@
-"""Finds which readers want elements sorted by key, and which want them in part files, as a hash has partitioned them.
+"""Separates the consumers of a shuffle that need sorted output from those that need hash-partitioned part files.
 
-Where readers of several kinds follow one shuffle through the same functions, the job calls these functions once for
-each kind. So the output of an end is the same whatever other ends the job has.
+If consumers with different needs read one shuffle through the same user functions, the job runs those functions once
+per need. The output of a sink therefore does not depend on the job's other sinks.
 
-Event time wants rows in the order of their files, too; see :func:`below_clocks`.
+Event time also constrains the order, because it needs rows in file order; see :func:`below_clocks`.
 """
 
 from __future__ import annotations
@@ -35,65 +35,67 @@ if TYPE_CHECKING:
 
 
 class _Use(NamedTuple):
-    """What a reader wants: elements in order, or in part files, perhaps in a certain number of them."""
+    """The layout that a consumer needs: elements in order, or part files, optionally a given number of them."""
 
     ordered: bool
     parts: int | None = None
 
 
 def part_orders(plan: Node) -> Node:
-    """Returns the plan in which no chain of functions behind a shuffle serves readers of two kinds."""
+    """Returns a plan in which the steps after a shuffle are duplicated for each layout that their consumers need."""
     nodes = walk(plan)
-    uses = _uses(nodes)
-    if not any(isinstance(node, SHUFFLES) and len(uses[node.digest]) > 1 for node in nodes):
+    layouts_by_node = _uses(nodes)
+    if not any(isinstance(node, SHUFFLES) and len(layouts_by_node[node.digest]) > 1 for node in nodes):
         return plan
     rebuilt: dict[tuple[bytes, _Use | None], Node] = {}
     for node in nodes:
-        here = list(uses[node.digest])
-        # One kind has the shuffle as it is, and so have readers of no kind.
-        first = min((use for use in here if not use.ordered), key=lambda use: use.parts or 0, default=None)
-        for use in (None, *here):
-            takes = _passed_on(node, use)
-            new = node.reading(tuple([rebuilt[child.digest, takes] for child in node.inputs]))
-            if isinstance(node, SHUFFLES) and len(here) > 1 and use is not None and use != first:
-                new = InOrder(new) if use.ordered else _in_parts(new, use.parts)
-            rebuilt[node.digest, use] = new
+        layouts = list(layouts_by_node[node.digest])
+        # One layout uses the shuffle unchanged, as do consumers without a requirement.
+        default_layout = min(
+            (layout for layout in layouts if not layout.ordered), key=lambda layout: layout.parts or 0, default=None
+        )
+        for layout in (None, *layouts):
+            input_layout = _passed_on(node, layout)
+            new = node.reading(tuple([rebuilt[child.digest, input_layout] for child in node.inputs]))
+            if isinstance(node, SHUFFLES) and len(layouts) > 1 and layout is not None and layout != default_layout:
+                new = InOrder(new) if layout.ordered else _in_parts(new, layout.parts)
+            rebuilt[node.digest, layout] = new
     return rebuilt[plan.digest, None]
 
 
 def _in_parts(shuffle: Node, parts: int | None) -> Node:
-    """Returns a shuffle of its own for part files in this number."""
+    """Returns a separate copy of a shuffle that produces ``parts`` part files."""
     if isinstance(shuffle, Group | Repartition) and not is_native(shuffle):
         return shuffle if shuffle.partitions else msgspec.structs.replace(shuffle, partitions=parts)
     return InParts(shuffle, parts)
 
 
 def _uses(nodes: Sequence[Node]) -> dict[bytes, dict[_Use, None]]:
-    """Returns for each node what its readers want of it, without another shuffle in between."""
-    uses: dict[bytes, dict[_Use, None]] = {node.digest: {} for node in nodes}
+    """Returns, by node digest, the layouts required by the node's consumers up to the next shuffle."""
+    layouts: dict[bytes, dict[_Use, None]] = {node.digest: {} for node in nodes}
     for node in reversed(nodes):
-        for use in (None, *uses[node.digest]):
-            if (takes := _passed_on(node, use)) is not None:
+        for layout in (None, *layouts[node.digest]):
+            if (input_layout := _passed_on(node, layout)) is not None:
                 for child in node.inputs:
-                    uses[child.digest][takes] = None
-    return uses
+                    layouts[child.digest][input_layout] = None
+    return layouts
 
 
-def _passed_on(node: Node, use: _Use | None) -> _Use | None:
-    """Returns what a node wants of its inputs if its own readers have this use for it."""
+def _passed_on(node: Node, output_layout: _Use | None) -> _Use | None:
+    """Returns the layout that a node requires of its inputs, given the layout required of its output, or None."""
     if isinstance(node, (*SHUFFLES, Ends)) or is_native(node):  # native readers have stages of their own
         return None
     if Required.LOGICAL in required_of_inputs(node, Required.REPEATABLE):
         return _Use(True)
     if isinstance(node, End):
         return _Use(False, node.partitions) if isinstance(node, Write) else None
-    return use
+    return output_layout
 
 
 def below_clocks(nodes: list[Node]) -> set[bytes]:
-    """Returns the digests of nodes whose files must be known behind them, because event time moves file by file.
+    """Returns the digests of the nodes below a clock that tracks event time per file.
 
-    Each of their readers reads the files again, instead of rows that a stage has left.
+    Each consumer of such a node must read the files again, because materialized rows lose their file boundaries.
     """
     digests: set[bytes] = set()
     for node in nodes:

@@ -1,4 +1,4 @@
-"""Outputs: the last operator of a stage, which says in which form its tasks leave their elements.
+"""Outputs: the last operator of a stage, which determines the form in which its tasks write their elements.
 
 The reprs of these classes are a part of the digests by which a job resumes (:mod:`mrcore.runtime.identity`).
 """
@@ -17,7 +17,7 @@ from mrcore.formats.text.text_options import TextOptions
 
 
 class Elements(Operator, msgspec.Struct, frozen=True):
-    """Elements for later stages or for the caller, of which only the first ``limit`` may be wanted.
+    """Elements for later stages or for the caller; if ``limit`` is set, only that many are needed.
 
     A fused stage writes them as lines; see :attr:`mrcore.plan.physical.stages.Stage.parser`.
     """
@@ -29,7 +29,7 @@ class Elements(Operator, msgspec.Struct, frozen=True):
 
 
 class ElementParts(Elements, frozen=True, kw_only=True):
-    """Elements for a later stage, in their order, in ``parts`` files that have equally many."""
+    """Elements for a later stage, in order, divided evenly among ``parts`` files."""
 
     parts: int
 
@@ -38,20 +38,21 @@ class ElementParts(Elements, frozen=True, kw_only=True):
 
 
 class Lines(Operator, msgspec.Struct, frozen=True):
-    """Lines: with ``tsv`` key TAB value, with ``text`` each element as it is, with ``csv`` rows, with ``jsonl`` JSON.
-    With ``parquet`` and ``arrow``, rows in files of their own; with ``rows``, column files for
-    :class:`MaterializedRows`.
-    With ``records``, a fused stage writes its counts or the states of its groups as it has merged them.
+    """Output to files in a given format.
 
     Attributes:
-        parts: number of part files that the user wants, if the shuffle itself does not set one; None: the driver
+        format: ``tsv``: key TAB value; ``text``: each element as is; ``csv``, ``jsonl``, ``parquet``, ``arrow``: that
+            file format; ``rows``: column files for :class:`MaterializedRows`; ``records``: the merged counts or
+            aggregate states of a fused stage.
+        parts: the number of part files that the user asked for, if the shuffle does not set one; None: the driver
             chooses.
-        columns: of rows.
-        folders: further columns, whose values are the names of folders.
-        grouped: groups that a later stage makes of the rows. The tasks make them instead of lines, and leave run files.
-        text: what happens to the text on its way into the files; None: nothing.
-        limit: of ``rows`` that a single task leaves: only so many are wanted.
-        partition_by: of ``rows``: the columns by which each file is partitioned.
+        columns: the schema, if the elements are rows.
+        folders: the Hive partition columns, which are not in ``columns``.
+        grouped: the aggregation that a later stage applies to the rows. If set, tasks pre-aggregate and write run files
+            instead of lines.
+        text: compression and escaping of the text; None: neither.
+        limit: for ``rows`` written by a single task, the number of rows that are needed.
+        partition_by: for ``rows``, the columns by which each file is partitioned.
     """
 
     format: str = "tsv"
@@ -76,12 +77,12 @@ class Lines(Operator, msgspec.Struct, frozen=True):
 
     @property
     def table(self) -> TableForm | None:
-        """What pyarrow writes, if the files are Parquet or Arrow."""
+        """The format and schema for pyarrow to write, or None unless the files are Parquet or Arrow."""
         return TableForm(self.format, self.columns) if self.format in COLUMNAR else None
 
     @property
     def ending(self) -> str:
-        """What the names of part files end with."""
+        """The file name extension of the part files, which may be empty."""
         compression = "" if self.text is None else self.text.compression
         ending = ".tsv" if self.format == "tabs" else f".{self.format}"
         if not compression:
@@ -92,7 +93,7 @@ class Lines(Operator, msgspec.Struct, frozen=True):
 
     @property
     def head(self) -> bytes:
-        """What a file begins with: a line of the columns' names."""
+        """The header line with the column names, or empty if the format has none."""
         if self.format == "tsv":  # pairs, which have no names
             return b""
         from mrcore.formats.csv.csv_header import head_of
@@ -103,7 +104,7 @@ class Lines(Operator, msgspec.Struct, frozen=True):
 class RowSlice(Lines, frozen=True):
     """Column files of which later stages get the rows ``[start:stop]``; see :class:`mrcore.plan.nodes.Slice`.
 
-    With ``limit``, tasks stop after so many rows, too.
+    If ``limit`` is set, each task also stops after that many rows.
     """
 
     start: int = 0
@@ -112,16 +113,16 @@ class RowSlice(Lines, frozen=True):
 
     @property
     def cuts(self) -> bool:
-        """Whether it may leave out rows."""
+        """Whether the slice may omit rows."""
         return bool(self.start) or self.stop is not None
 
     @property
     def last_rows(self) -> int:
-        """How many last rows of each task include all that are wanted of it; 0 if any may be."""
+        """The number of trailing rows that each task must keep, or 0 if any of its rows may be needed."""
         return max(0, -self.start)
 
     def positions(self, count: int) -> range:
-        """Returns which of so many rows are wanted."""
+        """Returns the indexes that the slice selects from ``count`` rows."""
         return range(count)[self.start : self.stop]
 
     def describe(self) -> str:
@@ -133,8 +134,8 @@ class Top(Operator, msgspec.Struct, frozen=True):
     """The pairs of a fused stage with the largest numbers, largest first; pairs with equal numbers are sorted by key.
 
     Attributes:
-        limit: how many.
-        then: the form in which they are left.
+        limit: the number of pairs.
+        then: the form in which they are written.
     """
 
     limit: int
@@ -145,7 +146,7 @@ class Top(Operator, msgspec.Struct, frozen=True):
 
 
 class Number(Operator, msgspec.Struct, frozen=True):
-    """One number: of a fused stage how many keys there are, of any other the sum of the elements."""
+    """A single number: the key count for a fused stage, and the sum of the elements for any other stage."""
 
     def describe(self) -> str:
         return "number"
@@ -171,8 +172,8 @@ class TokenShards(Operator, msgspec.Struct, frozen=True):
     """The token ids of the documents that a corpus stage keeps.
 
     Attributes:
-        ending: of the names of the files with the ids. Others lie beside them.
-        typecode: of an id, as :mod:`array` has it.
+        ending: the extension of the files that hold the ids. Other files are written next to them.
+        typecode: the :mod:`array` type code of a token id.
     """
 
     ending: str

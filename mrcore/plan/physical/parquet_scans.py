@@ -1,6 +1,6 @@
-"""Finds out from the footers of a source's Parquet files whether they are scanned natively, and with how much memory.
+"""Predicts from Parquet footers whether a source can be scanned natively, and how much memory the scan needs.
 
-Tasks decide again for each row group, so a wrong forecast costs only time or memory.
+Tasks decide again for each row group, so a wrong prediction costs only time or memory.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.stages import Source
 
 _SAMPLED_FILES = 1024
-COLUMN_BYTES = 64 << 10  # that a cursor and its part of a batch take besides pages
-VALUE_BYTES = 8  # at least, of a decoded value
+COLUMN_BYTES = 64 << 10  # memory per column for its cursor and its part of a batch, excluding pages
+VALUE_BYTES = 8  # the minimum size of a decoded value
 DICTIONARY_BYTES = 16  # for each entry of a decoded dictionary
 
 
@@ -36,12 +36,12 @@ class ParquetScan(NamedTuple):
     """How the Parquet files of a source are read.
 
     Attributes:
-        by_pyarrow: number of files that pyarrow reads.
-        reason: why it reads the first of these.
-        bytes: the most that the native scan would hold, if each column chunk were a single page.
-        footer_bytes: of the largest footer, which a task holds besides.
-        rows: of all files, estimated if there are many objects; 0 if they are not counted.
-        value_bytes: about what the columns that are read take when they are decoded, with the footers.
+        by_pyarrow: the number of files that pyarrow must read.
+        reason: why pyarrow must read the first of those files.
+        bytes: the peak memory of the native scan, assuming that each column chunk is a single page.
+        footer_bytes: the size of the largest footer, which a task holds in addition.
+        rows: the total row count, estimated if there are many files; 0 if not counted.
+        value_bytes: the approximate decoded size of the scanned columns, plus the footers.
     """
 
     by_pyarrow: int
@@ -50,11 +50,16 @@ class ParquetScan(NamedTuple):
     footer_bytes: int = 0
     rows: int = 0
     value_bytes: int = 0
-    has_nested: bool = False  # such columns load pyarrow for their types, samples and errors
+    has_nested: bool = False  # nested columns need pyarrow for their types, samples and errors
 
 
 class _Bytes(NamedTuple):
-    """What the largest row group of a file takes: in the memory of a scan, and for the values of one row."""
+    """Size estimates for the largest row group of a file.
+
+    Attributes:
+        held: the bytes of memory needed to scan it.
+        of_row: the decoded bytes per row.
+    """
 
     held: int
     of_row: float
@@ -62,7 +67,9 @@ class _Bytes(NamedTuple):
 
 
 def plan_scan(source: Source, inputs: Sequence[Input], *, is_pruned: bool) -> ParquetScan:
-    """Looks at the footers of a sample of the inputs. Cost: about 0.1 ms for each with few row groups.
+    """Returns the scan plan for Parquet inputs, based on a sample of their footers.
+
+    Each footer with few row groups takes about 0.1 ms.
 
     Args:
         is_pruned: the scan already has only the columns that the source needs.
@@ -81,13 +88,13 @@ def plan_scan(source: Source, inputs: Sequence[Input], *, is_pruned: bool) -> Pa
         columns = read.columns
     columns = [column for column in columns if not column.in_path]
     reasons = []
-    most = 0
+    peak_bytes = 0
     footer_bytes = 0
     rows = 0
     value_bytes = 0
     has_nested = False
-    with expect_footers(some := _largest_and_others(sampled(inputs))):
-        for file in some:
+    with expect_footers(sample := _largest_and_others(sampled(inputs))):
+        for file in sample:
             # A task reports the error.
             with suppress_unless_outage(InputError), open_input(file.path) as fd, reading(file.path):
                 footer = open_footer(fd, file.path, read.form)
@@ -98,20 +105,22 @@ def plan_scan(source: Source, inputs: Sequence[Input], *, is_pruned: bool) -> Pa
                 if isinstance(bytes_or_reason, str):
                     reasons.append(bytes_or_reason)
                 else:
-                    most = max(most, bytes_or_reason.held)
+                    peak_bytes = max(peak_bytes, bytes_or_reason.held)
                     has_nested |= bytes_or_reason.has_nested
                     value_bytes += footer.size + int(file_rows * bytes_or_reason.of_row)
-    if len(some) < len(inputs):
+    if len(sample) < len(inputs):
         all_bytes = sum(file.bytes for file in inputs)
-        seen_bytes = max(1, sum(file.bytes for file in some))
-        rows = rows * all_bytes // seen_bytes
-        value_bytes = value_bytes * all_bytes // seen_bytes
-    most += COLUMN_BYTES * (len(columns) + 1)
-    return ParquetScan(len(reasons), reasons[0] if reasons else "", most, footer_bytes, rows, value_bytes, has_nested)
+        sampled_bytes = max(1, sum(file.bytes for file in sample))
+        rows = rows * all_bytes // sampled_bytes
+        value_bytes = value_bytes * all_bytes // sampled_bytes
+    peak_bytes += COLUMN_BYTES * (len(columns) + 1)
+    return ParquetScan(
+        len(reasons), reasons[0] if reasons else "", peak_bytes, footer_bytes, rows, value_bytes, has_nested
+    )
 
 
 def _largest_and_others(inputs: Sequence[Input]) -> Sequence[Input]:
-    """Returns a sample of very many files. The largest ones decide how much memory a task needs."""
+    """Returns the inputs or, if there are very many, a sample that includes the largest, which need the most memory."""
     if len(inputs) <= 2 * _SAMPLED_FILES:
         return inputs
     ordered = sorted(inputs, key=lambda file: (file.bytes, file.path))
@@ -119,7 +128,7 @@ def _largest_and_others(inputs: Sequence[Input]) -> Sequence[Input]:
 
 
 def _bytes_of(footer: Footer, columns: Sequence[Column]) -> _Bytes | str:
-    """Returns the bytes for some columns of a file, or why pyarrow must read it."""
+    """Returns the size estimates for scanning ``columns`` natively, or the reason why pyarrow must read the file."""
     nested = nested_columns(footer, columns)
     leaves = leaves_of(footer, columns, nested)
     if isinstance(leaves, str):
@@ -129,13 +138,13 @@ def _bytes_of(footer: Footer, columns: Sequence[Column]) -> _Bytes | str:
     leaves += dict.fromkeys([leaf for column in nested.values() for leaf in column.leaves])
     group = max(footer.row_groups, key=lambda row_group: (row_group.size, row_group.rows))
     total = 0
-    of_row = 0.0
+    row_bytes = 0.0
     for leaf in filter(None, leaves):
         chunk = footer.chunk(group, leaf)
         if reason := why_unreadable(leaf, chunk):
             return reason
         entries = min(chunk.values, chunk.uncompressed_size // 4) if chunk.has_dictionary else 0
         total += chunk.size + chunk.uncompressed_size * (1 + (leaf.physical == BYTE_ARRAY)) + DICTIONARY_BYTES * entries
-        of_row += max(VALUE_BYTES, chunk.decoded_size / max(1, group.rows))
-    of_row /= 2 if nested and len(footer.row_groups) == 1 else 1  # one task reads it all, so workers gain less
-    return _Bytes(total, of_row, bool(nested))
+        row_bytes += max(VALUE_BYTES, chunk.decoded_size / max(1, group.rows))
+    row_bytes /= 2 if nested and len(footer.row_groups) == 1 else 1  # one task reads it all, so workers gain less
+    return _Bytes(total, row_bytes, bool(nested))

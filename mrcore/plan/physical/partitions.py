@@ -1,4 +1,4 @@
-"""Decides into how many partitions a shuffle divides its keys, from the bytes that are read and the plan alone."""
+"""Chooses the number of partitions of a shuffle, based only on the input size and the plan."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ RANGE_BYTES = 32 * config.MIB  # input bytes per range partition: small enough t
 RANGES_MAX = 64
 STREAM_RANGES = 16
 ROWS_PART_BYTES = 64 * config.MIB  # input bytes per partition that does not become a part file, for native code
-FEW_PARTS = 4  # the least number of these partitions, for an input of FEW_BYTES or more
+FEW_PARTS = 4  # the minimum number of such partitions, for an input of FEW_BYTES or more
 FEW_BYTES = 4 * config.MIB  # input bytes from which several partitions pay off
 
 
 def decides_parts(graph: StageGraph, index: int) -> bool:
     """Whether the size of a stage's output may decide the number of a result's part files.
 
-    That number follows from the size of rows as CSV, however they are stored.
+    That number is derived from the size of the rows as CSV, however they are stored.
     """
     if graph.stages[index].cell is not None:
         return True
@@ -34,20 +34,25 @@ def decides_parts(graph: StageGraph, index: int) -> bool:
 
 
 def has_visible_parts(graph: StageGraph, index: int) -> bool:
-    """Whether a later stage or job can tell into how many files a stage divides its output."""
+    """Whether the number of a stage's output files can affect the result of a later stage or job."""
     if graph.stages[index].cell is not None:
         return True
     return any(graph.stages[reader].kind.has_visible_splits(graph, reader) for reader in graph.readers[index])
 
 
 def _chooses_partitions(stage: Stage) -> bool:
-    """Whether a stage chooses the number of its partitions by the bytes that it finds."""
-    is_open = stage.exchange is not None and stage.exchange.partitions is None and stage.kind.partitions_at_run_time
-    return is_open and not leaves_merged_rows(stage)
+    """Whether a stage chooses its number of partitions at run time, from the size of its input."""
+    is_undecided = (
+        stage.exchange is not None and stage.exchange.partitions is None and stage.kind.partitions_at_run_time
+    )
+    return is_undecided and not leaves_merged_rows(stage)
 
 
 def leaves_merged_rows(stage: Stage) -> bool:
-    """Whether native code leaves the rows of a shuffle in order. Only Python could merge several partitions."""
+    """Whether a native reduce writes a shuffle's rows to column files in order.
+
+    Such a stage cannot use several partitions, because only Python could merge them.
+    """
     if not stage.ordered or stage.left_columns is None:
         return False
     from mrcore.plan.physical.fusion import native_reduce
@@ -59,32 +64,33 @@ def exchange_partitions(graph: StageGraph, index: int, splits: Splits, *, in_pro
     """Returns the number of partitions of a stage that combines equal keys natively.
 
     Args:
-        splits: of the text or the rows that it reads.
+        splits: the splits of the stage's input.
         in_process: the job runs in this process, because its input is small.
     """
     stage = graph.stages[index]
-    maps = graph.stages[graph.maps_of(index)]
-    assert stage.exchange is not None and maps.exchange is not None
-    if maps.exchange.by == "range":
-        if not maps.sources[0].reads_input:
-            return 1  # the driver cannot sample rows before they are there
+    map_stage = graph.stages[graph.maps_of(index)]
+    assert stage.exchange is not None and map_stage.exchange is not None
+    if map_stage.exchange.by == "range":
+        if not map_stage.sources[0].reads_input:
+            return 1  # the driver cannot sample rows that do not exist yet
         return range_partitions(graph, index, splits, in_process=in_process)
     if stage.exchange.by == "range":
         return 1  # the partitions are by hash, and the result is in order: one task merges them all
-    if maps is not stage:
+    if map_stage is not stage:
         return exchange_partitions(graph, graph.maps_of(index), splits, in_process=in_process)
     if files := graph.files_of(index):
         return parts_of(files) or config.reducers(splits.text_bytes)
     emits = [graph.stages[reader].emit for reader in graph.readers[index]] if stage.emit == Runs() else [stage.emit]
-    if all(isinstance(emit, Number | Top) for emit in emits):  # no part files: as many as keep the workers busy
-        wished = stage.lines.parts if stage.lines is not None else None
-        return min(RANGES_MAX, wished or config.reducers(splits.text_bytes))
+    # No part files, so use enough partitions to keep the workers busy.
+    if all(isinstance(emit, Number | Top) for emit in emits):
+        requested_parts = stage.lines.parts if stage.lines is not None else None
+        return min(RANGES_MAX, requested_parts or config.reducers(splits.text_bytes))
     work = work_of(splits)
     if work < splits.size:
         if has_visible_parts(graph, index):
             work = splits.size
         elif work <= config.SMALL_INPUT:
-            return 1  # as a rule the job runs in one process; if not, reduce tasks divide the partition by key range
+            return 1  # usually the job runs in one process; if not, reduce tasks divide the partition by key range
     return inner_parts(work, ROWS_PART_BYTES)
 
 
@@ -98,26 +104,29 @@ def range_partitions(graph: StageGraph, index: int, splits: Splits, *, in_proces
 
 
 def work_of(splits: Splits) -> int:
-    """Returns the bytes of some inputs, or fewer if the scan decodes only a part of them."""
+    """Returns the size of the inputs in bytes, reduced if the scan decodes only part of them."""
     return splits.size if splits.work_bytes is None else min(splits.size, max(FEW_BYTES, splits.work_bytes))
 
 
 def kept_apart(stage: Stage, partitions: int) -> int:
-    """Returns how many partitions a map task keeps apart in memory. Key ranges are cut out of one sorted run."""
+    """Returns how many partitions a map task buffers separately. Key ranges are cut from a single sorted run."""
     return 1 if stage.exchange is not None and stage.exchange.by == "range" else partitions
 
 
 def inner_parts(size: int, part_bytes: int) -> int:
-    """Returns the number of partitions that do not become part files: as many as keep the workers busy."""
+    """Returns the partition count for a shuffle that writes no part files: enough to keep the workers busy."""
     return min(RANGES_MAX, max(FEW_PARTS if size >= FEW_BYTES else 1, size // part_bytes))
 
 
 def parts_of(files: list[Lines]) -> int | None:
-    """Returns the number of part files that one of these ends asks for, if any does."""
+    """Returns the first number of part files that any of these outputs requests, or None."""
     return next((lines.parts for lines in files if lines.parts is not None), None)
 
 
 def shuffle_of(stage: Stage, partitions: int) -> tuple[int, tuple[bytes, ...] | None]:
-    """Returns the partitions of a stage that merges groups, and their splitters if they are ranges: there is one."""
+    """Returns ``(partition count, splitters)`` for a stage that merges groups.
+
+    A range shuffle gets a single partition and so no splitters. For a hash shuffle, the splitters are None.
+    """
     assert stage.exchange is not None
     return (1, ()) if stage.exchange.by == "range" else (partitions, None)

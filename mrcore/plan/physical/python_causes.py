@@ -1,4 +1,4 @@
-"""Says why a stage runs Python for each element or batch, for ``explain()`` and for the note on large fallbacks."""
+"""Explains why a stage runs Python for each element or batch, for ``explain()`` and the note on large fallbacks."""
 
 from __future__ import annotations
 
@@ -31,18 +31,18 @@ class Cause(NamedTuple):
 
 def planned_cause(stage: Stage) -> Cause | None:
     """Returns why the plan of a stage that is not fused needs Python; None if it does not."""
-    mapped = [operator for source in stage.sources for operator in source.operators]
-    for operator in (*mapped, *stage.after):
+    map_operators = [operator for source in stage.sources for operator in source.operators]
+    for operator in (*map_operators, *stage.after):
         if operator.calls_user:
             return Cause(f"{operator.method}() calls a Python function")
-    for operator in mapped:
+    for operator in map_operators:
         if isinstance(operator, Builtin) and operator.name == "Extracted" and not _function_of(operator).is_native:
             return Cause("only re can match the pattern of extract()", "avoid look-around and backreferences")
     for source in stage.sources:
         if isinstance(source.read, Text) and source.read.encoding is not None:
             return Cause(f"text in {source.read.encoding} is decoded", "convert the files to UTF-8")
-    scanning = [source for source in stage.sources if not isinstance(source.read, Shuffled)]
-    if all(native_map(stage, source) for source in scanning):
+    map_sources = [source for source in stage.sources if not isinstance(source.read, Shuffled)]
+    if all(native_map(stage, source) for source in map_sources):
         is_reduced = stage.exchange is None or isinstance(stage.emit, Runs) or native_reduce(stage) is not None
         return None if is_reduced else Cause("its reduce tasks create Python objects")
     causes = map(_unsupported_input, stage.sources) if isinstance(stage.emit, Lines) else ()
@@ -50,10 +50,10 @@ def planned_cause(stage: Stage) -> Cause | None:
 
 
 def fallback_cause(stage: Stage) -> Cause:
-    """Returns why rows of a stage without functions of the user's went through Python, as planned or at run time."""
+    """Returns why a stage without user functions ran rows through Python, whether as planned or as a fallback."""
     cause = planned_cause(stage)
-    if cause is not None and (of_input := next(filter(None, map(_unsupported_input, stage.sources)), None)):
-        return of_input
+    if cause is not None and (input_cause := next(filter(None, map(_unsupported_input, stage.sources)), None)):
+        return input_cause
     scans = [scanned(source) for source in stage.sources if isinstance(source.read, Rows | MaterializedRows)]
     has_wide_numbers = any(is_wide_cell(column.type) for scan in scans for column in scan.columns)
     if has_wide_numbers and (cause is None or not stage.kind.may_run_python):
@@ -78,7 +78,7 @@ def _function_of(operator: Builtin) -> Any:
 
 
 def _unsupported_input(source: Source) -> Cause | None:
-    """Returns the column or the expression of a source that the kernels cannot take."""
+    """Returns a cause naming the column or expression of a source that the kernels do not support, or None."""
     if not isinstance(source.read, Rows | MaterializedRows):
         return None
     expressions = [operator.condition for operator in source.operators if isinstance(operator, Where)]

@@ -1,4 +1,4 @@
-"""Finds the conditions with which a scan skips row groups and folders (predicate pushdown)."""
+"""Finds the conditions by which a scan can skip row groups and partition directories (predicate pushdown)."""
 
 from __future__ import annotations
 
@@ -12,16 +12,18 @@ if TYPE_CHECKING:
 
 
 def conditions_on(stage: Stage, source: Source) -> tuple[Expression, ...]:
-    """Returns conditions that all wanted rows of a source meet; none if its reader can make no use of them."""
+    """Returns the conditions to push into a source's reader, or ``()`` if the reader cannot use any."""
     read = source.read
-    has_ranges = isinstance(read, Rows) and isinstance(read.form, Columnar) and file_format(read.form).has_statistics
-    if not isinstance(read, Rows) or not (has_ranges or any(column.in_path for column in read.columns)):
+    has_statistics = (
+        isinstance(read, Rows) and isinstance(read.form, Columnar) and file_format(read.form).has_statistics
+    )
+    if not isinstance(read, Rows) or not (has_statistics or any(column.in_path for column in read.columns)):
         return ()
     from mrcore.engine.scan.pruning import conditions_of
 
-    by_folder = [column.name for column in read.columns if column.in_path]
+    partition_names = [column.name for column in read.columns if column.in_path]
     if stage.kind.steps_run_in_scan or source.row_batches is not None:
-        return conditions_of(source.leading_steps, by_folder)
+        return conditions_of(source.leading_steps, partition_names)
     from mrcore.plan.physical.fusion import native_prefix
 
-    return conditions_of(native_prefix(source.operators, read.columns).steps, by_folder)
+    return conditions_of(native_prefix(source.operators, read.columns).steps, partition_names)
