@@ -1,8 +1,8 @@
-"""Estimates from their footers how much of some Parquet files a scan decodes.
+"""Estimates from Parquet footers how much data a scan decodes.
 
-A query of one column of a wide table, or of one day of a sorted one, reads a tiny part of its files. With as many tasks
-and partitions as their size calls for, it would spend most of its time on starting tasks. A wrong estimate costs only
-time, and the number of a result's part files never follows from it.
+A query on one column of a wide table, or on one day of a sorted table, reads a tiny part of the files. If its tasks and
+partitions were based on the file size, it would spend most of its time starting tasks. A wrong estimate costs only
+time, and never affects the number of part files in a result.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column, Parquet
 
 FILES_SAMPLED = 8
-GROUPS_SAMPLED = 64  # of all files together
-VALUE_BYTES = 2  # as many bytes of text take about as long as a value does, however well it is encoded
+GROUPS_SAMPLED = 64  # row groups, over all files
+VALUE_BYTES = 2  # decoding a value takes about as long as this many bytes of text, however well it is encoded
 
 
 def scan_work(
@@ -37,7 +37,7 @@ def scan_work(
         where: conditions by which the scan skips row groups.
     """
     files = inputs[:: -(-len(inputs) // FILES_SAMPLED)]
-    # A sample of the files could miss the only ones that a condition leaves.
+    # Prune only if all files are examined: a sample could miss the only files that match.
     pruner = Pruner(where if len(files) == len(inputs) else (), columns)
     work = 0
     for file in files:
@@ -53,11 +53,12 @@ def scan_work(
 
 
 def _work_of_file(footer: Footer, columns: Sequence[Column], pruner: Pruner, groups_sampled: int) -> int:
+    """Returns the cost of scanning one file in equivalent bytes of text, from a sample of its row groups."""
     step = -(-len(footer.row_groups) // groups_sampled) or 1
     sample = footer.row_groups[::step]
-    wanted = pruner.wanted(footer, sample)
-    if step > 1 and len(wanted) < len(sample):  # those between the sampled ones may be wanted, too
-        wanted.append(sample[0])
+    matching_groups = pruner.wanted(footer, sample)
+    if step > 1 and len(matching_groups) < len(sample):  # row groups between the sampled ones may match too
+        matching_groups.append(sample[0])
     leaves = leaves_under(footer, columns)
-    sizes = [footer.size_of(group, leaves) + VALUE_BYTES * group.rows * len(leaves) for group in wanted]
+    sizes = [footer.size_of(group, leaves) + VALUE_BYTES * group.rows * len(leaves) for group in matching_groups]
     return footer.size + step * sum(sizes)

@@ -29,7 +29,7 @@ class Text(Operator, msgspec.Struct, frozen=True):
     raw: bool = False  # read the bytes as they are, even if a file looks compressed
     form: RowForm | None = None
     column: Column | None = None
-    cut: bytes = b""  # of a stream, encoded: the files count up to there; empty: all of them does
+    cut: bytes = b""  # encoded source offsets of a stream, at which reading stops; empty: read everything
 
     @property
     def method(self) -> str:
@@ -40,9 +40,9 @@ class Text(Operator, msgspec.Struct, frozen=True):
 
 
 class Rows(Operator, msgspec.Struct, frozen=True):
-    """The rows of files, with some of their columns; with ``sample``, some of the rows.
+    """Scans ``columns`` from the rows of files; if ``sample`` is set, only a sample of the rows.
 
-    ``inner`` are columns inside the values of these, which only expressions look at.
+    ``inner`` lists the fields nested in those columns, which only expressions use.
     """
 
     paths: tuple[str | bytes, ...]
@@ -51,7 +51,7 @@ class Rows(Operator, msgspec.Struct, frozen=True):
     raw: bool = False
     sample: Sampling | None = None
     inner: tuple[Column, ...] = ()
-    cut: bytes = b""  # of a stream, encoded: the files count up to there; empty: all of them does
+    cut: bytes = b""  # encoded source offsets of a stream, at which reading stops; empty: read everything
 
     @property
     def method(self) -> str:
@@ -72,7 +72,7 @@ class Rows(Operator, msgspec.Struct, frozen=True):
 
 
 class Documents(Rows, frozen=True):
-    """The records of files as they are written there, which a corpus stage reads in each of its passes."""
+    """Scans the raw records of files, which a corpus stage reads in each of its passes."""
 
     @property
     def method(self) -> str:
@@ -83,7 +83,7 @@ class Documents(Rows, frozen=True):
 
 
 class RawDocuments(Documents, frozen=True, kw_only=True):
-    """Files of which a corpus stage makes JSON lines. They may hold anything, so only their reader judges them.
+    """Scans files that a corpus stage converts to JSON lines. Their content is validated only by their reader.
 
     Attributes:
         reader: the name of the function that reads them.
@@ -100,7 +100,7 @@ class RawDocuments(Documents, frozen=True, kw_only=True):
 
 
 def _reader_of(scan: Text | Rows) -> str:
-    """Returns the call that made a scan of files. The files of a frame remember the call that copied it."""
+    """Returns the name of the API call that created a file scan; for a data frame, the call that imported it."""
     if (messages := getattr(scan.paths, "messages", None)) is not None:
         return str(messages.source.reader_name)
     reader = "read_text" if scan.form is None else f"read_{file_format(scan.form).method or 'files'}"
@@ -113,7 +113,7 @@ Files = Text | Rows
 
 
 class Objects(Operator, msgspec.Struct, frozen=True):
-    """Objects of the program."""
+    """Scans in-memory objects that the program passed to ``from_items``."""
 
     items: tuple[Any, ...]
 
@@ -147,17 +147,18 @@ class StoredPart(msgspec.Struct, frozen=True):
 
 
 class Stored(Operator, msgspec.Struct, frozen=True):
-    """The elements of a cached dataset as an earlier job of the program left them, part after part.
+    """Scans a cached dataset that an earlier job of the program wrote, part by part.
 
-    Rows of known columns are in column files. A stage without tasks hands them on to readers of
-    :class:`MaterializedRows`.
+    Rows with a known schema are in column files. A stage without tasks passes these on to :class:`MaterializedRows`
+    scans.
     """
 
     parts: tuple[StoredPart, ...]
-    parser: ParseLines | None  # None: the parts are no text
+    parser: ParseLines | None  # None: the parts are not text
     owner: object  # the files exist as long as this object
-    found: tuple[Found, ...] = ()  # the inputs of the job that made the elements, and of those whose elements it read
-    columns: tuple[Column, ...] = ()  # of such rows
+    # The inputs of the job that wrote the cache, including those of any caches that it read.
+    found: tuple[Found, ...] = ()
+    columns: tuple[Column, ...] = ()  # the schema, if the parts are column files
 
     @property
     def method(self) -> str:
@@ -177,15 +178,15 @@ class Earlier(Operator, msgspec.Struct, frozen=True):
 
 
 class Output(Earlier, frozen=True):
-    """The lines or the elements of an earlier stage, part after part."""
+    """Scans the lines or elements of an earlier stage, part by part."""
 
 
 class OrderedOutput(Output, frozen=True):
-    """The same in their logical order, although the reader shuffles them again."""
+    """Scans an earlier stage's output in logical order, even though the reading stage shuffles it again."""
 
 
 class MaterializedRows(Earlier, frozen=True):
-    """The rows that an earlier stage left in column files, part after part; some of their columns."""
+    """Scans ``columns`` from the column files that an earlier stage wrote, part by part."""
 
     form: ColumnFiles
     columns: tuple[Column, ...]
@@ -196,7 +197,7 @@ class MaterializedRows(Earlier, frozen=True):
 
 
 class RowsInParts(MaterializedRows, frozen=True, kw_only=True):
-    """The same, of which each of ``parts`` tasks reads equally many."""
+    """Scans column files with ``parts`` tasks, each of which reads the same number of rows."""
 
     parts: int
 
@@ -205,7 +206,7 @@ class Shuffled(Earlier, frozen=True):
     """The run files of an earlier stage. No map task reads them: reduce tasks merge them with those of their own stage.
 
     Attributes:
-        source: what the map tasks read that wrote them; None if reduce tasks did.
+        source: the source of the map tasks that wrote the run files; None if reduce tasks wrote them.
     """
 
     source: Source | None = None

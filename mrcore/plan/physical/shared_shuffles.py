@@ -1,8 +1,8 @@
 """Moves a shuffle that several stages have in common into a stage of its own, whose run files all of them read.
 
-So a text is read once even if one end writes the counts of its words to part files, another one wants them as a list,
-and a third one wants the most frequent words. And data that stays the same in every round of a loop is shuffled once.
-Otherwise ``links.union(ranks).group_by_key()`` and ``links.join(ranks)`` would shuffle the links in each round.
+A text is thus read once even if one sink writes its word counts to part files, a second collects them as a list, and a
+third takes the most frequent words. Data that is the same in every iteration of a loop is also shuffled once. Otherwise
+``links.union(ranks).group_by_key()`` and ``links.join(ranks)`` would shuffle the links in each iteration.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ class _Shuffle(NamedTuple):
     """How a stage shuffles one of its sources."""
 
     digest: bytes  # equal for stages that can share the shuffle
-    stage: Stage  # the stage that would do it for all of them
-    source: int = 0  # the number of the source
+    stage: Stage  # the new stage that would perform the shared shuffle
+    source: int = 0  # the index of the source within its stage
 
 
 def share_shuffles(graph: StageGraph) -> StageGraph:
-    """Returns the graph in which stages that shuffle a source alike share one shuffle of it."""
+    """Returns a graph in which stages that shuffle the same source in the same way share one shuffle."""
     fused: dict[int, _Shuffle] = {}
     if any(stage.kind.folder == "text" for stage in graph.stages):
         from mrcore.stages.text.shared_counts import count_shuffles
@@ -40,29 +40,31 @@ def share_shuffles(graph: StageGraph) -> StageGraph:
     candidates = [
         [fused[index]] if index in fused else list(_of_pairs(graph, index)) for index in range(len(graph.stages))
     ]
-    many = Counter(shuffle.digest for shuffles in candidates for shuffle in shuffles)
-    chosen = [next((shuffle for shuffle in shuffles if many[shuffle.digest] > 1), None) for shuffles in candidates]
-    uses = Counter(shuffle.digest for shuffle in chosen if shuffle is not None)
-    added: dict[bytes, int] = {}  # index of each stage that is added
-    moved: list[int] = []  # new index of each stage
+    candidate_counts = Counter(shuffle.digest for shuffles in candidates for shuffle in shuffles)
+    choices = [
+        next((shuffle for shuffle in shuffles if candidate_counts[shuffle.digest] > 1), None) for shuffles in candidates
+    ]
+    use_counts = Counter(shuffle.digest for shuffle in choices if shuffle is not None)
+    shared_indexes: dict[bytes, int] = {}  # the index of each added stage, by shuffle digest
+    new_indexes: list[int] = []  # the new index of each original stage
     stages: list[Stage] = []
-    for stage, shared in zip(graph.stages, chosen, strict=True):
-        sources = [source.renumbered(moved) for source in stage.sources]
-        if shared is not None and uses[shared.digest] > 1:
-            if shared.digest not in added:
-                added[shared.digest] = len(stages)
+    for stage, shared in zip(graph.stages, choices, strict=True):
+        sources = [source.renumbered(new_indexes) for source in stage.sources]
+        if shared is not None and use_counts[shared.digest] > 1:
+            if shared.digest not in shared_indexes:
+                shared_indexes[shared.digest] = len(stages)
                 stages.append(msgspec.structs.replace(shared.stage, sources=(sources[shared.source],)))
-            sources[shared.source] = Source(Shuffled(added[shared.digest], sources[shared.source]))
-        moved.append(len(stages))
+            sources[shared.source] = Source(Shuffled(shared_indexes[shared.digest], sources[shared.source]))
+        new_indexes.append(len(stages))
         stages.append(msgspec.structs.replace(stage, sources=tuple(sources)))
-    return msgspec.structs.replace(graph, stages=tuple(stages), ends=tuple(moved[end] for end in graph.ends))
+    return msgspec.structs.replace(graph, stages=tuple(stages), ends=tuple(new_indexes[end] for end in graph.ends))
 
 
 def _of_pairs(graph: StageGraph, index: int) -> Iterator[_Shuffle]:
-    """Yields how a union or join shuffles its first and its last source.
+    """Yields the shuffles of the first and last source of a union or join, as candidates for sharing.
 
-    Each may be the same in every round of a loop, whatever the other sources are. A stage whose partitions become part
-    files keeps its own shuffle, because the user may want another number of them.
+    Either may be the same in every iteration of a loop, whatever the other sources are. A stage whose partitions become
+    part files keeps its own shuffle, because the user may want a different number of them.
     """
     stage = graph.stages[index]
     if len(stage.sources) == 1 or stage.exchange is None or stage.exchange.by != "hash" or graph.files_of(index):
@@ -71,6 +73,7 @@ def _of_pairs(graph: StageGraph, index: int) -> Iterator[_Shuffle]:
         source = stage.sources[number]
         if source.key is not None and not source.key.is_of_join:
             continue  # a sort chooses its partitions by the size of its own input
-        same = Identity(source.read.items) if isinstance(source.read, Objects) else source.read  # as in a plan's nodes
-        digest = digest_of((same, source.operators, source.sides, stage.exchange, stage.reducer))
+        # Objects are compared by identity, as in plan nodes.
+        scan_identity = Identity(source.read.items) if isinstance(source.read, Objects) else source.read
+        digest = digest_of((scan_identity, source.operators, source.sides, stage.exchange, stage.reducer))
         yield _Shuffle(digest, Stage(stage.sources, stage.exchange, stage.reducer, emit=Runs()), number)

@@ -1,12 +1,12 @@
 """Decides how a stage graph runs on this machine: splits, partitions, workers and memory, from names and sizes alone.
 
-Everything that determines the bytes of the answer follows from the inputs and the plan alone: how many part files there
-are, and which key is in which. Workers and memory follow from the machine and the user's options. The number of tasks
-follows from the workers, except where it shows in the answer (:mod:`mrcore.stages.operators.task_bounds`).
+Everything that determines the bytes of the result, namely the number of part files and which keys each holds, depends
+only on the inputs and the plan. Workers and memory depend on the machine and the user's options. The number of tasks
+depends on the workers, except where it would affect the result (:mod:`mrcore.stages.operators.task_bounds`).
 
-The memory budget is divided before the job starts. The coordinator's list of inputs is taken off first. Each worker
-gets an equal share of the rest, and runs its tasks inside it, one at a time. A job that cannot run in these shares is
-refused here, and the error names the smallest budget with which it could.
+The memory budget is divided before the job starts. The coordinator's list of inputs is subtracted first. Each worker
+gets an equal share of the rest, and runs one task at a time within it. A job that cannot run in these shares is
+rejected here, with an error that names the smallest sufficient budget.
 """
 
 from __future__ import annotations
@@ -48,11 +48,11 @@ if TYPE_CHECKING:
     from mrcore.plan.physical.stages import Source, Stage, StageGraph
     from mrcore.stages.kind import DiskUse
 
-LEGACY = 0  # the slots in the identity of a job that mrcore 0.9.0 or older began
-CLUSTER_SLOTS = 8  # assumed of a cluster that has not been asked, or has no worker yet
+LEGACY = 0  # the slot count in the identity of a job started by mrcore 0.9.0 or older
+CLUSTER_SLOTS = 8  # assumed for a cluster that has not been queried, or has no worker yet
 
 INPUT_BYTES = 512  # held by the coordinator for each input, roughly: path, spans, specs
-ITEM_BYTES = 64  # as which an object of the program counts, where a job is found small or not
+ITEM_BYTES = 64  # the assumed size of an in-memory object, when deciding whether a job is small
 FILE_BYTES = 12 << 10  # overhead of an intermediate file: head, trailer, rounding up
 SEGMENT_BYTES = 64  # a run's entry for one partition
 
@@ -60,20 +60,20 @@ SEGMENT_BYTES = 64  # a run's entry for one partition
 class Sizing(NamedTuple):
     """How a job will run, as decided before it starts."""
 
-    splits: dict[tuple[int, int], Splits]  # the map tasks of each text, by stage and source
-    partitions: dict[int, int]  # except of the stages that choose theirs by the bytes that they find
-    samples_splitters: frozenset[int]  # stages of one stream, whose map task chooses key ranges by its first keys
+    splits: dict[tuple[int, int], Splits]  # the map tasks of each file source, by stage and source index
+    partitions: dict[int, int]  # by stage; omits stages that choose their partitions at run time
+    samples_splitters: frozenset[int]  # stages that read one pipe, whose map task samples splitters from its first keys
     workers: int  # 0: this process
-    memory: int  # bytes for all processes, besides what users' functions hold
+    memory: int  # bytes for all processes, excluding memory held by user functions
     share: int  # bytes for each running task
     memory_least: int  # the smallest budget with which the job could run
     tmp_limit: int | None
-    tmp_estimate: int | None  # upper bound for bytes of intermediate files; None: users' functions decide
-    ceiling: int  # bytes that a worker process with users' functions may map in all
-    slots: int = 1  # tasks at a time for which the job is planned; a resumed job has the number of its first run
-    is_legacy: bool = False  # mrcore 0.9.0 or older began the job, so its tasks are those of that release; slots is 1
-    available: int = 0  # bytes of memory that the machine had to give when the job was planned
-    default_parts: int = 1  # part files of a result, unless the user says how many
+    tmp_estimate: int | None  # upper bound on the bytes of intermediate files; None: it depends on user functions
+    ceiling: int  # the total bytes that a worker process running user functions may map
+    slots: int = 1  # the number of concurrent tasks planned for; a resumed job keeps the value of its first run
+    is_legacy: bool = False  # the job was started by mrcore 0.9.0 or older and keeps that release's tasks; slots is 1
+    available: int = 0  # bytes of memory available on the machine when the job was planned
+    default_parts: int = 1  # the number of part files of a result, unless the user specifies it
     is_tmp_bounded: bool = True  # False: tmp_estimate comes from a sample, and may be exceeded
 
     @property
@@ -97,7 +97,7 @@ class Sizing(NamedTuple):
         return not all(splits.is_known for splits in self.splits.values())
 
     def compresses_buckets(self, options: Options) -> bool:
-        """Whether the runs of a distribution shuffle are compressed. Those that stay in the page cache are not."""
+        """Whether a distribution shuffle compresses its runs. Runs that fit in the page cache stay uncompressed."""
         size = sum(splits.text_bytes for splits in self.splits.values())
         return options.cluster is not None or options.tmp_limit is not None or 2 * size > self.available
 
@@ -105,11 +105,11 @@ class Sizing(NamedTuple):
 def size_graph(
     graph: StageGraph, options: Options, snapshots: Snapshots | None = None, slots: int | None = None
 ) -> Sizing:
-    """Decides how to run a graph.
+    """Returns the splits, partitions, workers and memory with which to run a graph.
 
     Args:
-        snapshots: gets those of the inputs, or has them already.
-        slots: the number of tasks that run at a time, in the run that is resumed; ``LEGACY``: that run recorded none.
+        snapshots: records the state of the inputs, or supplies the state recorded earlier.
+        slots: when resuming, the number of concurrent tasks in the original run; ``LEGACY`` if it recorded none.
 
     Raises:
         UsageError, InputError: see :func:`mrcore.plan.options.check_options`, :func:`check_graph` and
@@ -119,7 +119,7 @@ def size_graph(
     check_graph(graph)
     check_options(options)
     splits = {
-        at: with_scan(
+        source_id: with_scan(
             find_source(
                 read,
                 options,
@@ -130,7 +130,7 @@ def size_graph(
             stage,
             source,
         )
-        for at, stage, source, read in _file_sources(graph)
+        for source_id, stage, source, read in _file_sources(graph)
     }
     _check_streams(splits)
     if slots is None and options.cluster is None:
@@ -139,15 +139,16 @@ def size_graph(
 
 
 def size_for_cluster(graph: StageGraph, options: Options, sizing: Sizing, cluster_slots: int) -> Sizing:
-    """Returns the sizing with the same inputs for a cluster that has reported its slots; 0: it has no worker yet."""
+    """Returns the sizing replanned for the slots that a cluster reported. 0 slots means it has no worker yet."""
     slots = max(1, int(cluster_slots / max(1, options.task.cpu))) if cluster_slots else sizing.slots
     return sizing if slots == sizing.slots else _plan_tasks(graph, options, sizing.splits, slots)
 
 
 def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int], Splits], slots: int) -> Sizing:
+    """Returns the sizing for known inputs: splits them, chooses partitions and workers, and divides the memory."""
     splits = dict(inputs)
-    for at, *_ in _file_sources(graph):
-        splits[at] = _split(graph, at, splits[at], options, slots)
+    for source_id, *_ in _file_sources(graph):
+        splits[source_id] = _split(graph, source_id, splits[source_id], options, slots)
     workers = _workers(graph, splits, options)
     in_process = workers == 0 and _is_small_input(splits)
     all_splits = _all_of(splits)
@@ -159,20 +160,24 @@ def _plan_tasks(graph: StageGraph, options: Options, inputs: dict[tuple[int, int
         if not stage.kind.partitions_at_run_time
     }
     partitions = {index: partitioning.partitions for index, partitioning in partitionings.items()}
-    samples = frozenset(index for index, partitioning in partitionings.items() if partitioning.is_sampled_online)
+    sampling_stages = frozenset(
+        index for index, partitioning in partitionings.items() if partitioning.is_sampled_online
+    )
     default_parts = config.reducers(sum(source_splits.text_bytes for source_splits in splits.values()))
-    sizing = Sizing(splits, partitions, samples, workers, 0, 0, 0, options.tmp_limit, None, 0)
+    sizing = Sizing(splits, partitions, sampling_stages, workers, 0, 0, 0, options.tmp_limit, None, 0)
     sizing = sizing._replace(slots=max(1, slots), is_legacy=slots == LEGACY, default_parts=default_parts)
     sizing = _divide(graph, options, sizing)
     scan_bytes = SCAN_LEAST + (sizing.memory - sizing.memory_least) // max(1, sizing.workers) // SCAN_SHARE
     return sizing._replace(
-        splits={at: with_scan_memory(source_splits, scan_bytes) for at, source_splits in splits.items()}
+        splits={source_id: with_scan_memory(source_splits, scan_bytes) for source_id, source_splits in splits.items()}
     )
 
 
-def _split(graph: StageGraph, at: tuple[int, int], source_splits: Splits, options: Options, slots: int) -> Splits:
-    """Divides the files of a source, given by its stage and its number there, among map tasks."""
-    index, number = at
+def _split(
+    graph: StageGraph, source_id: tuple[int, int], source_splits: Splits, options: Options, slots: int
+) -> Splits:
+    """Divides a source's files among map tasks. ``source_id`` is ``(stage index, source index)``."""
+    index, number = source_id
     stage = graph.stages[index]
     known_slots = None if slots == LEGACY else slots
     return stage.kind.split_input(graph, index, stage.sources[number], source_splits, options.split, known_slots)
@@ -183,7 +188,7 @@ def size_intermediate(
 ) -> Sizing:
     """Returns the sizing with the splits of a source that scans intermediate files, once these exist.
 
-    Until then, the job's input stands in for them. Workers and memory stay as they are.
+    Until then, the job's input serves as their size estimate. Workers and memory are unchanged.
     """
     stage = graph.stages[index]
     source = stage.sources[number]
@@ -200,7 +205,7 @@ def size_intermediate(
 
 
 def check_graph(graph: StageGraph) -> None:
-    """Refuses keys, counts and numbers of parts that make no sense.
+    """Validates the tokenizers, top-N limits and numbers of part files in a graph.
 
     Raises:
         UsageError: the message names the value and what to write instead.
@@ -222,17 +227,21 @@ def size_reduce(
     The map tasks ran in this process. If the stream was long, the reduce tasks get workers, and these share the memory.
 
     Args:
-        index: of the stage.
-        partitions: that the map task chose.
-        read_bytes: size of the stream.
+        index: the index of the stage.
+        partitions: the number of partitions that the map task chose.
+        read_bytes: the size of the stream.
     """
     if graph.stages[index].exchange == Exchange("range"):
-        chosen = {at: partitions for at in (index, *graph.readers[index]) if at in sizing.partitions}
-        sizing = sizing._replace(partitions=sizing.partitions | chosen)
+        new_partitions = {
+            stage_index: partitions
+            for stage_index in (index, *graph.readers[index])
+            if stage_index in sizing.partitions
+        }
+        sizing = sizing._replace(partitions=sizing.partitions | new_partitions)
     if options.workers is not None or sizing.workers or partitions < 2 or read_bytes <= config.SMALL_INPUT:
         return sizing
-    least = graph.stages[index].kind.least_memory(graph, index, sizing.splits[index, 0], sizing)
-    workers = min(resources.cores(), partitions, (sizing.share + 1) // least)
+    min_task_bytes = graph.stages[index].kind.least_memory(graph, index, sizing.splits[index, 0], sizing)
+    workers = min(resources.cores(), partitions, (sizing.share + 1) // min_task_bytes)
     return sizing._replace(workers=workers, share=sizing.share // workers) if workers > 1 else sizing
 
 
@@ -240,6 +249,7 @@ def size_reduce(
 
 
 def _file_sources(graph: StageGraph) -> Iterator[tuple[tuple[int, int], Stage, Source, Text | Rows]]:
+    """Yields ``((stage index, source index), stage, source, scan)`` for each scan of the user's files."""
     for index, stage in enumerate(graph.stages):
         for number, source in enumerate(stage.sources):
             if isinstance(source.read, Files) and source.files_of is None:
@@ -247,11 +257,11 @@ def _file_sources(graph: StageGraph) -> Iterator[tuple[tuple[int, int], Stage, S
 
 
 def _check_streams(splits: dict[tuple[int, int], Splits]) -> None:
-    """Refuses a stream that several stages would read."""
-    read: dict[bytes, tuple[int, int]] = {}
-    for at, source_splits in splits.items():
+    """Raises UsageError if several sources would read the same pipe."""
+    reader_by_path: dict[bytes, tuple[int, int]] = {}
+    for source_id, source_splits in splits.items():
         for source in source_splits.inputs:
-            if source.is_stream and read.setdefault(source.path, at) != at:
+            if source.is_stream and reader_by_path.setdefault(source.path, source_id) != source_id:
                 raise UsageError(
                     f"a pipe can be read only once: {shown(source.path)}: save it as a file, or call checkpoint() on "
                     "the dataset that is read several times"
@@ -259,7 +269,7 @@ def _check_streams(splits: dict[tuple[int, int], Splits]) -> None:
 
 
 def _workers(graph: StageGraph, splits: dict[tuple[int, int], Splits], options: Options) -> int:
-    """Returns the number that the user asks for; else one per core, or none for a small job."""
+    """Returns the number of workers: as the user requested, or else one per core, or 0 for a small job."""
     if options.workers is not None:
         return options.workers
     is_one_stream = sum(len(source_splits.tasks) for source_splits in splits.values()) == 1 and not _all_of(splits).size
@@ -278,13 +288,14 @@ def _local_slots(graph: StageGraph, splits: dict[tuple[int, int], Splits], optio
 
 
 def _memory(options: Options) -> int:
+    """Returns the memory budget in bytes, which defaults to half of the available memory."""
     return resources.available_memory() // 2 if options.memory is None else options.memory
 
 
 def _is_small(graph: StageGraph, splits: dict[tuple[int, int], Splits], options: Options) -> bool:
-    """Whether the calling process is done with a job in about the time that workers take to start.
+    """Whether the calling process can finish the job in about the time that workers take to start.
 
-    Code of the user's always gets workers: it may be slow, crash, or change the state of its process.
+    User code always runs in workers, because it may be slow, crash, or change the state of its process.
     """
     if graph.calls_user or not all(source_splits.is_known for source_splits in splits.values()):
         return False
@@ -312,32 +323,42 @@ def _is_small_input(splits: dict[tuple[int, int], Splits]) -> bool:
 
 
 def _splits_of(graph: StageGraph, index: int, splits: dict[tuple[int, int], Splits], all_splits: Splits) -> Splits:
-    """Returns what a stage reads first; if earlier stages leave it, that is taken to be as much as all inputs."""
+    """Returns the splits of a stage's first source, or ``all_splits`` as an estimate if it reads an earlier stage."""
     return splits.get((graph.maps_of(index), 0), all_splits)
 
 
 def _all_of(splits: dict[tuple[int, int], Splits]) -> Splits:
-    density = max([each.density for each in splits.values()], default=1)
-    size = sum([each.size for each in splits.values()])
-    is_known = all(each.is_known for each in splits.values())
-    return Splits([file for each in splits.values() for file in each.inputs], [], 0, size, is_known, density=density)
+    """Returns one :class:`Splits`, without tasks, that covers the inputs of all sources."""
+    density = max([source.density for source in splits.values()], default=1)
+    size = sum([source.size for source in splits.values()])
+    is_known = all(source.is_known for source in splits.values())
+    return Splits(
+        [file for source in splits.values() for file in source.inputs], [], 0, size, is_known, density=density
+    )
 
 
 # ---- workers and memory ---------------------------------------------------------------------
 
 
 def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
-    """Divides the memory among the workers, and uses fewer workers if the user left their number open."""
+    """Returns the sizing with the memory budget divided among the workers.
+
+    Uses fewer workers if the budget is tight and the user did not set their number.
+
+    Raises:
+        BudgetError: a worker's share is less than a task needs.
+    """
     available = resources.available_memory()
     memory = available // 2 if options.memory is None else options.memory
-    held = INPUT_BYTES * sum(len(splits.inputs) for splits in sizing.splits.values())
-    held += max(_read_bytes(graph, index, sizing) for index in range(len(graph.stages)))  # the driver reads files, too
-    (steps, wanted) = _steps_bytes(graph)
+    driver_bytes = INPUT_BYTES * sum(len(splits.inputs) for splits in sizing.splits.values())
+    # The driver reads files, too.
+    driver_bytes += max(_read_bytes(graph, index, sizing) for index in range(len(graph.stages)))
+    (step_bytes, optional_step_bytes) = _steps_bytes(graph)
     all_splits = _all_of(sizing.splits)
-    least = steps + max(_least(graph, index, sizing, all_splits) for index in range(len(graph.stages)))
+    min_task_bytes = step_bytes + max(_least(graph, index, sizing, all_splits) for index in range(len(graph.stages)))
     if any(source.copy for source in all_splits.inputs):
-        least = with_read_ahead(least)
-    least = max(least, UPLOAD_BYTES if options.uploads else 0)
+        min_task_bytes = with_read_ahead(min_task_bytes)
+    min_task_bytes = max(min_task_bytes, UPLOAD_BYTES if options.uploads else 0)
     workers = sizing.workers
     if not workers and options.task.memory is not None and any(stage.kind.may_run_python for stage in graph.stages):
         raise UsageError(
@@ -346,13 +367,13 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
     if workers:
         workers = min(workers, most_workers(options, memory))
     if options.workers is None and workers:  # fewer workers have larger shares, so a small budget may be enough
-        workers = max(1, min(workers, (memory - held) // least))
-    share = (memory - held) // max(1, workers)
-    memory_least = held + least * max(1, workers)
-    if share < least:
+        workers = max(1, min(workers, (memory - driver_bytes) // min_task_bytes))
+    share = (memory - driver_bytes) // max(1, workers)
+    memory_least = driver_bytes + min_task_bytes * max(1, workers)
+    if share < min_task_bytes:
         hint = f"give it {config.show_size(memory_least)} or more"
         if workers > 1:
-            hint += f", or -j 1 and {config.show_size(held + least)}"
+            hint += f", or -j 1 and {config.show_size(driver_bytes + min_task_bytes)}"
         packings = {packing: path for splits in sizing.splits.values() for packing, path in splits.packings.items()}
         if large_window(largest := max(packings, key=large_window, default="")):
             from mrcore.formats.codecs.decompression import window_error
@@ -361,59 +382,60 @@ def _divide(graph: StageGraph, options: Options, sizing: Sizing) -> Sizing:
             raise window_error(packings[largest], largest, f"{config.show_size(memory)} is too little: {hint}")
         raise BudgetError(f"not enough memory for this job: {config.show_size(memory)}: {hint}")
     ceiling = max(2 * config.GIB, available // max(1, workers)) + share + config.GIB // 2
-    share -= steps + min(wanted, (share - least) // 2)
+    share -= step_bytes + min(optional_step_bytes, (share - min_task_bytes) // 2)
     sizing = sizing._replace(workers=workers, memory=memory, share=share, memory_least=memory_least, ceiling=ceiling)
     return _with_tmp_estimate(graph, sizing._replace(available=available), all_splits)
 
 
 def _steps_bytes(graph: StageGraph) -> tuple[int, int]:
-    """Returns the bytes that each task needs for large expressions and for patterns, and how many more it may hold."""
+    """Returns the bytes that a task needs for large expressions and regexes, and the extra bytes that it could use."""
     if not any(isinstance(read, Rows) for read in graph.inputs):
         return 0, 0
     from mrcore.plan.physical.step_memory import bytes_of_patterns, bytes_of_steps
 
-    most = max(map(bytes_of_steps, graph.stages))
-    needed, wanted = max(map(bytes_of_patterns, graph.stages))
-    return needed + (most if most > config.MIB else 0), wanted - needed
+    expression_bytes = max(map(bytes_of_steps, graph.stages))
+    required_bytes, preferred_bytes = max(map(bytes_of_patterns, graph.stages))
+    return required_bytes + (expression_bytes if expression_bytes > config.MIB else 0), preferred_bytes - required_bytes
 
 
 def _least(graph: StageGraph, index: int, sizing: Sizing, all_splits: Splits) -> int:
-    """Returns the least memory, in bytes, with which a task of this stage can run."""
+    """Returns the minimum memory, in bytes, with which a task of this stage can run."""
     splits = _splits_of(graph, index, sizing.splits, all_splits)
     return _read_bytes(graph, index, sizing) + graph.stages[index].kind.least_memory(graph, index, splits, sizing)
 
 
 def _read_bytes(graph: StageGraph, index: int, sizing: Sizing) -> int:
-    """Returns the bytes that it takes at least to read and write the files of a stage."""
+    """Returns the minimum memory, in bytes, needed to read and write the files of a stage."""
     lines = graph.stages[index].lines
-    most = ARROW_MEMORY if lines is not None and lines.table else 0
+    peak_bytes = ARROW_MEMORY if lines is not None and lines.table else 0
     for number, source in enumerate(graph.stages[index].sources):
         if not isinstance(source.read, Files):
             continue
         splits = sizing.splits.get((index, number))
         if splits is None:  # intermediate files, which are not compressed
-            most = max(most, ARROW_MEMORY if isinstance(source.read.form, Columnar) else 0)
+            peak_bytes = max(peak_bytes, ARROW_MEMORY if isinstance(source.read.form, Columnar) else 0)
         elif splits.needs_pyarrow:
-            most = max(most, ARROW_MEMORY)
+            peak_bytes = max(peak_bytes, ARROW_MEMORY)
         elif splits.scan is not None:
-            most = max(most, min(splits.scan.bytes, SCAN_LEAST) + splits.scan.footer_bytes)
+            peak_bytes = max(peak_bytes, min(splits.scan.bytes, SCAN_LEAST) + splits.scan.footer_bytes)
         elif any(splits.packings):
             from mrcore.engine.scan import unpacking
 
-            held = max(map(unpacking.held, splits.packings))
-            if source.read.form is not None and held > 32 * config.MIB:
+            decompressor_bytes = max(map(unpacking.held, splits.packings))
+            if source.read.form is not None and decompressor_bytes > 32 * config.MIB:
                 from mrcore.engine.scan.row_reader import ROW_SHARE
 
-                held += held // (ROW_SHARE - 1)  # the reader of rows takes its share of this memory, too
-            most = max(most, held)
-    return most + graph.stages[index].writer_bytes
+                # The reader of rows takes its share of this memory, too.
+                decompressor_bytes += decompressor_bytes // (ROW_SHARE - 1)
+            peak_bytes = max(peak_bytes, decompressor_bytes)
+    return peak_bytes + graph.stages[index].writer_bytes
 
 
 # ---- intermediate files ---------------------------------------------------------------------
 
 
 def _with_tmp_estimate(graph: StageGraph, sizing: Sizing, all_splits: Splits) -> Sizing:
-    """Returns the sizing with the bytes of intermediate files, if every stage can tell its own."""
+    """Returns the sizing with the estimated size of intermediate files, if every stage can provide an estimate."""
     if any(source.files_of is not None for stage in graph.stages for source in stage.sources):
         return sizing
     total = 0
@@ -431,8 +453,8 @@ def _with_tmp_estimate(graph: StageGraph, sizing: Sizing, all_splits: Splits) ->
 def _estimate_tmp(graph: StageGraph, index: int, sizing: Sizing, splits: Splits, disk_use: DiskUse) -> int:
     """Returns the bytes of a stage's intermediate files, with the overhead of the files and of the merge.
 
-    If there are too many runs for one merge, a pass writes them anew before it removes them. Disk space is taken in
-    steps, and files have heads and footers.
+    If there are too many runs for one merge, an extra pass rewrites them before it deletes them. Disk space is reserved
+    in increments, and files have headers and footers.
     """
     stage = graph.stages[index]
     partitions = sizing.partitions[index]
@@ -448,9 +470,9 @@ def _estimate_tmp(graph: StageGraph, index: int, sizing: Sizing, splits: Splits,
         estimate += disk_use.run_bytes + SEGMENT_BYTES * runs * partitions
     if runs * (BLOCK_SIZE + merging.RUN_BYTES) > sizing.share // 2 or runs > merging.FAN_IN_MAX:
         estimate += 2 * disk_use.run_bytes
-    is_left = isinstance(stage.emit, Lines) and stage.emit.format == "rows"
+    writes_column_files = isinstance(stage.emit, Lines) and stage.emit.format == "rows"
     has_pieces = isinstance(stage.emit, Lines) and sizing.slots > partitions and sizing.tmp_limit is None
-    are_parts_intermediate = stage.exchange == Exchange("range") or is_left or has_pieces
+    are_parts_intermediate = stage.exchange == Exchange("range") or writes_column_files or has_pieces
     if are_parts_intermediate and not isinstance(stage.emit, Runs):
         estimate += disk_use.part_bytes
     return estimate

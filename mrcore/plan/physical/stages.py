@@ -11,8 +11,8 @@ earlier ones. The driver also decides about splits, numbers of tasks, memory, wo
 
 A stage is *fused* if one kernel does all of its work, from the scan to the output, as for a word count, an
 aggregation of rows or a chain of corpus steps. The tasks of any other stage get its operators, of which the row
-kernels run what they can; see :mod:`mrcore.plan.physical.fusion`. All that differs between the kinds of stages is
-behind :attr:`Stage.kind`.
+kernels run as many as they can; see :mod:`mrcore.plan.physical.fusion`. :attr:`Stage.kind` implements everything that
+differs between the kinds of stages.
 """
 
 from __future__ import annotations
@@ -44,27 +44,27 @@ if TYPE_CHECKING:
 
 
 class Source(msgspec.Struct, frozen=True, dict=True):
-    """The operators of some map tasks: a scan, and those that follow it. Fusion caches its results in ``__dict__``."""
+    """One input of a stage: a scan and the map operators after it. Fusion caches its results in ``__dict__``."""
 
     read: Scan
     operators: tuple[Operator, ...] = ()
     sides: tuple[MaterializedRows, ...] = ()  # the build inputs of the broadcast hash joins among the operators
-    files_of: int | None = None  # the stage that leaves the files of the scan; None: they are input
+    files_of: int | None = None  # the stage that writes the scanned files; None: they are the job's input
 
     @property
     def reads_input(self) -> bool:
-        """Whether it scans files of the user's."""
+        """Whether the source scans the user's input files."""
         return isinstance(self.read, Files) and self.files_of is None
 
     @property
     def reads(self) -> list[int]:
-        """The earlier stages whose output it needs."""
+        """The indexes of the earlier stages whose output the source reads."""
         stages = [scan.stage for scan in (*self.sides, self.read) if isinstance(scan, Earlier)]
         return stages if self.files_of is None else [*stages, self.files_of]
 
     @property
     def key(self) -> ShuffleKey | None:
-        """The last operator, if it makes the shuffle records of a sort, a top-N or a join."""
+        """The last operator if it produces the shuffle records of a sort, top-N or join, otherwise None."""
         if self.operators and self.operators[-1].is_shuffle_key:
             return cast("ShuffleKey", self.operators[-1])
         return None
@@ -76,7 +76,7 @@ class Source(msgspec.Struct, frozen=True, dict=True):
 
     @property
     def leading_steps(self) -> tuple[RowStep, ...]:
-        """The row steps that directly follow the scan. In a fused stage they are all operators."""
+        """The row steps that directly follow the scan. In a fused stage, there are no other operators."""
         steps = []
         for operator in self.operators:
             if not isinstance(operator, RowStep):
@@ -86,15 +86,15 @@ class Source(msgspec.Struct, frozen=True, dict=True):
 
     @property
     def is_in_order(self) -> bool:
-        """Whether a row of a file depends on those before it, because event time moves with each."""
+        """Whether each file must be read in order, because every row advances the file's event time."""
         return any(isinstance(operator, Clock) and operator.is_ordered for operator in self.operators)
 
     def then(self, *operators: Operator) -> Source:
-        """Returns the source with further operators."""
+        """Returns the source with ``operators`` appended."""
         return msgspec.structs.replace(self, operators=(*self.operators, *operators))
 
     def renumbered(self, numbers: Sequence[int] | Mapping[int, int]) -> Source:
-        """Returns the source that reads earlier stages by their new numbers."""
+        """Returns the source with its references to earlier stages mapped through ``numbers``."""
         read = self.read
         if isinstance(read, Earlier):
             read = msgspec.structs.replace(read, stage=numbers[read.stage])
@@ -106,9 +106,8 @@ class Exchange(Operator, msgspec.Struct, frozen=True):
     """The shuffle. It decides which partition a key goes to.
 
     Attributes:
-        by: ``hash``, ``function``, or ``range``: partitions ascend, so that all of them, one after the other, are
-            sorted.
-        partitions: None: the driver chooses, by the number of bytes that it finds.
+        by: ``hash``, ``function`` or ``range``. Range partitions ascend, so their concatenation is sorted.
+        partitions: the number of partitions; None: the driver chooses it from the input size.
         partitioner: ``partitioner(key, partitions)``; its result is taken modulo the number of partitions.
         is_optional: neither the partitions nor their order matter, so groups that are complete need no shuffle.
     """
@@ -142,13 +141,16 @@ class Cell(Protocol):
 
 
 class Stage(msgspec.Struct, frozen=True, dict=True):
-    """A shuffle with the operators before and behind it, or map tasks alone; see the module.
+    """A unit of the physical plan: map tasks, optionally followed by a shuffle and reduce tasks.
 
     Attributes:
-        after: the operators behind the reducer.
-        ordered: its parts, one after the other, must be in the order of their keys.
-        kept: its output stays on disk until the job is done.
-        cell: takes over the output when the job is done; see :class:`mrcore.plan.nodes.Cache`.
+        sources: the scans and operators of the map tasks.
+        exchange: the shuffle; None: map tasks write the output.
+        after: the operators that follow the reducer.
+        emit: the form of the output.
+        ordered: the concatenation of the output parts must be in key order.
+        kept: the output stays on disk until the job is done.
+        cell: the cache that takes over the output when the job is done; see :class:`mrcore.plan.nodes.Cache`.
     """
 
     sources: tuple[Source, ...]
@@ -163,18 +165,18 @@ class Stage(msgspec.Struct, frozen=True, dict=True):
     @property
     def operators(self) -> list[Operator]:
         """All of its operators, one source after the other."""
-        mapped = [operator for source in self.sources for operator in (source.read, *source.operators)]
-        shuffled = [operator for operator in (self.exchange, self.reducer) if operator is not None]
-        return [*mapped, *shuffled, *self.after, self.emit]
+        map_operators = [operator for source in self.sources for operator in (source.read, *source.operators)]
+        shuffle_operators = [operator for operator in (self.exchange, self.reducer) if operator is not None]
+        return [*map_operators, *shuffle_operators, *self.after, self.emit]
 
     @property
     def kind(self) -> StageKind:
-        """Answers the questions that depend on the kind of stage."""
+        """The object that implements the behaviour specific to this kind of stage."""
         return kind_of(self)
 
     @property
     def calls_user(self) -> bool:
-        """Whether it runs code of the user's."""
+        """Whether the stage runs user code."""
         return any(operator.calls_user for operator in self.operators)
 
     @property
@@ -202,24 +204,24 @@ class Stage(msgspec.Struct, frozen=True, dict=True):
 
     @property
     def parser(self) -> ParseLines | None:
-        """What makes elements of the lines that a fused stage writes; None if its elements need no parser."""
+        """The operator that parses a fused stage's output lines into elements, or None if none is needed."""
         return self.kind.parser(self)
 
     @property
     def has_row_files(self) -> bool:
-        """Whether it reads or writes rows, and not only text, pairs and other objects of Python."""
+        """Whether the stage reads or writes rows, as opposed to only text, pairs and other Python objects."""
         for read in [source.read for source in self.sources]:
             if isinstance(read, Rows | MaterializedRows) or (isinstance(read, Text) and read.form is not None):
                 return True
         return self.lines is not None and self.lines.format not in ("tsv", "text")
 
     def work_repr(self, reducer: object) -> str:
-        """Returns the text of its operators in its digest, if they are all plain data."""
+        """Returns the text that represents the stage's operators in its digest. They must all be plain data."""
         return repr(([source.operators for source in self.sources], reducer, self.after))
 
     @property
     def lines(self) -> Lines | None:
-        """How the stage writes text; None: it writes none."""
+        """The stage's file output, or None if it has another kind of output."""
         emit = self.emit.then if isinstance(self.emit, Top) else self.emit
         return emit if isinstance(emit, Lines) else None
 
@@ -230,24 +232,27 @@ class Stage(msgspec.Struct, frozen=True, dict=True):
 
     @property
     def left_columns(self) -> tuple[Column, ...] | None:
-        """The columns of the column files that it leaves; None: it leaves none."""
+        """The schema of the column files that the stage writes, or None if it writes none."""
         emit = self.emit
         return emit.columns if isinstance(emit, Lines) and emit.format == "rows" and emit.grouped is None else None
 
     @property
     def table(self) -> TableForm | None:
-        """What its tasks write with pyarrow. The parts of one file are Arrow, which is the quickest to read again."""
+        """The format and schema that tasks write with pyarrow, or None.
+
+        Parts that will be combined into one file are written as Arrow, which is the fastest to read back.
+        """
         table = self.emit.table if isinstance(self.emit, Lines) else None
         return msgspec.structs.replace(table, form="arrow") if table is not None and self.ordered else table
 
     @property
     def part_options(self) -> TextOptions | None:
-        """What its tasks do with the text of their part files. For one file, the driver sees to it."""
+        """The compression and escaping that tasks apply to part files. For a single file, the driver applies them."""
         return self.emit.text if isinstance(self.emit, Lines) and not self.ordered else None
 
     @property
     def writer_bytes(self) -> int:
-        """The memory that it takes to compress its result."""
+        """The bytes of memory needed to compress the stage's output."""
         if self.lines is None or self.lines.text is None:
             return 0
         from mrcore.formats.codecs.compression import MEMORY
@@ -256,12 +261,12 @@ class Stage(msgspec.Struct, frozen=True, dict=True):
 
     @property
     def top(self) -> int | None:
-        """How many pairs with the largest numbers are wanted; None: it has no such limit."""
+        """The ``n`` of a ``top(n)`` output, or None for other outputs."""
         return self.emit.limit if isinstance(self.emit, Top) else None
 
     @property
     def limit(self) -> int | None:
-        """How many elements are wanted, which are the first ones; None: all."""
+        """The number of leading elements that are needed, or None if all are."""
         emit = self.emit.then if isinstance(self.emit, Top) else self.emit
         return emit.limit if isinstance(emit, Elements | Lines) else None
 
@@ -270,21 +275,23 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
     """Stages, in an order in which they can run."""
 
     stages: tuple[Stage, ...]
-    ends: tuple[int, ...]  # the stages that make results
-    verify: bool = False  # test whether aggregates and combiners keep their promises
-    name: str = ""  # of the job, for people; a single fused stage is called by its verb instead
-    writers: int = 0  # so many first stages only serve to write intermediate files; see mrcore.plan.physical.subplans
-    counter_notes: tuple[str, ...] = ()  # for the user, if functions count; see mrcore.plan.physical.counter_notes
-    is_stream: bool = False  # explain() shows it for a stream, which has no map tasks to translate its functions
+    ends: tuple[int, ...]  # the indexes of the stages that produce results
+    verify: bool = False  # test the algebraic properties that aggregates and combiners declare
+    name: str = ""  # the job's display name; a single fused stage is named by its command instead
+    # The number of leading stages that only write intermediate files; see mrcore.plan.physical.subplans.
+    writers: int = 0
+    # Printed if user functions use counters; see mrcore.plan.physical.counter_notes.
+    counter_notes: tuple[str, ...] = ()
+    is_stream: bool = False  # built for explain() of a stream, which has no map tasks to translate its functions
 
     @property
     def calls_user(self) -> bool:
-        """Whether any stage runs code of the user's."""
+        """Whether any stage runs user code."""
         return any(stage.calls_user for stage in self.stages)
 
     @property
     def inputs(self) -> list[Text | Rows]:
-        """The files of the user that the stages read."""
+        """The scans of the user's input files."""
         sources = [source for stage in self.stages for source in stage.sources if source.files_of is None]
         return [source.read for source in sources if isinstance(source.read, Files)]
 
@@ -298,22 +305,24 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
         return readers
 
     def only(self, ends: Collection[int]) -> StageGraph:
-        """Returns the graph of some of the ends, without the stages that only other ends need."""
-        wanted = set(ends)
+        """Returns the graph reduced to the result stages ``ends`` and the stages that they depend on."""
+        needed_stages = set(ends)
         for index in range(len(self.stages) - 1, -1, -1):
-            if index in wanted:
-                wanted.update(self.stages[index].reads)
-        numbers = {index: number for number, index in enumerate(sorted(wanted))}
+            if index in needed_stages:
+                needed_stages.update(self.stages[index].reads)
+        new_indexes = {index: new_index for new_index, index in enumerate(sorted(needed_stages))}
         replace = msgspec.structs.replace
-        stages = [self.stages[index] for index in numbers]
+        stages = [self.stages[index] for index in new_indexes]
         renumbered = tuple(
             [
-                replace(stage, sources=tuple([source.renumbered(numbers) for source in stage.sources]))
+                replace(stage, sources=tuple([source.renumbered(new_indexes) for source in stage.sources]))
                 for stage in stages
             ]
         )
-        kept_ends = tuple([numbers[end] for end in self.ends if end in wanted])
-        return replace(self, stages=renumbered, ends=kept_ends, writers=sum(index < self.writers for index in numbers))
+        kept_ends = tuple([new_indexes[end] for end in self.ends if end in needed_stages])
+        return replace(
+            self, stages=renumbered, ends=kept_ends, writers=sum(index < self.writers for index in new_indexes)
+        )
 
     def maps_of(self, index: int) -> int:
         """Returns the stage whose map tasks read a stage's first source: itself, or one whose shuffle it shares."""
@@ -321,20 +330,21 @@ class StageGraph(msgspec.Struct, frozen=True, dict=True):
         return read.stage if isinstance(read, Shuffled) and read.source is not None else index
 
     def files_of(self, index: int) -> list[Lines]:
-        """Returns what ends write to part files that are this stage's partitions: no other exchange is in between."""
+        """Returns the outputs whose part files correspond to this stage's partitions, with no shuffle in between."""
         return self._files[index]
 
     @functools.cached_property
     def _files(self) -> list[list[Lines]]:
+        """The result of :meth:`files_of` for every stage."""
         outputs: list[list[Lines]] = [[] for _ in self.stages]
         for index in range(len(self.stages) - 1, -1, -1):
             stage = self.stages[index]
-            if stage.cell is not None:  # later jobs read the same parts, so no end can choose their number
+            if stage.cell is not None:  # later jobs read the same parts, so no sink may choose their number
                 continue
             if index in self.ends and isinstance(stage.emit, Lines) and not stage.ordered:
                 outputs[index].append(stage.emit)
             for reader in self.readers[index]:
-                follows = len(self.stages[reader].sources) == 1 and self.stages[reader].exchange is None
-                if follows or isinstance(stage.emit, Runs):
+                keeps_partitions = len(self.stages[reader].sources) == 1 and self.stages[reader].exchange is None
+                if keeps_partitions or isinstance(stage.emit, Runs):
                     outputs[index] += outputs[reader]
         return outputs

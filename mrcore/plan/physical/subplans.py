@@ -1,8 +1,8 @@
 """Links subplans that pass *intermediate files* to each other into one graph of stages.
 
-Corpus steps read and write whole files, whose records they keep byte for byte. So a plan with such steps is cut at
-them. A subplan that comes before a cut leaves files as its stage's output, and one behind it scans these like input
-files, under a path that begins with :data:`mrcore.formats.discovery.paths.INTERMEDIATE`.
+Corpus steps read and write whole files and preserve their records byte for byte, so a plan is split at each such step.
+The subplan before a split writes files as its stage's output. The subplan after it scans them like input files, under a
+path that begins with :data:`mrcore.formats.discovery.paths.INTERMEDIATE`.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ if TYPE_CHECKING:
 
 
 class Subplans(NamedTuple):
-    """A plan that is cut. Each piece is a logical plan with its root, or a stage that scans only files.
+    """A plan split at its corpus steps. Each piece is a complete logical plan, or a stage that scans only files.
 
     Attributes:
-        last: has the ends of the job.
-        writers: the others, by the path of the files that each leaves.
+        last: the piece that has the job's actions and sinks.
+        writers: the other pieces, keyed by the path of the files that each writes.
     """
 
     last: Node | Stage
@@ -36,16 +36,16 @@ class Subplans(NamedTuple):
 
 
 def link(subplans: Subplans, lower: Callable[[Node], StageGraph]) -> StageGraph:
-    """Returns the stages of the last subplan, behind those whose files it reads, directly or not.
+    """Returns one graph with the stages of the last subplan, preceded by those of the subplans that it depends on.
 
-    A writer that nobody reads has no stages. That happens if a cache has what would be made of its files.
+    A subplan whose files are never read gets no stages. That happens when a cache already holds the downstream result.
     """
     stages: list[Stage] = []
     written_by: dict[bytes, int] = {}
     verify = False
 
     def add(subplan: Node | Stage) -> tuple[int, list[int]]:
-        """Appends the stages of a subplan; returns the number of its first stage, and those of its ends."""
+        """Appends a subplan after its dependencies, and returns the indexes of its first stage and result stages."""
         nonlocal verify
         graph = StageGraph((subplan,), (0,)) if isinstance(subplan, Stage) else lower(subplan)
         verify |= graph.verify
@@ -60,12 +60,14 @@ def link(subplans: Subplans, lower: Callable[[Node], StageGraph]) -> StageGraph:
         return numbers[0], [numbers[end] for end in graph.ends]
 
     def path_read(source: Source) -> bytes | None:
+        """Returns the intermediate path that a source scans, or None if it scans anything else."""
         if not isinstance(source.read, Files) or len(source.read.paths) != 1:
             return None
         path = os.fsencode(source.read.paths[0])
         return path if path in subplans.writers else None
 
     def connected(source: Source) -> Source:
+        """Returns the source linked to the stage that writes its intermediate files, if any."""
         path = path_read(source)
         return source if path is None else msgspec.structs.replace(source, files_of=written_by[path])
 

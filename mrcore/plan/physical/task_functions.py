@@ -1,6 +1,7 @@
-"""Decides where a function runs that sees its whole task: that of ``map_partitions()``, or the ``map`` of a class.
+"""Places user functions that observe their whole task: ``map_partitions()``, and the ``map`` of a job class.
 
-Like any operator it joins the open stage, unless the tasks of that stage would show it something else than it expects.
+Like any operator, such a function is appended to the open stage, unless that stage's tasks would not give it the input
+or context that it expects.
 """
 
 from __future__ import annotations
@@ -27,19 +28,21 @@ _KEEPS_PARTITIONS = (
 
 
 def needs_own_stage(function: PythonFunction, stage: Stage, *, ordered: bool) -> bool:
-    """Whether a function has to read what the open stage leaves.
+    """Whether a function must run in a new stage that reads the output of ``stage``.
 
     Args:
-        ordered: the order of its results shows.
+        ordered: the order of the function's output affects the result.
     """
-    mapped = [operator for source in stage.sources for operator in source.operators]
+    map_operators = [operator for source in stage.sources for operator in source.operators]
     if function.kind == MAP_PARTITIONS:
-        if stage.exchange is None:  # a function of batches is part of the scan, which cannot call code of the user's
-            return any(operator.method == "map_batches" for operator in mapped)
-        # Partitions by hash are in order only once they are merged by key, and its results have no keys.
+        if stage.exchange is None:  # map_batches runs as part of the scan, which cannot call other user code
+            return any(operator.method == "map_batches" for operator in map_operators)
+        # Hash partitions are in order only after a merge by key, and the function's output has no keys.
         return ordered and stage.exchange.partitions is None and stage.exchange.partitioner is None
-    # Such a map() expects the phase "map", its own hooks, and an object that no other step shares.
-    return _is_class_with_state(function) and (stage.exchange is not None or any(map(_is_class_with_state, mapped)))
+    # The map() of a stateful class expects the phase "map", its own hooks, and an instance that no other step shares.
+    return _is_class_with_state(function) and (
+        stage.exchange is not None or any(map(_is_class_with_state, map_operators))
+    )
 
 
 def has_chosen_partitions(node: nodes.Node) -> bool:

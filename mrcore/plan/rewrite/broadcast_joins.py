@@ -1,8 +1,8 @@
 """Finds the joins that may be broadcast hash joins, and chooses that strategy if the right input's files are small.
 
-A broadcast join keeps the order of the probing rows, whereas a shuffled join sorts rows by key. Where no result shows
-the order, the strategy may be left to the run (:mod:`mrcore.stages.operators.join_strategy`). Part files do show it,
-and their number follows from the stages, so the choice here depends only on the sizes of files.
+A broadcast join keeps the order of the probe side, whereas a shuffled join sorts rows by key. If no result depends on
+the order, the strategy may be chosen at run time (:mod:`mrcore.stages.operators.join_strategy`). Part files do expose
+the order, and their number depends on the stages, so the choice made here depends only on file sizes.
 """
 
 from __future__ import annotations
@@ -34,12 +34,13 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
 BROADCAST_BYTES = 16 << 20  # the largest right input, as text, that is broadcast before an aggregation
-WRITTEN_BYTES = 1 << 20  # the same before part files; fixed, because their contents must not depend on --memory
+# The limit before writing part files; fixed, because their contents must not depend on --memory.
+WRITTEN_BYTES = 1 << 20
 MEMORY_SHARE = 64  # before an aggregation, the input may be at most a 64th of the job's memory
 
 
 def choose_broadcast_joins(plan: Node, memory: int | None = None) -> Node:
-    """Marks the joins that broadcast their right input, and those of the others whose order of rows is free.
+    """Returns a plan that marks which joins broadcast their right input, and which others may output any order.
 
     Args:
         memory: the user's limit in bytes; None if not given.
@@ -47,65 +48,71 @@ def choose_broadcast_joins(plan: Node, memory: int | None = None) -> Node:
     nodes = walk(plan)
     if not any(isinstance(node, Join) for node in nodes):
         return plan
-    most = BROADCAST_BYTES if memory is None else min(BROADCAST_BYTES, memory // MEMORY_SHARE)
-    limits = _limits(nodes, most)
+    max_bytes = BROADCAST_BYTES if memory is None else min(BROADCAST_BYTES, memory // MEMORY_SHARE)
+    limits = _limits(nodes, max_bytes)
     unordered = nodes_with_hidden_order(nodes)
-    made: dict[bytes, Node] = {}
+    rebuilt_nodes: dict[bytes, Node] = {}
     for node in nodes:
-        new = node.reading(tuple([made[one.digest] for one in node.inputs]))
+        new = node.reading(tuple([rebuilt_nodes[source.digest] for source in node.inputs]))
         if isinstance(new, Join) and _is_broadcast(new, limits[node.digest]):
             new = msgspec.structs.replace(new, held=True)
         elif isinstance(new, Join):
             new = msgspec.structs.replace(new, is_unordered=node.digest in unordered)
-        made[node.digest] = new
-    return made[plan.digest]
+        rebuilt_nodes[node.digest] = new
+    return rebuilt_nodes[plan.digest]
 
 
-def _limits(nodes: Sequence[Node], most: int) -> dict[bytes, int]:
-    """Returns for each node the largest input that a join in its place may broadcast.
+def _limits(nodes: Sequence[Node], max_bytes: int) -> dict[bytes, int]:
+    """Returns, by node digest, the largest input in bytes that a join at that position may broadcast.
 
-    It is 0 where the order of rows matters, and where Python functions get the rows: they have no hash table.
+    The limit is 0 where row order matters, and where the rows go to Python functions, which have no hash table.
 
     Args:
-        most: the limit before an aggregation.
+        max_bytes: the limit for a join that feeds an aggregation.
     """
-    found: dict[bytes, int] = {nodes[-1].digest: 0}
-    readers = Counter(below.digest for node in nodes for below in node.inputs)
+    limits: dict[bytes, int] = {nodes[-1].digest: 0}
+    consumer_counts = Counter(source.digest for node in nodes for source in node.inputs)
     for node in reversed(nodes):
-        allowed = 0
+        input_limit = 0
         if isinstance(node, GroupBy):
-            allowed = 0 if any(one.definition.is_order_sensitive for one in node.aggregates) else most
+            input_limit = (
+                0 if any(aggregate.definition.is_order_sensitive for aggregate in node.aggregates) else max_bytes
+            )
         elif isinstance(node, Write):
-            allowed = WRITTEN_BYTES if node.columns and not node.single and node.partitions is None else 0
+            input_limit = WRITTEN_BYTES if node.columns and not node.single and node.partitions is None else 0
         elif isinstance(node, Join):
-            allowed = 0 if node.maintain_order else found[node.digest]
+            input_limit = 0 if node.maintain_order else limits[node.digest]
         elif isinstance(node, Where | Select) and _is_native(node):
-            allowed = found[node.digest]
-        for below in node.inputs:
-            found[below.digest] = allowed if readers[below.digest] == 1 else 0
-    return found
+            input_limit = limits[node.digest]
+        for source in node.inputs:
+            limits[source.digest] = input_limit if consumer_counts[source.digest] == 1 else 0
+    return limits
 
 
 def _is_native(node: Where | Select) -> bool:
-    return all(map(is_native, [node.condition] if isinstance(node, Where) else [one for _, one in node.columns]))
+    return all(map(is_native, [node.condition] if isinstance(node, Where) else [value for _, value in node.columns]))
 
 
-def _is_broadcast(join: Join, most: int) -> bool:
-    """A broadcast keeps the order of the left input, so it may stand before any step if that is the join's order."""
+def _is_broadcast(join: Join, max_bytes: int) -> bool:
+    """Whether a join should broadcast its right input, given the size limit at its position.
+
+    A broadcast keeps the order of the left input, so a join that must have that order may use it before any step.
+    """
     if join.maintain_order == "right":
         return False
     if join.how == "cross":
         return can_broadcast_cross(join)
-    if join.maintain_order:  # with a fixed limit, because later stages can tell into which parts the rows are divided
+    if join.maintain_order:  # a fixed limit, because later stages can observe how rows are divided into parts
         return has_all_columns(join) and _can_broadcast(join, WRITTEN_BYTES)
-    return _can_broadcast(join, most)
+    return _can_broadcast(join, max_bytes)
 
 
-def _can_broadcast(node: Join, most: int) -> bool:
-    if not most or node.how not in HOWS or any(node.floats) or node.columns is None:
+def _can_broadcast(node: Join, max_bytes: int) -> bool:
+    """Whether the native hash join supports this join, and its right input is at most ``max_bytes``."""
+    if not max_bytes or node.how not in HOWS or any(node.floats) or node.columns is None:
         return False
     size = _bytes_most(node.right)
-    if size is None or size > most or not has_all_columns(node.left):
+    if size is None or size > max_bytes or not has_all_columns(node.left):
         return False
     for columns, names in zip(node.columns, (node.left_on, node.right_on), strict=True):
         if not can_materialize(columns) or not {column.name for column in columns}.issuperset(names):

@@ -28,16 +28,16 @@ from mrcore.plan.nodes import (
 )
 from mrcore.plan.selectivity import selectivity
 
-MOST = 0.5  # the highest selectivity of a build side
-SMALL = 1 / 16  # of the other side: so small a side costs little, even if its keys filter nothing
+MOST = 0.5  # a side that keeps at most this fraction of its rows qualifies as the build side
+SMALL = 1 / 16  # a side this small relative to the other is cheap, even if its keys filter nothing
 ROW_BYTES = 100
 
 
 class _Estimate(NamedTuple):
     """The estimated cardinality of a node."""
 
-    size: float  # bytes of text of the rows
-    fraction: float  # of the rows of the files
+    size: float  # the size of the rows as text, in bytes
+    fraction: float  # the fraction of the scanned rows that remain
 
 
 def choose_build_sides(plan: Node) -> Node:
@@ -46,20 +46,21 @@ def choose_build_sides(plan: Node) -> Node:
     def change(node: Node) -> Node:
         if not isinstance(node, Join) or node.held:
             return node
-        spared = SPARED[node.how]
+        filterable_sides = SPARED[node.how]
         left = _estimate(node.left)
         right = _estimate(node.right)
-        sizes = []
-        for side, own, name, other in (("left", left, "right", right), ("right", right, "left", left)):
-            if name in spared and (own.fraction <= MOST or 0 < own.size <= SMALL * other.size):
-                sizes.append((own.size, side))
-        return msgspec.structs.replace(node, first=min(sizes)[1]) if sizes else node
+        candidates = []
+        for build_side, build, probe_side, probe in (("left", left, "right", right), ("right", right, "left", left)):
+            if probe_side in filterable_sides and (build.fraction <= MOST or 0 < build.size <= SMALL * probe.size):
+                candidates.append((build.size, build_side))
+        return msgspec.structs.replace(node, first=min(candidates)[1]) if candidates else node
 
     return rebuild(plan, change)
 
 
 @cached_in_nodes()
 def _estimate(node: Node) -> _Estimate:
+    """Estimates a node's size and selectivity from file sizes and default selectivities."""
     if isinstance(node, Table):
         return _Estimate(node.size or 0, 1)
     if isinstance(node, Join):
@@ -70,8 +71,8 @@ def _estimate(node: Node) -> _Estimate:
         return _Estimate(max(left.size * right.fraction, right.size * left.fraction), left.fraction * right.fraction)
     if isinstance(node, Where):
         size, fraction = _estimate(node.input)
-        part = selectivity(node.condition)
-        return _Estimate(size * part, fraction * part)
+        pass_rate = selectivity(node.condition)
+        return _Estimate(size * pass_rate, fraction * pass_rate)
     if isinstance(node, Limit):
         return _Estimate(node.limit * ROW_BYTES, 0)
     if isinstance(node, Select | Explode | GroupBy | Order | Over | RowIndex):

@@ -1,4 +1,4 @@
-"""Replaces the cached parts of a plan by what earlier jobs of the program have stored."""
+"""Replaces the cached parts of a plan with scans of the files that earlier jobs of the program stored."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 def choose_cells(plan: Node, attachments: Attachments | None) -> Node:
-    """Returns the plan with the cells for a job that has these variables and data files."""
+    """Returns a plan whose cache nodes use the cache entries for a job with these variables and data files."""
     if not _has_cache(plan):
         return plan
     digest = b"" if attachments is None else attachments.digest()
@@ -21,10 +21,10 @@ def choose_cells(plan: Node, attachments: Attachments | None) -> Node:
 
 
 def use_caches(plan: Node, *, of_last_job: bool = False) -> Node:
-    """Returns the plan that reads cached elements from disk wherever a job has left them.
+    """Returns a plan that reads each cache from disk if an earlier job has filled it.
 
     Args:
-        of_last_job: take the cells that were chosen last, instead of those in the plan.
+        of_last_job: use the most recently chosen cache entries, instead of those in the plan.
     """
 
     def change(node: Node) -> Node:
