@@ -17,7 +17,9 @@ def choose_cells(plan: Node, attachments: Attachments | None) -> Node:
     if not _has_cache(plan):
         return plan
     digest = b"" if attachments is None else attachments.digest()
-    return rebuild(plan, lambda one: replace(one, cell=one.cell.for_job(digest)) if isinstance(one, Cache) else one)
+    return rebuild(
+        plan, lambda node: replace(node, cell=node.cell.for_job(digest)) if isinstance(node, Cache) else node
+    )
 
 
 def use_caches(plan: Node, *, of_last_job: bool = False) -> Node:
