@@ -7,10 +7,10 @@
     schema  = MessagePack [[name, type], ...]
     trailer = batches:u64 schema_size:u64 check:u64     XXH3-64 of the entries, the schema and these two numbers
 
-``end`` is the offset behind the batch, where the next one begins. ``partition`` is 0, unless the rows are partitioned
-for a loop; batches of different partitions may alternate. A task that reads a byte range owns the batches that begin
-in it. ``docs/reference/formats/columns.md`` has the layout of a batch. The bytes of a file with one partition depend
-only on its rows, and not on how they were handed to the writer.
+``end`` is the offset after the batch, where the next one begins. ``partition`` is 0, unless the rows are partitioned
+for a loop; batches of different partitions may be interleaved. A task that reads a byte range owns the batches that
+begin in it. ``docs/reference/formats/columns.md`` has the layout of a batch. The bytes of a file with one partition
+depend only on its rows, and not on how they were batched when passed to the writer.
 """
 
 from __future__ import annotations
@@ -46,8 +46,8 @@ ENTRY = struct.Struct("<QII")
 SIZES = struct.Struct("<QQ")
 CHECK = struct.Struct("<Q")
 WRITE_BYTES = 256 << 10
-PARTITIONS = 256  # of a million groups, those of one partition stay in the cache
-CHUNKS_MAX = 1024  # that a writer holds for all columns and partitions, at 9 KiB each
+PARTITIONS = 256  # with a million groups, one partition's groups fit in the CPU cache
+CHUNKS_MAX = 1024  # the limit on columns times partitions: a writer buffers 9 KiB for each
 
 
 class ColumnWriter:
@@ -55,11 +55,11 @@ class ColumnWriter:
 
     Args:
         schema: the name and type of each column.
-        partition_by: rows with equal values of these columns, which are no floats, share a partition. All files with
-            one schema have the same partitions.
+        partition_by: the columns to partition by, which must not be floats. Equal values go to the same partition in
+            all files with the same schema.
 
     Attributes:
-        sizes: the rows of each partition.
+        sizes: the number of rows in each partition.
     """
 
     def __init__(
@@ -73,8 +73,8 @@ class ColumnWriter:
     ) -> None:
         self._schema = schema
         partitions = min(PARTITIONS, max(1, CHUNKS_MAX // len(schema))) if partition_by else 1
-        by = [at for at, (name, _) in enumerate(schema) if name in partition_by]
-        self._encoder = BatchEncoder([kind for _, kind in schema], self._append, partitions, by)
+        key_indexes = [index for index, (name, _) in enumerate(schema) if name in partition_by]
+        self._encoder = BatchEncoder([kind for _, kind in schema], self._append, partitions, key_indexes)
         self.sizes = [0] * partitions
         self._buffer = bytearray(HEADER)
         self._index = bytearray()
@@ -99,12 +99,12 @@ class ColumnWriter:
 
     @property
     def raw_bytes(self) -> int:
-        """8 bytes for each value plus the bytes of the strings, however the rows are divided among files."""
+        """The uncompressed size: 8 bytes per value plus the strings, however the rows are divided among files."""
         return self._encoder.raw_bytes
 
     @property
     def size(self) -> int:
-        """Bytes of the file."""
+        """The size of the file in bytes."""
         return self._file.size
 
     @property
@@ -113,6 +113,7 @@ class ColumnWriter:
         return self._file.check
 
     def _append(self, partition: int, rows: int, batch: memoryview) -> None:
+        """Buffers and indexes one encoded batch. The encoder calls this."""
         self._buffer += batch
         self.sizes[partition] += rows
         self._index += ENTRY.pack(self._file.size + len(self._buffer), partition, rows)
@@ -120,9 +121,9 @@ class ColumnWriter:
             self._flush()
 
     def _flush(self) -> None:
-        full = self._buffer
+        buffered = self._buffer
         self._buffer = bytearray()
-        self._file.write(memoryview(full))
+        self._file.write(memoryview(buffered))
 
     def __enter__(self) -> Self:
         return self
@@ -135,12 +136,13 @@ class ColumnFile:
     """Reads the batches of a column file into ``columns``; a context manager.
 
     Args:
-        names: of the wanted columns, whose types are those of ``columns``.
-        first_row: if given, ``columns`` has one more column, in which :meth:`read_range` counts the rows from this on.
+        names: the columns to read, which must have the types of ``columns``.
+        first_row: if given, ``columns`` has an extra last column, which :meth:`read_range` fills with row numbers that
+            start at this value.
 
     Raises:
-        CorruptionError: the file is damaged, or lacks a column.
-        InputError: it cannot be read.
+        CorruptionError: the file is corrupt, or lacks a column.
+        InputError: the file cannot be read.
     """
 
     def __init__(self, path: bytes, names: Sequence[str], columns: Columns, first_row: int | None = None) -> None:
@@ -153,55 +155,64 @@ class ColumnFile:
             with reading(path):
                 self._index, schema, self._end = _read_footer(self._fd, path)
                 self._mapped = _map(self._fd, stack)
-            places = {column: at for at, column in enumerate(schema)}
-            wanted = list(zip(names, columns.types if first_row is None else columns.types[:-1], strict=True))
-            if missing := [column for column in wanted if column not in places]:
+            column_indexes = {column: index for index, column in enumerate(schema)}
+            requested_columns = list(
+                zip(names, columns.types if first_row is None else columns.types[:-1], strict=True)
+            )
+            if missing := [column for column in requested_columns if column not in column_indexes]:
                 raise _corrupt(path, self._end, f"no column {missing[0][0]!r} of type {missing[0][1]}")
-            decoder = BatchDecoder(columns, len(schema), [places[column] for column in wanted], first_row is not None)
+            decoder = BatchDecoder(
+                columns, len(schema), [column_indexes[column] for column in requested_columns], first_row is not None
+            )
             self._decode = decoder.decode
             self._number = decoder.number
             self._open = stack.pop_all()
 
     def read_range(self, start: int = 0, stop: int | None = None) -> Iterator[tuple[int, int]]:
-        """Reads the batches that begin at these offsets; yields the number of each one's first row, and its bytes."""
+        """Loads each batch that begins in the byte range ``[start, stop)``.
+
+        After loading a batch, yields the number of its first row and its size in bytes.
+        """
         row = 0
-        for at, end, _, rows in self._entries():
-            if stop is not None and at >= stop:
+        for offset, end, _, rows in self._entries():
+            if stop is not None and offset >= stop:
                 return
-            if at >= start:
-                self._read(at, end, rows)
+            if offset >= start:
+                self._read(offset, end, rows)
                 if self._first_row is not None:
                     self._number(self._first_row + row)
-                yield row, end - at
+                yield row, end - offset
             row += rows
 
     def read_partition(self, partition: int) -> Iterator[int]:
-        """Reads the batches of a partition; yields the number of rows of each."""
+        """Loads each batch of a partition, and yields its row count."""
         if not self._partitions:
-            for at, end, number, rows in self._entries():
-                self._partitions.setdefault(number, []).append((at, end, rows))
-        for at, end, rows in self._partitions.get(partition, ()):
-            self._read(at, end, rows)
+            for offset, end, batch_partition, rows in self._entries():
+                self._partitions.setdefault(batch_partition, []).append((offset, end, rows))
+        for offset, end, rows in self._partitions.get(partition, ()):
+            self._read(offset, end, rows)
             yield rows
 
     def _entries(self) -> Iterator[tuple[int, int, int, int]]:
-        at = len(HEADER)
+        """Yields the start offset, end offset, partition and row count of each batch, after validating them."""
+        offset = len(HEADER)
         for end, partition, rows in ENTRY.iter_unpack(self._index):
-            if not at <= end <= self._end or not 0 < rows <= BATCH:
-                raise _corrupt(self._path, at, "the index has an impossible batch")
-            yield at, end, partition, rows
-            at = end
+            if not offset <= end <= self._end or not 0 < rows <= BATCH:
+                raise _corrupt(self._path, offset, "the index has a batch with an impossible offset or row count")
+            yield offset, end, partition, rows
+            offset = end
 
-    def _read(self, at: int, end: int, rows: int) -> None:
-        self.bytes_read += end - at
+    def _read(self, offset: int, end: int, rows: int) -> None:
+        """Decodes the batch at bytes ``[offset, end)`` into the output columns."""
+        self.bytes_read += end - offset
         if self._mapped is not None:
-            is_sound = self._decode(self._mapped, at, end, rows)
+            is_valid = self._decode(self._mapped, offset, end, rows)
         else:
             with reading(self._path):
-                data = _read(self._fd, self._path, at, end - at + 1)  # a batch without columns has no bytes
-            is_sound = self._decode(data, 0, end - at, rows)
-        if not is_sound:
-            raise _corrupt(self._path, at, "a batch is damaged or cut off")
+                data = _read(self._fd, self._path, offset, end - offset + 1)  # a batch without columns has no bytes
+            is_valid = self._decode(data, 0, end - offset, rows)
+        if not is_valid:
+            raise _corrupt(self._path, offset, "a batch is damaged or cut off")
 
     def __enter__(self) -> ColumnFile:
         return self
@@ -218,13 +229,13 @@ def read_batches(
     stop: int | None = None,
     first_row: int | None = None,
 ) -> Iterator[tuple[int, int]]:
-    """Opens a file for :meth:`ColumnFile.read_range`. Any offsets divide a file."""
+    """Opens a column file and yields from :meth:`ColumnFile.read_range`. The offsets need not be batch boundaries."""
     with ColumnFile(path, names, columns, first_row) as file:
         yield from file.read_range(start, stop)
 
 
 def _map(fd: int, stack: contextlib.ExitStack) -> mmap.mmap | None:
-    """Maps a file until the stack closes; None if its batches have to be read. Only the kernel may touch the map."""
+    """Maps a file until ``stack`` closes, or returns None if it cannot be mapped. Only native code may read the map."""
     try:
         mapped = map_read_only(fd)
     except (NoMappingError, ValueError):
@@ -239,30 +250,33 @@ def _map(fd: int, stack: contextlib.ExitStack) -> mmap.mmap | None:
 
 
 def _read_footer(fd: int, path: bytes) -> tuple[memoryview, list[tuple[str, str]], int]:
-    """Returns the entries, the schema, and the offset behind the last batch."""
-    trailer = os.fstat(fd).st_size - SIZES.size - CHECK.size
-    if trailer < len(HEADER) or _read(fd, path, 0, len(HEADER)) != HEADER:
+    """Returns the index entries, the schema, and the offset after the last batch."""
+    trailer_offset = os.fstat(fd).st_size - SIZES.size - CHECK.size
+    if trailer_offset < len(HEADER) or _read(fd, path, 0, len(HEADER)) != HEADER:
         raise _corrupt(path, 0, f"not a column file of version {VERSION}")
-    batches, schema_size = SIZES.unpack(_read(fd, path, trailer, SIZES.size))
-    start = trailer - schema_size - batches * ENTRY.size
+    batch_count, schema_size = SIZES.unpack(_read(fd, path, trailer_offset, SIZES.size))
+    start = trailer_offset - schema_size - batch_count * ENTRY.size
     if start < len(HEADER):
-        raise _corrupt(path, trailer, "no trailer: the file is cut off")
-    footer = memoryview(_read(fd, path, start, trailer + SIZES.size + CHECK.size - start))
+        raise _corrupt(path, trailer_offset, "no trailer: the file is cut off")
+    footer = memoryview(_read(fd, path, start, trailer_offset + SIZES.size + CHECK.size - start))
     if CHECK.unpack(footer[-CHECK.size :])[0] != xxh3_64_intdigest(footer[: -CHECK.size]):
         raise _corrupt(path, start, "the index fails its checksum")
     try:
-        schema = msgspec.msgpack.decode(footer[batches * ENTRY.size : trailer - start], type=list[tuple[str, str]])
+        schema = msgspec.msgpack.decode(
+            footer[batch_count * ENTRY.size : trailer_offset - start], type=list[tuple[str, str]]
+        )
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise _corrupt(path, trailer - schema_size, f"an invalid schema ({error})") from None
-    return footer[: batches * ENTRY.size], schema, start
+        raise _corrupt(path, trailer_offset - schema_size, f"an invalid schema ({error})") from None
+    return footer[: batch_count * ENTRY.size], schema, start
 
 
-def _read(fd: int, path: bytes, at: int, size: int) -> bytes:
-    data = read_fully(fd, size, at)
+def _read(fd: int, path: bytes, offset: int, size: int) -> bytes:
+    """Returns exactly ``size`` bytes at ``offset``, or raises CorruptionError."""
+    data = read_fully(fd, size, offset)
     if len(data) < size:
-        raise _corrupt(path, at + len(data), "the file was truncated while it was read")
+        raise _corrupt(path, offset + len(data), "the file was truncated while it was read")
     return data
 
 
-def _corrupt(path: bytes, at: int, what: str) -> CorruptionError:
-    return CorruptionError(f"corrupt column file: {shown(path)}, byte {at}: {what}")
+def _corrupt(path: bytes, offset: int, problem: str) -> CorruptionError:
+    return CorruptionError(f"corrupt column file: {shown(path)}, byte {offset}: {problem}")

@@ -1,4 +1,4 @@
-"""Reads a range of the rows of a column file, or reads it backward; and writes one that needs only its last rows."""
+"""Reads row ranges of column files, forward or backward, and writes files that keep only the last rows."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ if TYPE_CHECKING:
     from mrcore.kernels.values.columns import Columns
     from mrcore.storage.intermediate.budget import DiskBudget
 
-HELD_BYTES_MAX = 2 << 20  # of the batches that may be among the last ones; earlier ones are written just in case
+# The buffer size for batches that may have the last rows. Older batches are written, in case they are needed.
+HELD_BYTES_MAX = 2 << 20
 
 
 def read_slice(
@@ -27,12 +28,12 @@ def read_slice(
     *,
     backward: bool,
 ) -> Iterator[tuple[int, int]]:
-    """Does what :func:`mrcore.storage.intermediate.column_file.read_batches` does, for some rows.
+    """Like :func:`mrcore.storage.intermediate.column_file.read_batches`, but loads only a range of rows.
 
     Args:
-        rows: their numbers in the file; None: all.
-        offsets: at which their batches begin.
-        backward: the rows come from the last to the first, and both their numbers and offsets count from the end.
+        rows: the numbers of the rows in the file, or None for all rows.
+        offsets: the byte range in which the batches must begin.
+        backward: whether to read from the last row to the first. Row numbers and offsets then count from the end.
     """
     file = _SlicedFile(path, names, columns, first_row)
     with file:
@@ -40,31 +41,34 @@ def read_slice(
 
 
 def rows_within(positions: range, first: int, count: int) -> range:
-    """Returns which of ``count`` rows, of which the first has the position ``first``, have these positions."""
+    """Returns the local indexes of the rows in ``positions``, for ``count`` rows that start at position ``first``."""
     return range(max(0, positions.start - first), min(count, positions.stop - first))
 
 
 class _SlicedFile(ColumnFile):
+    """A column file reader that can select rows and read backward."""
+
     def read_slice(
-        self, columns: Columns, wanted: range | None, offsets: range, *, backward: bool
+        self, columns: Columns, rows: range | None, offsets: range, *, backward: bool
     ) -> Iterator[tuple[int, int]]:
+        """Loads the selected rows of each batch, and yields the first row's number and the batch's size in bytes."""
         entries = reversed(list(self._entries())) if backward else self._entries()
         next_row = 0
-        for at, end, _, count in entries:
+        for start, end, _, count in entries:
             first = next_row
             next_row += count
-            kept = range(count) if wanted is None else rows_within(wanted, first, count)
-            offset = self._end - end if backward else at
-            if not kept or offset not in offsets:
+            selected_rows = range(count) if rows is None else rows_within(rows, first, count)
+            offset = self._end - end if backward else start
+            if not selected_rows or offset not in offsets:
                 continue
-            self._read(at, end, count)
+            self._read(start, end, count)
             if backward:
                 reverse_rows(columns)
-            if len(kept) < count:
-                keep_rows(columns, kept.start, kept.stop)
+            if len(selected_rows) < count:
+                keep_rows(columns, selected_rows.start, selected_rows.stop)
             if self._first_row is not None:
-                self._number(self._first_row + first + kept.start)
-            yield first + kept.start, end - at
+                self._number(self._first_row + first + selected_rows.start)
+            yield first + selected_rows.start, end - start
 
 
 class LastRowsWriter(ColumnWriter):
@@ -75,7 +79,7 @@ class LastRowsWriter(ColumnWriter):
     ) -> None:
         super().__init__(path, schema, sync=sync, disk=disk)
         self._count = count
-        self._held: deque[tuple[int, bytes]] = deque()  # the number of rows and the bytes of each batch
+        self._held: deque[tuple[int, bytes]] = deque()  # the row count and bytes of each buffered batch
         self._held_rows = 0
         self._held_bytes = 0
 
@@ -85,13 +89,17 @@ class LastRowsWriter(ColumnWriter):
         return sum(self.sizes)
 
     def finish(self) -> None:
-        """See :meth:`ColumnWriter.finish`."""
+        """Writes the buffered batches and the index."""
         self._encoder.finish()
         for rows, batch in self._held:
             super()._append(0, rows, memoryview(batch))
         super().finish()
 
     def _append(self, partition: int, rows: int, batch: memoryview) -> None:
+        """Buffers a batch, and drops older batches that can no longer contain any of the last rows.
+
+        If the buffer is full, its oldest batches are written to the file.
+        """
         self._held.append((rows, bytes(batch)))
         self._held_rows += rows
         self._held_bytes += len(batch)

@@ -1,4 +1,4 @@
-"""A temporary directory that lives as long as an object of the program, and at most as long as the program."""
+"""A temporary directory that is removed when its object is garbage-collected or the program exits."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from mrcore.storage.intermediate.workdir import WorkDir, temporary
 
 
 class OwnedFolder:
-    """A new directory under ``tmp``. The next job removes that of a program that was killed.
+    """Owns a new directory under ``tmp``. If the program is killed, a later job removes the directory.
 
     Raises:
-        OutputExistsError, DiskFullError: it cannot be made.
+        OutputExistsError, DiskFullError: the directory cannot be created.
     """
 
     def __init__(self, tmp: bytes) -> None:
@@ -21,7 +21,7 @@ class OwnedFolder:
         self.remove = weakref.finalize(self, _remove, folder, os.getpid())
 
 
-def _remove(folder: WorkDir, owner: int) -> None:
+def _remove(folder: WorkDir, owner_pid: int) -> None:
     """Removes the directory, except in a process that the program has forked."""
-    if os.getpid() == owner:
+    if os.getpid() == owner_pid:
         folder.remove()

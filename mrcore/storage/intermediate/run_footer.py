@@ -1,5 +1,6 @@
-"""The footer and the trailer of run files, which say where the segments are; :mod:`mrcore.storage.intermediate.runfile`
-has both.
+"""Encodes the footer and trailer of run files, which locate the segments.
+
+:mod:`mrcore.storage.intermediate.runfile` describes the format.
 """
 
 from __future__ import annotations
@@ -31,12 +32,12 @@ class Segment(NamedTuple):
     block_max: int  # raw bytes of its largest block
 
 
-def encode_footer(head: bytes, segments: Sequence[Segment], partitions: int, at: int) -> bytes:
-    """Returns the footer and the trailer of a run file with this head, in which they stand at byte ``at``."""
+def encode_footer(head: bytes, segments: Sequence[Segment], partitions: int, footer_offset: int) -> bytes:
+    """Returns the footer and trailer of a run file with the header ``head``, to be written at ``footer_offset``."""
     entries = []
     for segment in segments:
-        numbers = SEGMENT.pack(*segment)
-        entries.append(numbers + CHECK.pack(xxh3_64_intdigest(numbers)))
-    where = PLACES.pack(at, len(segments), partitions)
-    check = CHECK.pack(xxh3_64_intdigest(head + where))
-    return b"".join((*entries, where, check, b"mrcend", head[6:8]))  # the version stands at both ends
+        fields = SEGMENT.pack(*segment)
+        entries.append(fields + CHECK.pack(xxh3_64_intdigest(fields)))
+    trailer_fields = PLACES.pack(footer_offset, len(segments), partitions)
+    check = CHECK.pack(xxh3_64_intdigest(head + trailer_fields))
+    return b"".join((*entries, trailer_fields, check, b"mrcend", head[6:8]))  # the trailer repeats the version

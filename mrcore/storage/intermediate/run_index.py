@@ -14,15 +14,15 @@ from xxhash import xxh3_64_intdigest
 from mrcore.kernels.shuffle.merge import encode_record, key_at
 
 KEY_BYTES_MAX = 256  # longer keys are truncated, in indexes and samples alike
-ENTRIES_MAX = 2048  # of an index, which a reader holds: a longer segment has entries for only some of its blocks
+ENTRIES_MAX = 2048  # Bounds an index, which readers keep in memory. A longer segment indexes only every nth block.
 STRIDE_BYTES_MIN = 4 << 10
 
 
 class RunIndexer:
-    """Observes the blocks of one run file of sorted records.
+    """Builds the block indexes and key samples of one run file from its blocks of sorted records.
 
     Args:
-        samples: how many keys to keep at least, if the file is large enough; at most twice as many are kept.
+        samples: the minimum number of keys to keep, if the file is large enough. At most twice as many are kept.
         seed: chooses the offset of the first sample, so that similar files contribute different quantiles.
         is_sum: the records are of kind ``sum``.
     """
@@ -33,14 +33,15 @@ class RunIndexer:
         self._phase = xxh3_64_intdigest(b"", seed)
         self._stride = STRIDE_BYTES_MIN
         self._seen = 0
-        self._samples: list[tuple[int, int, bytes]] = []  # position among all bytes of records, segment, key
-        self._partitions: list[int] = []  # of each finished segment
+        self._samples: list[tuple[int, int, bytes]] = []  # (offset in all record bytes, segment, key)
+        self._partitions: list[int] = []  # the partition of each finished segment
         self._entries: list[bytes] = []
         self._blocks = 0
         self._blocks_per_entry = 1
 
     def add(self, block: memoryview | bytes, offset: int) -> None:
-        """Takes the next block of a segment, and its offset in the segment."""
+        """Indexes and samples the next block of the current segment. ``offset`` is relative to the segment."""
+        # When the index is full, keep every other entry.
         if self._blocks == ENTRIES_MAX * self._blocks_per_entry:
             self._entries = self._entries[::2]
             self._blocks_per_entry = 2 * self._blocks_per_entry
@@ -48,9 +49,10 @@ class RunIndexer:
             self._entries.append(encode_record(key_at(block, 0, KEY_BYTES_MAX, self._is_sum), offset))
         self._blocks += 1
         end = self._seen + len(block)
+        # Samples lie at positions equal to the phase modulo the stride, so doubling it keeps every other one.
         while end > self._stride * self._samples_max:
             self._stride *= 2
-            self._samples = [one for one in self._samples if (one[0] - self._phase) % self._stride == 0]
+            self._samples = [sample for sample in self._samples if (sample[0] - self._phase) % self._stride == 0]
         for position in range(self._seen + (self._phase - self._seen) % self._stride, end, self._stride):
             key = key_at(block, position - self._seen, KEY_BYTES_MAX, self._is_sum)
             self._samples.append((position, len(self._partitions), key))

@@ -1,14 +1,14 @@
-"""Slices: a partition of a run file, or a key range of it, as a run file of its own, for a reduce task elsewhere.
+"""Presents one partition or key range of a run file as a run file of its own, a *slice*, for a remote reducer.
 
-A slice has the head of the whole file, the segments of one partition as they are there, and a new footer and trailer.
-So a server sends most of it straight from the page cache, and a reader checks it like any other run file. The number of
-partitions and that of the partition itself stay the same::
+A slice has the header of the original file, the unchanged segments of one partition, and a new footer and trailer. So a
+server sends most of it straight from the page cache, and a reader checks it like any other run file. The partition
+count and the partition's number are preserved::
 
     slice := head segment-of-the-partition* footer trailer      see mrcore.storage.intermediate.runfile
 
-In the slice of a key range, a segment has only the blocks of that range, and a new index. The blocks at its ends are
-cut to the range: with many tasks, a range is smaller than a block, and each byte would be sent several times. Nobody
-has counted the records of the other blocks, so the footer has an upper bound.
+In the slice of a key range, a segment has only the blocks of that range, and a new index. Its boundary blocks are
+trimmed to the range: with many tasks, a range is smaller than a block, and each byte would otherwise be sent several
+times. The records in the other blocks are not counted, so the record count in the footer is an upper bound.
 
 A worker keeps a slice under the name of the whole file and an ``@``: see :func:`mrcore.engine.environment.slice_name`.
 """
@@ -30,20 +30,20 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.runfile import Extent, RunReader
 
 Piece: TypeAlias = bytes | tuple[int, int]
-"""Bytes that are in no file, or the offset and the size of a range of the run file."""
+"""A part of a slice: either literal bytes, or the offset and size of a range of the run file."""
 Keys: TypeAlias = tuple[bytes, bytes | None]
-"""The first key of a range, and the first one behind it; None: there is no upper bound."""
+"""A key range: the inclusive lower bound, and the exclusive upper bound or None if there is none."""
 
-CUT_BLOCK_MAX = 1 << 20  # a larger block is mostly one record, and is sent as it is
-CUT_BYTES_MAX = 4 << 20  # of cut blocks, which a server holds for one slice
+CUT_BLOCK_MAX = 1 << 20  # a larger block is mostly one record, and is sent untrimmed
+CUT_BYTES_MAX = 4 << 20  # the limit on the trimmed blocks that a server keeps in memory for one slice
 
 
 class RunSlice(NamedTuple):
     """A slice of a run file.
 
     Attributes:
-        head, tail: bytes that are not in the file.
-        ranges: the pieces between them, in their order. Only a key range has bytes of its own there.
+        head, tail: the header, and the new footer and trailer.
+        ranges: the pieces between them, in order. Only the slice of a key range has literal bytes there.
     """
 
     head: bytes
@@ -52,33 +52,35 @@ class RunSlice(NamedTuple):
 
     @property
     def size(self) -> int:
-        """Bytes of the slice."""
+        """The size of the slice in bytes."""
         return len(self.head) + sum(map(_size_of, self.ranges)) + len(self.tail)
 
 
 def slice_of(reader: RunReader, partition: int, keys: Keys | None = None) -> RunSlice:
-    """Returns the slice of a partition, which may have no segments. Without a range, it reads only the footer.
+    """Returns the possibly empty slice of a partition, or of a key range in it.
+
+    Without ``keys``, only the footer is read.
 
     Raises:
-        CorruptionError: the file is damaged.
+        CorruptionError: the file is corrupt.
     """
     pieces: list[Piece] = []
     segments: list[Segment] = []
-    at = len(reader.head)
-    room = CUT_BYTES_MAX
+    offset = len(reader.head)
+    trim_budget = CUT_BYTES_MAX
     for segment in reader.segments(partition):
         content: list[Piece] = [(segment.offset, segment.size)]
         if keys is not None:
-            cut = _CutSegment(reader, segment, keys, room)
-            if not cut.raw_bytes:
+            trimmed = _CutSegment(reader, segment, keys, trim_budget)
+            if not trimmed.raw_bytes:
                 continue
-            content, segment = cut.finish()
-            room = cut.room
+            content, segment = trimmed.finish()
+            trim_budget = trimmed.room
         for piece in content:
             _append(pieces, piece)
-        segments.append(segment._replace(offset=at))
-        at += segment.size
-    return RunSlice(reader.head, tuple(pieces), encode_footer(reader.head, segments, reader.partitions, at))
+        segments.append(segment._replace(offset=offset))
+        offset += segment.size
+    return RunSlice(reader.head, tuple(pieces), encode_footer(reader.head, segments, reader.partitions, offset))
 
 
 def _size_of(piece: Piece) -> int:
@@ -86,6 +88,7 @@ def _size_of(piece: Piece) -> int:
 
 
 def _append(pieces: list[Piece], piece: Piece) -> None:
+    """Appends a piece, merging it with the previous piece if both are adjacent ranges of the file."""
     last = pieces[-1] if pieces else b""
     if isinstance(last, tuple) and isinstance(piece, tuple) and sum(last) == piece[0]:
         pieces[-1] = last[0], last[1] + piece[1]
@@ -94,11 +97,11 @@ def _append(pieces: list[Piece], piece: Piece) -> None:
 
 
 class _CutSegment:
-    """The blocks of a segment that are in a key range.
+    """The blocks of a segment, trimmed to a key range.
 
     Attributes:
-        raw_bytes: of all of them; 0: the range has no records here.
-        room: how many bytes of cut blocks may still be made.
+        raw_bytes: their total uncompressed size, which is 0 if the segment has no records in the range.
+        trim_budget: the remaining number of bytes that trimmed blocks may take in memory.
     """
 
     def __init__(self, reader: RunReader, segment: Segment, keys: Keys, room: int) -> None:
@@ -116,18 +119,20 @@ class _CutSegment:
             self._add_blocks(extent)
 
     def _add_blocks(self, extent: Extent) -> None:
-        for at, raw_size, stored_size in self._reader.block_sizes(self._segment, (extent.start, extent.stop)):
-            may_be_above = self._stop is not None and at >= extent.last
-            is_at_end = may_be_above or (bool(self._start) and at < extent.second)
+        """Adds the blocks of an extent, trimming the boundary blocks while the memory budget allows."""
+        for offset, raw_size, stored_size in self._reader.block_sizes(self._segment, (extent.start, extent.stop)):
+            may_be_above = self._stop is not None and offset >= extent.last
+            is_boundary = may_be_above or (bool(self._start) and offset < extent.second)
             size = BLOCK_HEAD + stored_size
-            if is_at_end and raw_size <= CUT_BLOCK_MAX and self.room > 0:
-                (block,) = self._reader.blocks(self._segment, (at, at + size))
+            if is_boundary and raw_size <= CUT_BLOCK_MAX and self.room > 0:
+                (block,) = self._reader.blocks(self._segment, (offset, offset + size))
                 self._add_cut(memoryview(block), is_compressed=stored_size < raw_size)
             else:
                 self._is_tail_exact &= not may_be_above
-                self._add((at, size), raw_size)
+                self._add((offset, size), raw_size)
 
     def _add_cut(self, block: memoryview, *, is_compressed: bool) -> None:
+        """Adds the records of a block that are in the key range, as a new block in memory."""
         records: bytes | memoryview
         is_sum = self._reader.kind == "sum"
         if self._reader.kind == "buckets":
@@ -139,11 +144,11 @@ class _CutSegment:
             return
         stored = bytes(records)
         if is_compressed:
-            packed = lz4.block.compress(stored, mode="fast", acceleration=LZ4_ACCELERATION, store_size=False)
-            stored = min(stored, packed, key=len)
+            compressed = lz4.block.compress(stored, mode="fast", acceleration=LZ4_ACCELERATION, store_size=False)
+            stored = min(stored, compressed, key=len)
         first_key = key_at(records, 0, KEY_BYTES_MAX, is_sum)
         if self._size and self._is_tail_exact and first_key >= self._start:
-            # A reader looks for keys above the range only from the last entry on.
+            # A reader checks for keys above the range only from the last index entry onward.
             self._index[1:] = [encode_record(first_key, self._size)]
         self.room -= len(stored)
         self._add(block_head(len(records), stored) + stored, len(records))

@@ -90,39 +90,42 @@ VERSION_ONES_INDEXED = 7
 READABLE = (2, 3, 4, 5, 6, 7)
 KINDS = ("sum", "posting", "values", "states", "unsorted sum", "unsorted lines", "buckets")  # numbered from 0
 UNSORTED = KINDS[4:6]
-LZ4_ACCELERATION = 8  # on sorted words 970 MB/s and 80 % of the size, against 460 MB/s and 62 % at 1
+LZ4_ACCELERATION = 8  # on sorted words: 970 MB/s and 80 % of the size, versus 460 MB/s and 62 % at 1
 LZ4_RAW_MAX = 4 << 20  # a larger block is one giant record, whose compressed copy would need as much memory
-LZ4_WORTH = 0.75  # compress to this share or less: packing costs more than a third more bytes in the page cache
-TRY_EVERY = 16  # so many blocks after one that compressed badly are stored as they are
+# A block is stored compressed only if it shrinks below this fraction. For a smaller gain, compression costs more than
+# the extra bytes (at most a third more) in the page cache.
+LZ4_WORTH = 0.75
+TRY_EVERY = 16  # the number of blocks stored uncompressed after a block that compressed badly
 
 _HEAD = struct.Struct("<6sHQ")
 _SIZES = struct.Struct("<QQ")
 _TRAILER = struct.Struct("<QQQQ6sH")
 BLOCK_HEAD = _SIZES.size + CHECK.size
-RECORD_MIN = 2  # bytes of a record: an empty key's length, and a value
-_LZ4_RATIO_MAX = 255  # of the LZ4 block format: a length byte stands for at most 255 bytes
+RECORD_MIN = 2  # the size of the smallest record: an empty key's length, and a value
+_LZ4_RATIO_MAX = 255  # in the LZ4 block format, a length byte expands to at most 255 bytes
 _WRITE_BUFFER = 128 << 10
 
 
 class Extent(NamedTuple):
-    """Consecutive blocks of a segment: bytes ``[start, stop)`` of the file.
+    """The consecutive blocks of a segment that may overlap a key range: bytes ``[start, stop)`` of the file.
 
-    Only the blocks before ``second`` may have keys below the range, and only those from ``last`` on keys above it.
+    Only the blocks before ``second`` may have keys below the range, and only the blocks at or after ``last`` may have
+    keys above it.
     """
 
     start: int
-    second: int  # of its index entries; ``stop`` if it has only one
+    second: int  # the offset of its second indexed block, or ``stop`` if it has only one
     last: int
     stop: int
 
 
 def buffer_size(segment: Segment) -> int:
-    """Returns the bytes of a buffer for :meth:`RunReader.blocks`, or 0 if the segment is compressed and needs none."""
+    """Returns the buffer size for :meth:`RunReader.blocks`, or 0 if the segment is compressed and needs no buffer."""
     return segment.block_max + BLOCK_HEAD if segment.size > segment.raw_bytes else 0
 
 
 def block_head(raw_size: int, stored: memoryview | bytes) -> bytes:
-    """Returns what stands before the stored bytes of a block."""
+    """Returns the header of a block: its raw size, stored size and checksum."""
     sizes = _SIZES.pack(raw_size, len(stored))
     check = xxh3_64(sizes)
     check.update(stored)
@@ -135,13 +138,13 @@ class RunWriter:
     The file is synced on a clean exit and removed on an error.
 
     Args:
-        partitions: how many there are; those without a segment are empty.
+        partitions: the number of partitions. A partition without a segment is empty.
         kind: one of :data:`KINDS`.
-        disk: the budget from which the bytes of the file are taken.
-        samples, seed: with samples, the segments get indexes; see
+        disk: the disk budget that the file counts against.
+        samples, seed: if ``samples`` is nonzero, keys are sampled and the segments get indexes; see
             :class:`mrcore.storage.intermediate.run_index.RunIndexer`.
         compress: whether to try LZ4 on the blocks.
-        counted_ones: whether a value may stand for several values 1.
+        counted_ones: whether repetitions of the value 1 may be stored as a count.
     """
 
     def __init__(
@@ -169,13 +172,13 @@ class RunWriter:
         self._disk = disk
         self._compress = compress
         self._check = xxh3_64()
-        self._skip = 0  # how many blocks to store without a try at compression
+        self._skip = 0  # blocks left to store without trying compression
         self._segments: list[Segment] = []
         self.size = 0
         self._at = 0
         self._taken = 0
         self._sent = 0
-        # numbers of the run that was begun
+        # The start offset, raw size and largest raw block size of the current segment.
         self._start = 0
         self._raw = 0
         self._largest = 0
@@ -183,8 +186,8 @@ class RunWriter:
             file = open(path, "xb", _WRITE_BUFFER, opener=open_apart)  # noqa: SIM115 - closed in __exit__
             self._file: BufferedWriter = file  # type: ignore[assignment]  # known for a literal buffer size only
         try:
-            plain = VERSION_STATES if kind == "states" else VERSION
-            version = VERSION_INDEXED if samples or kind in UNSORTED else plain
+            unindexed_version = VERSION_STATES if kind == "states" else VERSION
+            version = VERSION_INDEXED if samples or kind in UNSORTED else unindexed_version
             if counted_ones:
                 version = VERSION_ONES_INDEXED if samples else VERSION_ONES
             self._head = _HEAD.pack(b"mrcrun", version, KINDS.index(kind))
@@ -194,6 +197,7 @@ class RunWriter:
             raise
 
     def _write(self, data: bytes | memoryview) -> None:
+        """Appends bytes, reserving disk budget, updating the checksum and starting writeback as needed."""
         self._at += len(data)
         if self._disk is not None and self._at > self._taken:
             self._taken += self._disk.take(self._at - self._taken, self.path)
@@ -203,7 +207,7 @@ class RunWriter:
             raise write_error(self.path, error) from error
         self._check.update(data)
         if self._sync and self._at - self._sent >= WRITEBACK_BYTES and is_sync_due():
-            # What the buffer still holds is sent with the next piece.
+            # Bytes that may still be in the write buffer are left for the next writeback.
             start_writeback(self._file.fileno(), self._sent, self._at - self._sent - _WRITE_BUFFER)
             self._sent = self._at - _WRITE_BUFFER
 
@@ -222,7 +226,7 @@ class RunWriter:
         self._largest = 0
 
     def end(self, partition: int, records: int) -> None:
-        """Ends the run that was begun. Its blocks held this number of records."""
+        """Ends the current run, whose blocks hold ``records`` records. An empty run leaves no segment."""
         if self._raw:
             if self._indexer is not None:
                 index = self._indexer.end(partition)
@@ -232,7 +236,7 @@ class RunWriter:
             self._segments.append(Segment(partition, self._start, size, records, self._raw, self._largest))
 
     def block(self, block: memoryview | bytes) -> None:
-        """Writes a block of the run that was begun: whole records, at least one."""
+        """Writes a block of the current run. The block must consist of one or more whole records."""
         if self._indexer is not None:
             self._indexer.add(block, self._at - self._start)
         self._raw += len(block)
@@ -241,10 +245,10 @@ class RunWriter:
         if self._skip:
             self._skip -= 1
         elif self._compress and len(block) <= LZ4_RAW_MAX:
-            packed = lz4.block.compress(block, mode="fast", acceleration=LZ4_ACCELERATION, store_size=False)
-            if len(packed) < LZ4_WORTH * len(block):
-                stored = packed
-            elif 4 * len(block) >= BLOCK_SIZE:  # a small block says nothing about others
+            compressed = lz4.block.compress(block, mode="fast", acceleration=LZ4_ACCELERATION, store_size=False)
+            if len(compressed) < LZ4_WORTH * len(block):
+                stored = compressed
+            elif 4 * len(block) >= BLOCK_SIZE:  # a small block does not predict how well others compress
                 self._skip = TRY_EVERY
         self._store(len(block), stored)
 
@@ -259,17 +263,17 @@ class RunWriter:
 
     @property
     def segments(self) -> int:
-        """How many segments were written: one for each run and partition."""
+        """The number of segments written: one for each run and partition."""
         return len(self._segments)
 
     @property
     def records(self) -> int:
-        """How many records all segments have."""
+        """The total number of records in all segments."""
         return sum(segment.records for segment in self._segments)
 
     @property
     def raw_bytes(self) -> int:
-        """How many bytes all blocks have before they are compressed."""
+        """The total uncompressed size of all blocks."""
         return sum(segment.raw_bytes for segment in self._segments)
 
     @property
@@ -278,6 +282,7 @@ class RunWriter:
         return None if self._indexer is None else self._indexer.samples
 
     def _finish(self) -> None:
+        """Writes the footer, syncs the file if requested, and releases the unused disk reservation."""
         segments = sorted(self._segments, key=lambda segment: segment.partition)
         self._write(encode_footer(self._head, segments, self.partitions, self._at))
         self._file.flush()
@@ -286,7 +291,7 @@ class RunWriter:
         self.size = self._at
         if self._disk is not None:
             self._disk.give(self._taken - self._at)
-            self._taken = self._at  # if closing fails, abandon() gives back the rest
+            self._taken = self._at  # if closing fails, abandon() releases the rest
 
     def __enter__(self) -> RunWriter:
         return self
@@ -304,11 +309,11 @@ class RunWriter:
         self.abandon()
 
     def abandon(self) -> None:
-        """Removes the file, which is not complete."""
+        """Removes the incomplete file and releases its disk reservation."""
         try:
             self._file.close()
         except OSError:
-            self._file.raw.close()  # what could not be flushed is not wanted any more
+            self._file.raw.close()  # discard the bytes that could not be flushed
         with contextlib.suppress(FileNotFoundError):
             os.unlink(self.path)
         if self._disk is not None:
@@ -316,19 +321,22 @@ class RunWriter:
 
 
 class RunReader:
-    """Reads a run file and checks its owner and all that it says about itself; a context manager that closes it.
+    """Reads a run file, validating its metadata and checksums; a context manager that closes it.
+
+    Args:
+        own: whether to reject a file of another user. The content may be unpickled, which can run code.
 
     Attributes:
-        head: the first bytes of the file, up to the first block.
-        size, version, kind, partitions: of the file.
-        segment_count: how many segments it has, over all partitions.
+        head: the header of the file, up to the first block.
+        size, version, kind, partitions: the file's size in bytes, format version, kind of values and partition count.
+        segment_count: the number of segments in all partitions.
 
     Raises:
-        CorruptionError: the file is not as it was written. The error names file and byte.
+        CorruptionError: the file is corrupt. The message names the file and the byte offset.
         InputError: the file cannot be opened or read.
     """
 
-    def __init__(self, path: bytes, *, own: bool = True) -> None:  # own: its content may be unpickled, which runs it
+    def __init__(self, path: bytes, *, own: bool = True) -> None:
         self.path = path
         with reading(path):
             self._fd = open_own_file(path) if own else open_apart(path, os.O_RDONLY)
@@ -368,78 +376,83 @@ class RunReader:
             raise self.corrupt(self.size, "the file ends inside its trailer")
         self.head = head
         kind = _HEAD.unpack(head)[2]
+        # The dict has the number of kinds that each version allows.
         if kind >= {2: 3, 3: 4, 5: 4, 6: 3, 7: 3}.get(self.version, len(KINDS)):
-            raise self.corrupt(8, f"values of an unknown kind {kind}")
+            raise self.corrupt(8, f"the header declares values of an unknown kind {kind}")
         self.kind = KINDS[kind]
         self._is_indexed = self.version in (VERSION_INDEXED, VERSION_ONES_INDEXED) and self.kind not in UNSORTED
 
     def _read_trailer(self) -> None:
-        at = self.size - _TRAILER.size
-        trailer = os.pread(self._fd, _TRAILER.size, at)
+        offset = self.size - _TRAILER.size
+        trailer = os.pread(self._fd, _TRAILER.size, offset)
         if len(trailer) < _TRAILER.size:
-            raise self.corrupt(at, "the file was truncated while it was read")
+            raise self.corrupt(offset, "the file was truncated while it was read")
         self._footer, self.segment_count, self.partitions, check, magic, version = _TRAILER.unpack(trailer)
         if magic != b"mrcend" or version != self.version:
-            raise self.corrupt(at, "no trailer: the file is cut off")
+            raise self.corrupt(offset, "no trailer: the file is cut off")
         if xxh3_64_intdigest(self.head + trailer[: PLACES.size]) != check:
-            raise self.corrupt(at, "header and trailer fail their checksum")
-        if not _HEAD.size <= self._footer <= at or self.segment_count * SEGMENT_SIZE != at - self._footer:
-            raise self.corrupt(at, "the trailer points outside the file")
+            raise self.corrupt(offset, "header and trailer fail their checksum")
+        if not _HEAD.size <= self._footer <= offset or self.segment_count * SEGMENT_SIZE != offset - self._footer:
+            raise self.corrupt(offset, "the trailer points outside the file")
 
-    def corrupt(self, at: int, what: str) -> CorruptionError:
-        """Returns the error for damage in this file."""
-        return CorruptionError(f"corrupt run file: {shown(self.path)}, byte {at}: {what}")
+    def corrupt(self, offset: int, problem: str) -> CorruptionError:
+        """Returns the error for corruption at a byte offset of this file."""
+        return CorruptionError(f"corrupt run file: {shown(self.path)}, byte {offset}: {problem}")
 
     def segment(self, index: int) -> Segment:
-        """Returns the segment at a position of the footer."""
-        at = self._footer + index * SEGMENT_SIZE
-        entry = self._read(at, SEGMENT_SIZE)
+        """Returns the validated footer entry at ``index``."""
+        offset = self._footer + index * SEGMENT_SIZE
+        entry = self._read(offset, SEGMENT_SIZE)
         if (
             len(entry) < SEGMENT_SIZE
             or xxh3_64_intdigest(entry[: SEGMENT.size]) != CHECK.unpack_from(entry, SEGMENT.size)[0]
         ):
-            raise self.corrupt(at, "a segment's entry fails its checksum")
-        found = Segment(*SEGMENT.unpack_from(entry))
-        if found.offset < _HEAD.size or found.offset + found.size > self._footer or found.partition >= self.partitions:
-            raise self.corrupt(at, "a segment lies outside the file")
-        if not (
-            0 < found.block_max <= found.raw_bytes <= found.size * _LZ4_RATIO_MAX
-            and 0 < found.records <= found.raw_bytes // RECORD_MIN
+            raise self.corrupt(offset, "a segment's entry fails its checksum")
+        segment = Segment(*SEGMENT.unpack_from(entry))
+        if (
+            segment.offset < _HEAD.size
+            or segment.offset + segment.size > self._footer
+            or segment.partition >= self.partitions
         ):
-            raise self.corrupt(at, "a segment declares sizes that it cannot hold")
-        return found
+            raise self.corrupt(offset, "a segment lies outside the file")
+        if not (
+            0 < segment.block_max <= segment.raw_bytes <= segment.size * _LZ4_RATIO_MAX
+            and 0 < segment.records <= segment.raw_bytes // RECORD_MIN
+        ):
+            raise self.corrupt(offset, "a segment declares sizes that it cannot hold")
+        return segment
 
     def segments(self, partition: int) -> list[Segment]:
         """Returns the runs of a partition, in the order in which they were written."""
         low = bisect_left(range(self.segment_count), partition, key=lambda index: self.segment(index).partition)
-        found: list[Segment] = []
+        runs: list[Segment] = []
         while low < self.segment_count and (segment := self.segment(low)).partition == partition:
-            if found and segment.offset < found[-1].offset + found[-1].size:
+            if runs and segment.offset < runs[-1].offset + runs[-1].size:
                 raise self.corrupt(self._footer + low * SEGMENT_SIZE, "a segment overlaps another one")
-            found.append(segment)
+            runs.append(segment)
             low += 1
-        return found
+        return runs
 
     def check_footer(self) -> list[Segment]:
-        """Checks order, gaps and overlaps of the segments, which a partition's reader cannot see; returns them all."""
-        found = [self.segment(index) for index in range(self.segment_count)]
-        for index in range(1, len(found)):
-            if found[index].partition < found[index - 1].partition:
+        """Returns all segments, after checking for disorder, gaps and overlaps, which reading one partition misses."""
+        segments = [self.segment(index) for index in range(self.segment_count)]
+        for index in range(1, len(segments)):
+            if segments[index].partition < segments[index - 1].partition:
                 raise self.corrupt(self._footer + index * SEGMENT_SIZE, "the segments are out of order")
         end = _HEAD.size
-        for segment in sorted(found, key=lambda segment: segment.offset):
+        for segment in sorted(segments, key=lambda segment: segment.offset):
             if segment.offset != end:
-                raise self.corrupt(end, "a gap or an overlap between two segments")
+                raise self.corrupt(end, "there is a gap or an overlap between two segments")
             end += segment.size
         if end != self._footer:
-            raise self.corrupt(end, "bytes that belong to no segment")
-        return found
+            raise self.corrupt(end, "the file has bytes that belong to no segment")
+        return segments
 
     def find_blocks(self, segment: Segment, start: bytes, stop: bytes | None) -> Extent | None:
         """Returns the blocks of an indexed segment that may have keys in ``[start, stop)``; None if none can.
 
         Args:
-            start, stop: no longer than the keys of an index; None: there is no upper bound.
+            start, stop: keys no longer than the truncated keys of an index. ``stop`` is None for no upper bound.
         """
         if not self._is_indexed:
             raise self.corrupt(6, f"version {self.version} has no indexes, which a range of keys needs")
@@ -450,18 +463,18 @@ class RunReader:
         if not index or index[0][1]:
             raise self.corrupt(end, "an index lacks the first block of its segment")
         first = max(0, bisect_left(index, (start,)) - 1)
-        behind = len(index) if stop is None else bisect_left(index, (stop,))
-        if behind <= first:
+        after_last = len(index) if stop is None else bisect_left(index, (stop,))
+        if after_last <= first:
             return None
-        entries = first, first + 1, behind - 1, behind
-        found = Extent(*[segment.offset + index[at][1] if at < len(index) else end for at in entries])
-        is_ordered = found.start <= found.last < found.stop and found.start < found.second <= found.stop
-        if not (is_ordered and segment.offset <= found.start and found.stop <= end):
+        entries = first, first + 1, after_last - 1, after_last
+        extent = Extent(*[segment.offset + index[entry][1] if entry < len(index) else end for entry in entries])
+        is_ordered = extent.start <= extent.last < extent.stop and extent.start < extent.second <= extent.stop
+        if not (is_ordered and segment.offset <= extent.start and extent.stop <= end):
             raise self.corrupt(end, "an index points outside its segment")
-        return found
+        return extent
 
     def _blocks_end(self, segment: Segment) -> int:
-        """Returns the offset behind the last block of records in a segment."""
+        """Returns the offset after the last block of records in a segment."""
         end = segment.offset + segment.size
         if not self._is_indexed:
             return end
@@ -473,86 +486,88 @@ class RunReader:
     def blocks(
         self, segment: Segment, between: tuple[int, int] | None = None, buffer: memoryview | None = None
     ) -> Iterator[bytes | memoryview]:
-        """Yields the blocks of a segment, or those between two offsets of an extent, checked and decompressed.
+        """Yields the verified, decompressed blocks of a segment, or only those between two offsets of an extent.
 
-        It holds none while it reads the next.
+        The generator releases each block before it reads the next.
 
         Args:
-            buffer: of :func:`buffer_size` bytes. Blocks are read into it, so each may overwrite the one before.
+            buffer: a buffer of :func:`buffer_size` bytes to read into. Each block may then overwrite the previous one.
         """
-        at, end = between or (segment.offset, self._blocks_end(segment))
-        left = segment.raw_bytes
+        offset, end = between or (segment.offset, self._blocks_end(segment))
+        remaining_raw_bytes = segment.raw_bytes
         largest = 0
-        head = self._read(at, min(BLOCK_HEAD, end - at))
-        while at < end:
+        head = self._read(offset, min(BLOCK_HEAD, end - offset))
+        while offset < end:
             if len(head) < BLOCK_HEAD:
-                raise self.corrupt(at, "the segment ends inside a block")
-            raw_size, stored_size = self._check_sizes(head, at, end, segment.block_max)
-            body = at + BLOCK_HEAD
+                raise self.corrupt(offset, "the segment ends inside a block")
+            raw_size, stored_size = self._check_sizes(head, offset, end, segment.block_max)
+            body_offset = offset + BLOCK_HEAD
             # Reading the head of the next block as well saves a system call for each block.
-            size = min(stored_size + BLOCK_HEAD, end - body)
-            data = self._read_into(buffer[:size], body) if buffer else self._read(body, size)
+            size = min(stored_size + BLOCK_HEAD, end - body_offset)
+            data = self._read_into(buffer[:size], body_offset) if buffer else self._read(body_offset, size)
             if len(data) < stored_size:
-                raise self.corrupt(at, "the file ends inside a block")
-            block = self._unpack(head, memoryview(data)[:stored_size], raw_size, at)
+                raise self.corrupt(offset, "the file ends inside a block")
+            block = self._unpack(head, memoryview(data)[:stored_size], raw_size, offset)
             head = bytes(data[stored_size:])
-            at = body + stored_size
-            left = left - raw_size
+            offset = body_offset + stored_size
+            remaining_raw_bytes = remaining_raw_bytes - raw_size
             largest = max(largest, raw_size)
             del data
             yield block
             del block
-        if between is None and (left or largest != segment.block_max):
+        if between is None and (remaining_raw_bytes or largest != segment.block_max):
             raise self.corrupt(end, "the segment's sizes do not match its blocks")
 
     def block_sizes(self, segment: Segment, between: tuple[int, int] | None = None) -> Iterator[tuple[int, int, int]]:
-        """Yields offset, raw bytes and stored bytes of the blocks that :meth:`blocks` would, without reading them."""
-        at, end = between or (segment.offset, self._blocks_end(segment))
-        while at < end:
-            head = self._read(at, min(BLOCK_HEAD, end - at))
+        """Yields the offset, raw size and stored size of each block, reading only the block headers."""
+        offset, end = between or (segment.offset, self._blocks_end(segment))
+        while offset < end:
+            head = self._read(offset, min(BLOCK_HEAD, end - offset))
             if len(head) < BLOCK_HEAD:
-                raise self.corrupt(at, "the segment ends inside a block")
-            raw_size, stored_size = self._check_sizes(head, at, end, segment.block_max)
-            yield at, raw_size, stored_size
-            at += BLOCK_HEAD + stored_size
+                raise self.corrupt(offset, "the segment ends inside a block")
+            raw_size, stored_size = self._check_sizes(head, offset, end, segment.block_max)
+            yield offset, raw_size, stored_size
+            offset += BLOCK_HEAD + stored_size
 
-    def _read(self, at: int, size: int) -> bytes:
+    def _read(self, offset: int, size: int) -> bytes:
         try:  # a context manager would take as long as the system call
-            return read_fully(self._fd, size, at)
+            return read_fully(self._fd, size, offset)
         except OSError as error:
             raise read_error(self.path, error) from error
 
-    def _read_into(self, buffer: memoryview, at: int) -> memoryview:
+    def _read_into(self, buffer: memoryview, offset: int) -> memoryview:
         """Fills a buffer, and returns it; at the end of the file, only the part that was read."""
         filled = 0
         try:
-            while filled < len(buffer) and (count := os.preadv(self._fd, [buffer[filled:]], at + filled)):
+            while filled < len(buffer) and (count := os.preadv(self._fd, [buffer[filled:]], offset + filled)):
                 filled += count
         except OSError as error:
             raise read_error(self.path, error) from error
         return buffer[:filled]
 
-    def _check_sizes(self, head: bytes, at: int, end: int, block_max: int) -> tuple[int, int]:
+    def _check_sizes(self, head: bytes, offset: int, end: int, block_max: int) -> tuple[int, int]:
+        """Returns the raw and stored sizes from a block header, after checking that they fit the segment."""
         raw_size, stored_size = _SIZES.unpack_from(head)
-        if stored_size > end - at - BLOCK_HEAD or stored_size > raw_size:
-            raise self.corrupt(at, "a block is larger than its segment")
+        if stored_size > end - offset - BLOCK_HEAD or stored_size > raw_size:
+            raise self.corrupt(offset, "a block is larger than its segment")
         compressed = stored_size < raw_size
-        most = min(stored_size * _LZ4_RATIO_MAX, LZ4_RAW_MAX) if compressed else raw_size
-        if not 0 < raw_size <= min(block_max, most):
-            raise self.corrupt(at, "a block declares more than it can hold")
+        raw_size_max = min(stored_size * _LZ4_RATIO_MAX, LZ4_RAW_MAX) if compressed else raw_size
+        if not 0 < raw_size <= min(block_max, raw_size_max):
+            raise self.corrupt(offset, "a block declares more than it can hold")
         return raw_size, stored_size
 
-    def _unpack(self, head: bytes, stored: memoryview, raw_size: int, at: int) -> bytes | memoryview:
+    def _unpack(self, head: bytes, stored: memoryview, raw_size: int, offset: int) -> bytes | memoryview:
+        """Verifies a block's checksum and returns its decompressed bytes."""
         check = xxh3_64(head[: _SIZES.size])
         check.update(stored)
         if check.intdigest() != CHECK.unpack_from(head, _SIZES.size)[0]:
-            raise self.corrupt(at, "a block fails its checksum")
+            raise self.corrupt(offset, "a block fails its checksum")
         if len(stored) == raw_size:
             return stored
         try:
             block: bytes = lz4.block.decompress(stored, uncompressed_size=raw_size)
         except lz4.block.LZ4BlockError as error:
-            raise self.corrupt(at, f"a block does not decompress ({error})") from error
+            raise self.corrupt(offset, f"a block does not decompress ({error})") from error
         if len(block) != raw_size:
-            raise self.corrupt(at, "a block decompresses to the wrong size")
+            raise self.corrupt(offset, "a block decompresses to the wrong size")
         return block

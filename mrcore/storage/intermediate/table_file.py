@@ -9,14 +9,14 @@ begins at a multiple of 64 bytes from its start, and may be empty::
 
     table    = shape coding* bitmap ranks bloom slot* key_ends key_text starts entry* text row*
     shape    = u64[13]                      mr_lookup_shape: the kind of index, and the size of every section
-    coding   = first:u32 count:u32          the dictionary entries of a value column; a count of 0: it has none
+    coding   = first:u32 count:u32          the dictionary entries of a value column; count is 0 if it has none
     bitmap   = bit*                         direct and ranked index: one for each int from the least key to the largest
-    ranks    = u32*                         ranked index: for each 64 bits of the bitmap, the keys before them
+    ranks    = u32*                         ranked index: for each 64 bits of the bitmap, the number of earlier keys
     bloom    = u64*                         a Bloom filter, with four bits of one word for each key
-    slot     = key:u64 number:u32           hashed index: the key if it is a number, else its hash; 1 + its number
+    slot     = key:u64 number:u32           hashed index: a numeric key or else the key's hash; the key's number + 1
     key_ends = u32*                         hashed index of text or of several columns: offsets in key_text
     starts   = u32*                         if keys repeat: the first row of each key
-    entry    = offset:u32 size:u32          of a dictionary, in text, which has the bytes of all texts
+    entry    = offset:u32 size:u32          a dictionary string's location in text, which holds all strings
     row      = u64* null_bits?              for each value a number, a dictionary code, or a text's offset and size
 """
 
@@ -48,12 +48,12 @@ WRITE_BYTES = 2 << 20  # where writes are aligned to this, Linux may map the fil
 def write_table(
     path: bytes, table: LookupTable, progress: Callable[[int], None], *, sync: bool, disk: DiskBudget | None
 ) -> PartWriter:
-    """Writes a table file; returns the closed writer, whose errors it raises."""
+    """Writes a join table to a file and returns the closed writer. Raises the errors of :class:`PartWriter`."""
     view = table.view()
-    first = WRITE_BYTES - len(HEADER)
+    first_block_size = WRITE_BYTES - len(HEADER)
     with PartWriter(path, sync=sync, disk=disk) as file:
-        file.write(HEADER + view[:first])
-        for start in range(first, len(view), WRITE_BYTES):
+        file.write(HEADER + view[:first_block_size])
+        for start in range(first_block_size, len(view), WRITE_BYTES):
             file.write(view[start : start + WRITE_BYTES])
             progress(0)
         file.write(int(file.check, 16).to_bytes(CHECK_BYTES, "little"))
@@ -61,14 +61,14 @@ def write_table(
 
 
 def map_table(path: bytes, key_types: Sequence[str], value_types: Sequence[str], sharers: int = 1) -> LookupTable:
-    """Maps a table file, or reads it where the file system has no mappings.
+    """Returns the join table in a file. The file is mapped, or read if the file system cannot map it.
 
     Args:
         sharers: the number of processes among which the memory of a mapping is divided.
 
     Raises:
-        CorruptionError: the file is damaged, or has a table of other columns.
-        InputError: it cannot be read.
+        CorruptionError: the file is corrupt, or its table has other columns.
+        InputError: the file cannot be read.
     """
     with reading(path), open(path, "rb", opener=own_opener) as file:
         if os.fstat(file.fileno()).st_size < len(HEADER) + CHECK_BYTES:
@@ -90,5 +90,5 @@ def map_table(path: bytes, key_types: Sequence[str], value_types: Sequence[str],
     return table
 
 
-def _corrupt(path: bytes, what: str) -> CorruptionError:
-    return CorruptionError(f"corrupt table file: {shown(path)}: {what}")
+def _corrupt(path: bytes, problem: str) -> CorruptionError:
+    return CorruptionError(f"corrupt table file: {shown(path)}: {problem}")

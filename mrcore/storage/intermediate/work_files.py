@@ -1,9 +1,9 @@
-"""Checks and removes what is in a work folder ``OUT/_work``, by the names that jobs give to their files.
+"""Validates and removes the content of a work directory ``OUT/_work``, based on the file names that jobs use.
 
-Anybody can guess the name of the folder, so somebody else may have made it: a folder with a thesis in it, or a link to
-one. Before a job resumes what is there, mrcore checks all of it. It removes only files with names of its own, in the
-folder that it has opened, and one level of folders deep. A file with another name stays, and so does the folder. The
-working directory of an attempt's programs goes with all that is in it.
+The directory's name is predictable, so it may not come from mrcore: it could hold a user's documents, or be a symlink
+to them. mrcore therefore checks every entry before a job resumes from it. It removes only files with known names,
+through the directory's open descriptor, and at most one subdirectory deep. A file with any other name is kept, and so
+is the directory. The working directory of an attempt's programs is removed with all its content.
 """
 
 from __future__ import annotations
@@ -29,108 +29,116 @@ _FILES = (
     rb"(?:lock|disk|identity|socket|documents|items-\d+|program-\d+|best-\d+|merged-\d+|typed-\d+|copy-\d+|result|final|done"
     rb"|result-id|tables|steps-\d+|ranges-\d+|lines-\d+-\d+|data-.+|text-(?:lock|[0-9a-f]{32})(?:\.text|\.asked)?"
     rb"|(?:old-)?(?:_SUCCESS|_manifest\.json|_identity|_skipped\.jsonl)|old-part-\d+|moves"
-    rb"|cluster(?:-\d+(?:-m)?)?|sent-[0-9a-f]+|j[0-9a-f]{24}-p\d[0-9a-z.@-]*"  # of jobs on a cluster
+    rb"|cluster(?:-\d+(?:-m)?)?|sent-[0-9a-f]+|j[0-9a-f]{24}-p\d[0-9a-z.@-]*"  # files of cluster jobs
     rb"|items|number|top|piece-\d+)(?:\.new|\.merge-\d+)?"  # mrcore 0.2 used the last four
 )
 DONE = b"done"
-"""Exists once every part is in its place. It is removed last, because until then it proves that the job is complete."""
+"""Exists once every part file is published. It is removed last, because it proves that the job is complete."""
 MOVES = b"moves"
-"""Says which files were about to be published in folders; see :mod:`mrcore.runtime.sinks.publication`."""
+"""Lists the files that were about to be published in directories; see :mod:`mrcore.runtime.sinks.publication`."""
 OLD = b"old-"
-"""Begins the names of the output that a job replaces: it is here until the new one is in its place."""
+"""The prefix for files of the output being replaced, which are kept here until the new output is published."""
 PROGRAM_FOLDER = b".cwd"
-"""Follows the name of an attempt: the working directory of the programs that it runs."""
+"""The suffix that turns an attempt's name into the name of the working directory of its programs."""
 ARCHIVES_FOLDER = b"archives" + PROGRAM_FOLDER
-"""Has the unpacked archives to which these directories link. It is checked and removed as they are."""
+"""Holds the extracted archives that those working directories link to. It is checked and removed like them."""
 _JOURNAL_FILES = rb"journal(?:\.new|\.lock)?"
 
 
 class Remedies(NamedTuple):
-    """What the user can do, as errors spell it."""
+    """The advice to include in errors about an unusable output directory."""
 
-    elsewhere: str  # how to write to another place
-    anew: str  # how to begin anew in this one
+    elsewhere: str  # how to write to another location
+    anew: str  # how to start over in this location
 
 
 def check_work(fd: int, path: bytes, remedies: Remedies, *, alone: bool) -> None:
-    """Checks everything in an open work folder, before any of it is read or removed.
+    """Checks every entry of an open work directory, before any of them is read or removed.
 
     Args:
-        fd: of the folder.
-        path: of the folder, for messages.
+        fd: the descriptor of the directory.
+        path: the path of the directory, for messages.
         remedies: advice for messages.
-        alone: check also that nobody else could have changed anything.
+        alone: whether to also check that no other user could have changed anything.
 
     Raises:
-        OutputExistsError: something is there that no job of ours made, or that others may change. The error names it.
+        OutputExistsError: an entry was not created by a job of this user, or other users can change it. The message
+            names the entry.
     """
     _check_alone(os.fstat(fd), fd, path, remedies, alone=alone)
     for name in _names(fd):
-        where = os.path.join(path, name)
+        entry_path = os.path.join(path, name)
         try:
             status = os.stat(name, dir_fd=fd, follow_symlinks=False)
         except FileNotFoundError:
             continue
         if kind_of_file(name) is FileKind.JOURNAL and stat.S_ISDIR(status.st_mode):
-            _check_journal(fd, name, where, remedies, alone=alone)
+            _check_journal(fd, name, entry_path, remedies, alone=alone)
         elif _is_program_folder(name) and stat.S_ISDIR(status.st_mode):
-            if why := why_not_own(status, b".", fd):
-                raise foreign(where, why, f"move it away, or {remedies.elsewhere}")
+            if problem := why_not_own(status, b".", fd):
+                raise foreign(entry_path, problem, f"move it away, or {remedies.elsewhere}")
         elif not _is_known(name):
-            raise foreign(where, "no mrcore job created it", f"move it away, or {remedies.elsewhere}")
+            raise foreign(entry_path, "no mrcore job created it", f"move it away, or {remedies.elsewhere}")
         else:
-            _check_file(status, fd, where, remedies, alone=alone)
+            _check_file(status, fd, entry_path, remedies, alone=alone)
 
 
 def _check_journal(fd: int, name: bytes, path: bytes, remedies: Remedies, *, alone: bool) -> None:
+    """Raises OutputExistsError unless a journal directory holds only journal files of the current user."""
     try:
-        folder = open_own_folder(name, dir_fd=fd)
+        journal_fd = open_own_folder(name, dir_fd=fd)
     except OSError as error:
         raise foreign(path, reason(error), f"move it away, or {remedies.elsewhere}") from error
-    with closing_fd(folder):
-        _check_alone(os.fstat(folder), folder, path, remedies, alone=alone)
-        for each in _names(folder):
-            where = os.path.join(path, each)
-            if not re.fullmatch(_JOURNAL_FILES, each):
-                raise foreign(where, "no mrcore job created it", f"move it away, or {remedies.elsewhere}")
-            status = os.stat(each, dir_fd=folder, follow_symlinks=False)
-            _check_file(status, folder, where, remedies, alone=alone)
+    with closing_fd(journal_fd):
+        _check_alone(os.fstat(journal_fd), journal_fd, path, remedies, alone=alone)
+        for entry_name in _names(journal_fd):
+            entry_path = os.path.join(path, entry_name)
+            if not re.fullmatch(_JOURNAL_FILES, entry_name):
+                raise foreign(entry_path, "no mrcore job created it", f"move it away, or {remedies.elsewhere}")
+            status = os.stat(entry_name, dir_fd=journal_fd, follow_symlinks=False)
+            _check_file(status, journal_fd, entry_path, remedies, alone=alone)
 
 
 def _check_file(status: os.stat_result, fd: int, path: bytes, remedies: Remedies, *, alone: bool) -> None:
-    kinds = (stat.S_IFREG, stat.S_IFSOCK) if os.path.basename(path) == SOCKET else (stat.S_IFREG,)
-    why = why_not_own(status, b".", fd)
-    if stat.S_IFMT(status.st_mode) not in kinds:
-        why = "it is a link" if stat.S_ISLNK(status.st_mode) else "it is not a regular file"
+    """Raises OutputExistsError unless a work file has the expected type and belongs to the current user.
+
+    With ``alone``, the file must also have no other hard links and must not be world-writable.
+    """
+    allowed_types = (stat.S_IFREG, stat.S_IFSOCK) if os.path.basename(path) == SOCKET else (stat.S_IFREG,)
+    problem = why_not_own(status, b".", fd)
+    if stat.S_IFMT(status.st_mode) not in allowed_types:
+        problem = "it is a link" if stat.S_ISLNK(status.st_mode) else "it is not a regular file"
     elif status.st_nlink > 1 and alone:
-        why = f"it has {status.st_nlink} hard links"
-    if why:
-        raise foreign(path, why, f"move it away, or {remedies.elsewhere}")
-    if alone and stat.S_ISREG(status.st_mode) and status.st_mode & stat.S_IWOTH:  # the folder's mode stops the group
+        problem = f"it has {status.st_nlink} hard links"
+    if problem:
+        raise foreign(path, problem, f"move it away, or {remedies.elsewhere}")
+    # Group write permission is harmless, because the directory's mode keeps the group out.
+    if alone and stat.S_ISREG(status.st_mode) and status.st_mode & stat.S_IWOTH:
         raise open_to_others(path, remedies.anew)
 
 
 def _check_alone(status: os.stat_result, fd: int, path: bytes, remedies: Remedies, *, alone: bool) -> None:
+    """Raises OutputExistsError if ``alone`` is set and other users can write to the directory."""
     if alone and others_may_write(status, fd):
         raise open_to_others(path, remedies.anew)
 
 
-def foreign(path: bytes, why: str, remedy: str) -> OutputExistsError:
-    """Returns the error for a file or folder that is not ours."""
-    return OutputExistsError(f"not managed by mrcore: {shown(path)}: {why}: {remedy}")
+def foreign(path: bytes, problem: str, remedy: str) -> OutputExistsError:
+    """Returns the error for a file or directory that was not created by a job of this user."""
+    return OutputExistsError(f"not managed by mrcore: {shown(path)}: {problem}: {remedy}")
 
 
-def open_to_others(path: bytes, anew: str) -> OutputExistsError:
-    """Returns the error for a file or folder that others could have changed."""
+def open_to_others(path: bytes, restart_remedy: str) -> OutputExistsError:
+    """Returns the error for a file or directory that other users could have changed."""
     folder = path[: path.index(b"/_work")] if b"/_work" in path else path
     return OutputExistsError(
         f"writable by other users: {shown(path)}: if you trust its contents, chmod -R go-w {shown(folder)} and retry; "
-        f"otherwise {anew}"
+        f"otherwise {restart_remedy}"
     )
 
 
 def remove_known(fd: int, path: bytes, but: bytes = b"") -> None:
-    """Removes all files with names of ours from an open work folder, except ``but``, and the folders of journals.
+    """Removes the files and subdirectories that jobs create from an open work directory, except the file ``but``.
 
     Raises:
         OSError: something cannot be removed.
@@ -146,13 +154,13 @@ def remove_known(fd: int, path: bytes, but: bytes = b"") -> None:
 
 
 def remove_steps(fd: int, path: bytes, but: Container[int]) -> None:
-    """Removes journals and outputs of a job's steps from an open work folder, except those of the steps in ``but``.
+    """Removes the journals and outputs of all steps not in ``but`` from an open work directory.
 
     Raises:
         OSError: something cannot be removed.
     """
     for name in _names(fd):
-        if _is_program_folder(name):  # of a killed attempt, whose number a resumed job may use again
+        if _is_program_folder(name):  # left by a killed attempt, whose number a resumed job may reuse
             remove_tree(os.path.join(path, name), ignore_errors=True)
         kind = kind_of_file(name)
         step = parse_step(os.fsdecode(name).removeprefix("journal-").partition(".")[0])
@@ -165,19 +173,21 @@ def remove_steps(fd: int, path: bytes, but: Container[int]) -> None:
 
 
 def _remove_journal(fd: int, path: bytes, name: bytes) -> None:
+    """Removes the journal files in a subdirectory, and then the subdirectory if it is empty."""
     try:
-        folder = open_own_folder(name, dir_fd=fd)
-    except OSError:  # a link, or another user's folder: it stays
+        journal_fd = open_own_folder(name, dir_fd=fd)
+    except OSError:  # keep a symlink or another user's directory
         return
-    with closing_fd(folder):
-        for each in _names(folder):
-            if re.fullmatch(_JOURNAL_FILES, each):
-                os.unlink(each, dir_fd=folder)
-    with contextlib.suppress(OSError):  # it holds something else, and stays
+    with closing_fd(journal_fd):
+        for entry_name in _names(journal_fd):
+            if re.fullmatch(_JOURNAL_FILES, entry_name):
+                os.unlink(entry_name, dir_fd=journal_fd)
+    with contextlib.suppress(OSError):  # keep the directory if it has other files
         remove_empty(os.path.join(path, name))
 
 
 def _is_program_folder(name: bytes) -> bool:
+    """Returns whether a name is the working directory of an attempt's programs, or the directory of archives."""
     if name == ARCHIVES_FOLDER:
         return True
     return name.endswith(PROGRAM_FOLDER) and kind_of_file(name.removesuffix(PROGRAM_FOLDER)) is FileKind.PASSING
@@ -188,17 +198,18 @@ def _is_known(name: bytes) -> bool:
 
 
 def _names(fd: int) -> list[bytes]:
+    """Returns the sorted names in an open directory, except placeholders for deleted files."""
     return sorted(os.fsencode(name) for name in os.listdir(fd) if not is_leftover(name))
 
 
 def remove_output(path: bytes) -> int:
-    """Removes an attempt's file and what else it left beside it; returns the number of bytes that they had."""
+    """Removes an attempt's output, auxiliary files and working directory. Returns the size of the removed files."""
     folder, name = os.path.split(path)
     freed = 0
     with contextlib.suppress(FileNotFoundError):
         for entry in os.scandir(folder):
             if entry.name == name or entry.name.startswith((name + b".merge-", name + b".part-")):
-                with contextlib.suppress(FileNotFoundError, IsADirectoryError):  # a folder is not ours
+                with contextlib.suppress(FileNotFoundError, IsADirectoryError):  # jobs create no such directory
                     freed += entry.stat(follow_symlinks=False).st_size
                     os.unlink(entry.path)
             elif entry.name == name + PROGRAM_FOLDER:

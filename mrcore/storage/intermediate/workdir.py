@@ -1,12 +1,12 @@
-"""Makes the work directories of jobs, which hold their intermediate files, and removes them again.
+"""Creates and removes the work directories of jobs, which hold their intermediate files.
 
-A job with an output directory has ``OUT/_work``, on the same file system, so that finished files are renamed into
-place. Any other job has ``mrcore-…`` in the directory for temporary files, and holds its lock. What a crash left there
-is removed by the next job, because the system frees the lock of a dead process.
+A job with an output directory uses ``OUT/_work``, on the same file system, so that finished files can be renamed into
+place. Any other job uses ``mrcore-…`` in the temporary directory, and holds its lock. The OS releases the lock of a
+dead process, so the next job can recognize and remove a directory left by a crash.
 
-Anybody can guess the name ``OUT/_work``, so only files with names of ours are removed from it
-(:mod:`mrcore.storage.intermediate.work_files`). The other directory has a name that nobody could know, and is for its
-owner only, so it is removed as a whole.
+The name ``OUT/_work`` is predictable, so only files with known names are removed from it
+(:mod:`mrcore.storage.intermediate.work_files`). The temporary work directory has a random name and is private to its
+owner, so it is removed as a whole.
 """
 
 from __future__ import annotations
@@ -29,48 +29,50 @@ if TYPE_CHECKING:
     from collections.abc import Container
 
 PREFIX = b"mrcore-"
-OURS = rb"mrcore-[0-9]+-[0-9a-f]{8}"  # the names that temporary() gives; nothing else is swept
+OURS = rb"mrcore-[0-9]+-[0-9a-f]{8}"  # the names that temporary() creates; no others are cleaned up
 LOCK = b"lock"
 MEMORY = b"/dev/shm"
-MEMORY_BYTES_MAX = 64 << 20  # of intermediate files there, because containers give it as much
+MEMORY_BYTES_MAX = 64 << 20  # the limit for intermediate files in /dev/shm, which has this size in containers
+# The number of file descriptors reserved for cleanup.
 SPARE = 3
-YOUNG_S = 60  # a directory this young may not have its lock yet
+YOUNG_S = 60  # a directory up to this age may not be locked yet
 
 
 def default_tmp() -> bytes:
     """Returns ``$TMPDIR``, or ``/tmp``.
 
     Raises:
-        OutputExistsError: the variable names no directory.
+        OutputExistsError: ``$TMPDIR`` is not a directory.
     """
-    named = os.environ.get("TMPDIR")
-    if named and not os.path.isdir(named):
+    tmpdir = os.environ.get("TMPDIR")
+    if tmpdir and not os.path.isdir(tmpdir):
         try:
-            os.stat(named)
-            why = "not a directory"
+            os.stat(tmpdir)
+            problem = "not a directory"
         except OSError as error:
-            why = reason(error)
-        raise OutputExistsError(f"TMPDIR is not a directory: {shown(named)}: {why}: set TMPDIR to an existing one")
-    return os.fsencode(named or "/tmp")
+            problem = reason(error)
+        raise OutputExistsError(f"TMPDIR is not a directory: {shown(tmpdir)}: {problem}: set TMPDIR to an existing one")
+    return os.fsencode(tmpdir or "/tmp")
 
 
-def choose_tmp(asked: bytes | None, *, small: bool, option: str) -> tuple[bytes, bool]:
-    """Returns a directory for intermediate files, and whether it is in memory, which is the fallback for small input.
+def choose_tmp(requested_dir: bytes | None, *, small: bool, option: str) -> tuple[bytes, bool]:
+    """Returns a writable directory for intermediate files, and whether it is in memory.
 
     Args:
-        asked: the directory that the user names; None: the user names none.
-        option: the option that names it, for the error.
+        requested_dir: the directory that the user chose, or None for the default.
+        small: whether the input is small enough to fall back to /dev/shm if the default is not writable.
+        option: the option that sets the directory, for the error message.
 
     Raises:
-        OutputExistsError: nothing can be written there. The error names the option.
+        OutputExistsError: the directory is not writable.
     """
-    tmp = default_tmp() if asked is None else asked
+    tmp = default_tmp() if requested_dir is None else requested_dir
     if os.access(tmp, os.W_OK | os.X_OK):
         return tmp, False
-    if asked is None and small and os.access(MEMORY, os.W_OK | os.X_OK):
+    if requested_dir is None and small and os.access(MEMORY, os.W_OK | os.X_OK):
         return MEMORY, True
-    how = f"choose another location for intermediate files with {option}"
-    raise OutputExistsError(f"cannot write: {shown(tmp)}: {_why_not_writable(tmp)}: {how}")
+    remedy = f"choose another location for intermediate files with {option}"
+    raise OutputExistsError(f"cannot write: {shown(tmp)}: {_why_not_writable(tmp)}: {remedy}")
 
 
 def _why_not_writable(path: bytes) -> str:
@@ -86,12 +88,12 @@ class WorkDir:
     """A directory that is removed when its context ends, unless :meth:`keep` was called.
 
     Args:
-        path: of the directory, which is made unless there is a ``lock``.
-        lock: the descriptor of the lock of a directory that exists and is used again. It belongs to this object.
-        named: remove only files with names of ours.
+        path: the directory, which is created unless ``lock`` is given.
+        lock: the lock descriptor of an existing directory to reuse. This object takes ownership of it.
+        named: whether to remove only files with the names that jobs use.
 
     Raises:
-        OutputExistsError: the directory cannot be made or written.
+        OutputExistsError: the directory cannot be created or written.
         DiskFullError: there is no space for it.
     """
 
@@ -99,7 +101,7 @@ class WorkDir:
         self.path = path
         self._lock = lock
         self._named = named
-        self._spare: list[int] = []  # descriptors for the removal, in case the job has taken all others
+        self._spare: list[int] = []  # descriptors reserved for cleanup, in case the job uses up all others
         if lock >= 0:
             return
         with writing(path):
@@ -112,7 +114,7 @@ class WorkDir:
                 self._give_spare()
                 if self._lock >= 0:
                     os.close(self._lock)
-                with contextlib.suppress(OSError):  # by names, because there may be no descriptor left
+                with contextlib.suppress(OSError):  # remove by path, because no descriptor may be left
                     with contextlib.suppress(FileNotFoundError):
                         os.unlink(os.path.join(path, LOCK))
                     remove_empty(path)
@@ -123,7 +125,7 @@ class WorkDir:
         return os.path.join(self.path, name.encode())
 
     def keep(self) -> None:
-        """Leaves the directory there and releases its lock, so that a later job can resume this one."""
+        """Keeps the directory and releases its lock, so that the job can be resumed."""
         if self._lock >= 0:
             self._give_spare()
             unlock_file(self._lock)
@@ -131,17 +133,17 @@ class WorkDir:
             self._lock = -1
 
     def clear(self) -> None:
-        """Removes what jobs have written into the directory, except the lock."""
+        """Removes the files that jobs have written into the directory, except the lock."""
         with writing(self.path), closing_fd(open_own_folder(self.path)) as fd:
             remove_known(fd, self.path, but=LOCK)
 
     def keep_steps(self, numbers: Container[int]) -> None:
-        """Removes the journals and outputs of all steps but these."""
+        """Removes the journals and outputs of all steps except those in ``numbers``."""
         with writing(self.path), closing_fd(open_own_folder(self.path)) as fd:
             remove_steps(fd, self.path, numbers)
 
     def size(self) -> int:
-        """Returns the bytes of the intermediate files in it. Final outputs of tasks and subdirectories do not count."""
+        """Returns the total size of the intermediate files, not counting final task outputs or subdirectories."""
         with os.scandir(self.path) as entries:
             return sum(
                 entry.stat().st_size
@@ -150,18 +152,21 @@ class WorkDir:
             )
 
     def remove(self) -> None:
-        """Removes the directory, unless it holds somebody else's files. Does nothing if it was removed or kept."""
+        """Removes the directory, unless it holds unknown files. Does nothing if it was already removed or kept."""
         if self._lock < 0:
             return
         self._give_spare()
         try:
             self._remove()
-        except BaseException:  # a signal came just now: it stops the job, but not its cleaning up
+        except BaseException:  # interrupted by a signal: finish the cleanup before stopping
             self._remove()
             raise
 
     def _remove(self) -> None:
-        """Closes the lock after the files are gone but before the directory is, which it would keep on NFS."""
+        """Removes the directory, closing the lock first, because an open file would prevent the removal on NFS.
+
+        In a directory that another job may reuse, the job's files are removed while the lock is still held.
+        """
         is_refused = False
         if self._named and self._lock >= 0:  # once the lock is closed, the files may be another job's
             try:
@@ -192,7 +197,7 @@ class WorkDir:
 
 
 def temporary(tmp: bytes) -> WorkDir:
-    """Makes a work directory under ``tmp``, after it has removed what dead jobs of this user left there."""
+    """Returns a new work directory under ``tmp``, after removing those that dead jobs of this user left there."""
     with writing(tmp):
         _sweep(tmp)
     return WorkDir(os.path.join(tmp, b"%s%d-%s" % (PREFIX, os.getpid(), os.urandom(4).hex().encode())))
@@ -204,20 +209,24 @@ def _remove_named(path: bytes) -> None:
 
 
 def _sweep(tmp: bytes) -> None:
+    """Removes the work directories that dead jobs of this user left under ``tmp``."""
     with os.scandir(tmp) as entries:
-        named = [entry for entry in entries if entry.name.startswith(b"mrcore-") and re.fullmatch(OURS, entry.name)]
-        found = [entry.path for entry in named if entry.is_dir(follow_symlinks=False)]
-    for path in found:
-        # An error means that it is another user's, that its job lives, or that it is made or removed just now.
-        with contextlib.suppress(OSError), closing_fd(open_own_folder(path)) as folder:
-            if not others_may_write(os.fstat(folder), folder):
-                _sweep_one(path, folder)
+        candidates = [
+            entry for entry in entries if entry.name.startswith(b"mrcore-") and re.fullmatch(OURS, entry.name)
+        ]
+        work_dirs = [entry.path for entry in candidates if entry.is_dir(follow_symlinks=False)]
+    for path in work_dirs:
+        # On an error, the directory is another user's, its job is running, or it is being created or removed.
+        with contextlib.suppress(OSError), closing_fd(open_own_folder(path)) as folder_fd:
+            if not others_may_write(os.fstat(folder_fd), folder_fd):
+                _sweep_one(path, folder_fd)
 
 
-def _sweep_one(path: bytes, folder: int) -> None:
-    with closing_fd(open_own_file(LOCK, os.O_RDWR, dir_fd=folder)) as lock:
+def _sweep_one(path: bytes, folder_fd: int) -> None:
+    """Removes a work directory unless it is very new. Raises BlockingIOError if its job still holds the lock."""
+    with closing_fd(open_own_file(LOCK, os.O_RDWR, dir_fd=folder_fd)) as lock:
         if time.time() - os.fstat(lock).st_mtime <= YOUNG_S:
             return
         lock_file(lock)
-    if os.path.samestat(os.fstat(folder), os.lstat(path)):
+    if os.path.samestat(os.fstat(folder_fd), os.lstat(path)):
         remove_tree(path, ignore_errors=True)
