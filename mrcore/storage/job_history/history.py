@@ -1,7 +1,7 @@
 """Writes the record of a running job, which ``mrcore jobs`` and ``mrcore trace`` read during and after the job.
 
-The driver of a job calls this module from one thread. A record is a history, not a journal: mrcore does not sync it, no
-job depends on it, and what cannot be written is left out. :mod:`mrcore.storage.job_history.history_files` decides where
+The driver calls this module from a single thread. Unlike a journal, a record is best-effort: it is not synced, no job
+depends on it, and data that cannot be written is dropped. :mod:`mrcore.storage.job_history.history_files` decides where
 the files are and removes old ones; :mod:`mrcore.storage.job_history.history_reader` reads them.
 """
 
@@ -42,15 +42,15 @@ BUFFER_BYTES = 64 << 10
 DETACHED = "detached"
 OUTCOMES = ("succeeded", "failed", "cancelled", "interrupted", DETACHED)
 
-_NEW_TRIES = 10  # tries to find a name that no other job of the same microsecond has
+_NEW_TRIES = 10  # attempts to find an unused ID, as jobs started in the same microsecond can collide
 
 
 class JobRecord:
-    """The record of one job: a folder of its own, whose lock the job holds until :meth:`end` or its death.
+    """Writes the history of one job into a directory, which stays locked until :meth:`end` or the process dies.
 
     Attributes:
-        id: digits, letters a to f and ``-``; sorts by the time the job began.
-        folder: its path.
+        id: the job ID, made of hexadecimal digits and ``-``. IDs sort by start time.
+        folder: the path of the directory.
     """
 
     events_bytes_max = 64 << 20
@@ -58,7 +58,7 @@ class JobRecord:
     status_interval_ns = 1_000_000_000
 
     def __init__(self, identity: str, folder: bytes, lock: int, events: int) -> None:
-        """Called by :meth:`begin`. The record owns both descriptors from then on."""
+        """Takes ownership of the descriptors of the lock and the event file. Use :meth:`begin` to create a record."""
         self.id = identity
         self.folder = folder
         self._lock = lock
@@ -70,21 +70,21 @@ class JobRecord:
         self._written_bytes = 0
         self._progress: dict[str, object] = {}
         self._phases: dict[object, list[int]] = {}  # by step and stage: the entry of _tasks that counts its tasks
-        self._tasks: dict[str, list[int]] = {}  # by the name of a phase: committed tasks, and all
+        self._tasks: dict[str, list[int]] = {}  # phase name -> [committed tasks, total tasks]
         self._changed = False
         self._status_due_ns = 0
-        self._wrong = ""  # why events are no longer written
+        self._wrong = ""  # the first write error, after which events are dropped
 
     @classmethod
     def begin(cls, about: dict[str, object]) -> JobRecord | None:
-        """Makes the record of a job that is about to run, and removes old ones.
+        """Creates the record of a job that is about to run, and removes old records.
 
         Args:
-            about: the content of ``job.json``; ``bytes`` are paths. ``pid`` and ``started`` are added if they are
-                missing.
+            about: the content of ``job.json``, in which ``bytes`` values are paths. ``pid`` and ``started`` are added
+                if they are missing.
 
         Returns:
-            The record; None if the folder for records cannot be made or written.
+            The record, or None if the history directory cannot be created or written.
         """
         record = None
         try:
@@ -93,7 +93,7 @@ class JobRecord:
             prune_often(root)
             record = cls._make(root)
             record._publish(root, about)
-        except OSError:  # by design, see _tried: a job whose record has no place runs without one
+        except OSError:  # history is best-effort, so the job runs without a record
             if record is not None:
                 record._close()
             return None
@@ -101,21 +101,23 @@ class JobRecord:
 
     @classmethod
     def _make(cls, root: bytes) -> JobRecord:
-        for more in reversed(range(_NEW_TRIES)):
-            identity = new_id()
-            folder = os.path.join(root, b"." + identity.encode())
-            if os.path.lexists(os.path.join(root, identity.encode())):
+        """Returns a record with a new ID, in a hidden directory under ``root``."""
+        for tries_left in reversed(range(_NEW_TRIES)):
+            job_id = new_id()
+            folder = os.path.join(root, b"." + job_id.encode())
+            if os.path.lexists(os.path.join(root, job_id.encode())):
                 continue
             try:
                 os.mkdir(folder, 0o700)
                 break
             except FileExistsError:
-                if not more:
+                if not tries_left:
                     raise
-        return cls._open(identity, folder)
+        return cls._open(job_id, folder)
 
     @classmethod
     def _open(cls, identity: str, folder: bytes) -> Self:
+        """Creates the lock, log directory and event file in ``folder``, and returns the record that owns them."""
         lock = take_lock(folder)
         try:
             os.mkdir(os.path.join(folder, LOGS.encode()), 0o700)
@@ -125,21 +127,27 @@ class JobRecord:
             os.close(lock)
             raise
 
-    def _publish(self, root: bytes, about: dict[str, object]) -> dict[str, object]:
-        """Writes ``job.json`` and gives the hidden folder its name; returns what it has written."""
-        known = {"format": FORMAT, "version": VERSION, "id": self.id, "pid": os.getpid(), "started": _now()} | about
-        self._replace(JOB, known)
+    def _publish(self, root: bytes, metadata: dict[str, object]) -> dict[str, object]:
+        """Writes ``job.json``, renames the hidden directory to the job's ID, and returns the content written."""
+        content = {
+            "format": FORMAT,
+            "version": VERSION,
+            "id": self.id,
+            "pid": os.getpid(),
+            "started": _now(),
+        } | metadata
+        self._replace(JOB, content)
         os.rename(self.folder, target := os.path.join(root, self.id.encode()))
         self.folder = target
-        return known
+        return content
 
     def say(self, event: str, /, **fields: object) -> None:
-        """Writes an event, with the nanoseconds since the job began as ``t``. It may wait for :meth:`tick`.
+        """Logs an event, with the nanoseconds since the job began as ``t``. It may stay buffered until :meth:`tick`.
 
-        Cost: two microseconds, and a write for every 64 KiB. After ``events_bytes_max`` bytes, the record gets one more
-        event, ``left_out``, and then no others.
+        This costs two microseconds, plus one write per 64 KiB. After ``events_bytes_max`` bytes, a final ``left_out``
+        event is written and all later events are dropped.
 
-        The method also counts tasks by the events ``phase`` and ``end``, because the progress shows how many are done.
+        The events ``phase`` and ``end`` also update the task counts in the job's progress.
         """
         if event in ("phase", "end"):
             self._count(event, fields)
@@ -161,10 +169,11 @@ class JobRecord:
             self._stop_events()
 
     def now_ns(self) -> int:
-        """Returns the nanoseconds since the job began. A caller who keeps them gives them to :meth:`say` as ``t``."""
+        """Returns the nanoseconds since the job began, which the caller can later pass to :meth:`say` as ``t``."""
         return time.monotonic_ns() - self._began_ns
 
     def _count(self, event: str, fields: dict[str, object]) -> None:
+        """Updates a phase's total task count on a ``phase`` event, or its committed count on an ``end`` event."""
         if event == "phase":
             tasks = fields.get("tasks")
             counts = self._tasks.setdefault(str(fields.get("name")), [0, 0])
@@ -178,7 +187,7 @@ class JobRecord:
         self._changed = True
 
     def progress(self, **fields: object) -> None:
-        """Updates the numbers for ``mrcore jobs``, which :meth:`tick` writes. Numbers that are not named stay."""
+        """Updates the given progress fields, which :meth:`tick` writes for ``mrcore jobs``."""
         self._progress.update(fields)
         self._changed = True
 
@@ -200,7 +209,7 @@ class JobRecord:
         return os.path.join(self.folder, LOGS.encode(), log_name(worker))
 
     def cancel_wanted(self) -> bool:
-        """Whether ``mrcore jobs cancel`` has asked for the end of the job. Cost: one system call."""
+        """Returns whether ``mrcore jobs cancel`` has requested cancellation. Costs one system call."""
         return os.path.lexists(os.path.join(self.folder, CANCEL.encode()))
 
     def end(self, outcome: str, error: str = "", **fields: object) -> None:
@@ -208,7 +217,7 @@ class JobRecord:
 
         Args:
             outcome: one of ``OUTCOMES``.
-            fields: more for ``status.json``: ``counters``, and whatever else readers need to know of the whole job.
+            fields: further job-wide entries for ``status.json``, such as ``counters``.
         """
         assert outcome in OUTCOMES, outcome
         if self._lock < 0:
@@ -222,11 +231,11 @@ class JobRecord:
     # ---- files -----------------------------------------------------------------------------
 
     def _tried(self, write: Callable[[], None]) -> None:
-        """Calls a function that writes. An OSError of it ends the events, but not the job.
+        """Calls ``write``. On an OSError, stops logging events but lets the job continue.
 
-        The method swallows the error, because a full disk under the home folder must not end a job of hours that writes
-        elsewhere. ``status.json`` shows the error, if it can be written. Events stop at the first error, because events
-        after a torn line would only confuse.
+        A full disk under the home directory must not fail a job that has run for hours and writes elsewhere.
+        ``status.json`` shows the error, if it can be written. Logging stops at the first error, because events after a
+        torn line would be misleading.
         """
         try:
             write()
@@ -241,16 +250,20 @@ class JobRecord:
         if lines and self._events >= 0:
             write_fully(self._events, b"".join(lines))
 
-    def _write_status(self, more: dict[str, object]) -> None:
-        wrong = {"history_error": self._wrong} if self._wrong else {}
+    def _write_status(self, extra_fields: dict[str, object]) -> None:
+        error_field = {"history_error": self._wrong} if self._wrong else {}
         tasks = {"tasks": self._tasks} if self._tasks else {}
-        self._replace(STATUS, {"t": time.monotonic_ns() - self._began_ns} | tasks | self._progress | wrong | more)
+        self._replace(
+            STATUS, {"t": time.monotonic_ns() - self._began_ns} | tasks | self._progress | error_field | extra_fields
+        )
 
     def _replace(self, name: str, content: dict[str, object]) -> None:
+        """Atomically replaces a JSON file of the record, without syncing it."""
         path = os.path.join(self.folder, name.encode())
         write_atomically(path, msgspec.json.encode(_plain(content)) + b"\n", sync=False, mode=PRIVATE)
 
     def _stop_events(self) -> None:
+        """Closes the event file and discards buffered events."""
         fd = self._events
         self._events = -1
         self._waiting = []
@@ -278,6 +291,7 @@ def encode_line(content: dict[str, object]) -> bytes:
 
 
 def _plain(value: object) -> object:
+    """Returns a value that JSON can encode: bytes and unknown types become text, and invalid UTF-8 is escaped."""
     if isinstance(value, dict):
         return {plain_text(str(key)): _plain(item) for key, item in value.items()}
     if isinstance(value, list | tuple):

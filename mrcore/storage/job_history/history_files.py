@@ -1,10 +1,10 @@
 """Names the records of jobs, locks them, and removes the oldest ones when there are too many.
 
-``docs/reference/formats/history.md`` says what the files hold. A record is a folder ``ID`` under
-``$XDG_STATE_HOME/mrcore/jobs``. A job makes it under a hidden name, ``.ID``, and renames it when it holds the lock. So
-whoever sees ``ID`` can tell by the lock whether the job lives, because the system frees the lock of a dead process. To
-remove a record, mrcore takes its lock, hides it again, and then empties it, so nobody ever reads half a record. Only
-one process removes records at a time.
+``docs/reference/formats/history.md`` describes the files. A record is a directory ``ID`` under
+``$XDG_STATE_HOME/mrcore/jobs``. A job creates it under the hidden name ``.ID``, and renames it once it holds the lock.
+The OS releases the lock of a dead process, so a visible record is locked exactly while its job is running. To remove a
+record, mrcore takes its lock, hides it again, and then deletes it, so that readers never see a partial record. Only one
+process removes records at a time.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ JOBS_MAX = 200
 BYTES_MAX = 512 << 20
 MEASURE_INTERVAL_S = 60
 HIDDEN_OLD_S = 60
-"""A hidden folder that is older than this is not a record that somebody is making."""
+"""The age after which a hidden directory counts as abandoned, rather than as a record being created."""
 
 LOG_END = b".log"
-_NAME_MAX = 100  # bytes of a worker's escaped name that are kept
+_NAME_MAX = 100  # a worker's escaped name is truncated to this many bytes
 _ODD = re.compile(rb"[^A-Za-z0-9_-]")
 
 ID = re.compile(r"[0-9]{8}-[0-9]{6}-[0-9a-f]{6}")
@@ -39,15 +39,14 @@ EVENTS = "events.jsonl"
 CANCEL = "cancel"
 LOGS = "logs"
 PRUNED = ".pruned"
-"""The process that removes records holds the lock of this file. Its time of change says when mrcore last added up the
-sizes of all records."""
+"""The lock file for removing records. Its modification time is when the sizes of all records were last measured."""
 
 
 def jobs_folder() -> bytes:
-    """Returns ``$XDG_STATE_HOME/mrcore/jobs``. If the variable is no absolute path, ``~/.local/state`` takes its place.
+    """Returns ``$XDG_STATE_HOME/mrcore/jobs``, using ``~/.local/state`` if the variable is not an absolute path.
 
     Raises:
-        FileNotFoundError: there is no home folder either.
+        FileNotFoundError: there is no home directory either.
     """
     state = os.environ.get("XDG_STATE_HOME", "")
     if not os.path.isabs(state):
@@ -59,17 +58,17 @@ def jobs_folder() -> bytes:
 
 
 def service_folder() -> bytes:
-    """Returns the state directory of ``mrcore serve``. Raises what :func:`jobs_folder` does."""
+    """Returns the state directory of ``mrcore serve``. Raises as :func:`jobs_folder` does."""
     return os.path.join(os.path.dirname(jobs_folder()), b"service")
 
 
 def served_folder() -> bytes:
-    """Returns the folder with the records of jobs that the service has accepted. Only the service removes these."""
+    """Returns the directory with the records of the service's jobs. Only the service removes these."""
     return os.path.join(service_folder(), b"jobs")
 
 
 def make_folders(path: bytes) -> None:
-    """Makes a folder and those above it, for its owner only. Cost: one system call if the folder exists."""
+    """Creates a directory and its parents, private to their owner. Costs one system call if it already exists."""
     try:
         os.mkdir(path, 0o700)
     except FileExistsError:
@@ -85,20 +84,21 @@ def new_id() -> str:
     So IDs sort by the time when their jobs began.
     """
     now_us = time.time_ns() // 1000
-    begun = time.strftime("%Y%m%d-%H%M%S", time.gmtime(now_us // 1_000_000))
-    return f"{begun}-{now_us % 1_000_000 << 4 | os.urandom(1)[0] & 15:06x}"
+    timestamp = time.strftime("%Y%m%d-%H%M%S", time.gmtime(now_us // 1_000_000))
+    return f"{timestamp}-{now_us % 1_000_000 << 4 | os.urandom(1)[0] & 15:06x}"
 
 
 def record_ids(root: bytes) -> list[str]:
-    """Returns the IDs of the records in a folder, oldest first; none if there is no such folder.
+    """Returns the IDs of the records in a directory, oldest first. A missing directory has none.
 
     Raises:
-        OSError: the folder cannot be listed.
+        OSError: the directory cannot be listed.
     """
     return [name for name in _folders(root) if ID.fullmatch(name)]
 
 
 def _folders(root: bytes) -> list[str]:
+    """Returns the sorted names of the subdirectories of ``root``, or an empty list if it does not exist."""
     try:
         with os.scandir(root) as entries:
             return sorted(os.fsdecode(e.name) for e in entries if e.is_dir(follow_symlinks=False))
@@ -108,11 +108,11 @@ def _folders(root: bytes) -> list[str]:
 
 def log_name(worker: str) -> bytes:
     """Returns the name of a worker's log. Letters, digits, ``_`` and ``-`` stay, and other bytes become ``%XX``."""
-    return _ODD.sub(lambda found: b"%%%02X" % found[0][0], plain_text(worker).encode())[:_NAME_MAX] + LOG_END
+    return _ODD.sub(lambda match: b"%%%02X" % match[0][0], plain_text(worker).encode())[:_NAME_MAX] + LOG_END
 
 
 def take_lock(folder: bytes) -> int:
-    """Makes and takes the lock of a new record. Returns its descriptor, which programs started later do not inherit."""
+    """Creates and locks the lock file of a new record. Returns its descriptor, which is closed on exec."""
     fd = os.open(os.path.join(folder, LOCK.encode()), os.O_CREAT | os.O_EXCL | os.O_RDWR | os.O_CLOEXEC, 0o600)
     try:
         lock_file(fd)
@@ -123,17 +123,17 @@ def take_lock(folder: bytes) -> int:
 
 
 def is_locked(folder: bytes) -> bool:
-    """Whether the job of a record lives. It does not if there is no lock file."""
+    """Returns whether a record is locked, which means that its job is running. A missing lock file is unlocked."""
     return is_file_locked(os.path.join(folder, LOCK.encode()))
 
 
 def prune_often(root: bytes) -> None:
-    """Calls :func:`prune` at the start of a job: always by number, and once in ``MEASURE_INTERVAL_S`` by size as well.
+    """Removes old records when a job starts: always by count, and by size once per ``MEASURE_INTERVAL_S``.
 
-    It takes 10 ms or more to learn the sizes of 200 records, which a short job would notice.
+    Measuring 200 records takes 10 ms or more, which would be noticeable in a short job.
 
     Raises:
-        OSError: the folder cannot be listed or written.
+        OSError: the directory cannot be listed or written.
     """
     try:
         due = abs(time.time() - os.stat(os.path.join(root, PRUNED.encode())).st_mtime) > MEASURE_INTERVAL_S
@@ -143,16 +143,16 @@ def prune_often(root: bytes) -> None:
 
 
 def prune(root: bytes, jobs_max: int = JOBS_MAX, bytes_max: int | None = BYTES_MAX) -> None:
-    """Removes the oldest records if there are too many or they are too large together, but none whose job lives.
+    """Removes the oldest records until their count and total size are within the limits.
 
-    The records of living jobs count too. What cannot be removed stays. Symbolic links are not followed. The function
-    does nothing while another process removes records.
+    The records of running jobs count toward the limits, but are never removed. Records that cannot be removed are
+    skipped. Symbolic links are not followed. Does nothing while another process is removing records.
 
     Args:
-        bytes_max: the limit for all files together; None: there is no limit, and the files are not measured.
+        bytes_max: the limit on the total size, or None to neither limit nor measure it.
 
     Raises:
-        OSError: the folder cannot be listed or written.
+        OSError: the directory cannot be listed or written.
     """
     fd = os.open(os.path.join(root, PRUNED.encode()), os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     try:
@@ -167,7 +167,7 @@ def prune(root: bytes, jobs_max: int = JOBS_MAX, bytes_max: int | None = BYTES_M
 
 
 def swept_ids(root: bytes) -> list[str]:
-    """Returns what :func:`record_ids` does, and removes hidden folders that dead processes have left."""
+    """Returns the record IDs, oldest first, and removes the hidden directories that dead processes left."""
     names = _folders(root)
     for name in names:
         if name[:1] == "." and ID.fullmatch(name[1:]):
@@ -176,20 +176,21 @@ def swept_ids(root: bytes) -> list[str]:
 
 
 def _prune(root: bytes, jobs_max: int, bytes_max: int | None) -> None:
+    """Removes the oldest records of finished jobs until both limits are met. The caller holds the pruning lock."""
     names = swept_ids(root)
     sizes = [0 if bytes_max is None else bytes_of(os.path.join(root, name.encode())) for name in names]
-    jobs = len(names)
-    size = sum(sizes)
-    for name, its_size in zip(names, sizes, strict=True):
-        if jobs <= jobs_max and size <= (bytes_max or 0):
+    job_count = len(names)
+    total_size = sum(sizes)
+    for name, record_size in zip(names, sizes, strict=True):
+        if job_count <= jobs_max and total_size <= (bytes_max or 0):
             break
         if remove_record(root, name):
-            jobs = jobs - 1
-            size = size - its_size
+            job_count = job_count - 1
+            total_size = total_size - record_size
 
 
 def bytes_of(folder: bytes) -> int:
-    """Returns the bytes of all files of a record. A file that disappears meanwhile counts as 0."""
+    """Returns the total size of a record's files. A file that disappears meanwhile counts as 0."""
     total = 0
     with contextlib.suppress(OSError), os.scandir(folder) as entries:
         for entry in entries:
@@ -202,7 +203,7 @@ def bytes_of(folder: bytes) -> int:
 
 
 def remove_record(root: bytes, name: str) -> bool:
-    """Removes a record unless its job lives. Returns whether the record is gone."""
+    """Removes a record unless its job is running. Returns whether the record is gone."""
     folder = os.path.join(root, name.encode())
     hidden = os.path.join(root, b"." + name.encode())
     if not _is_own(folder):
@@ -210,14 +211,14 @@ def remove_record(root: bytes, name: str) -> bool:
     try:
         fd = os.open(os.path.join(folder, LOCK.encode()), os.O_RDWR | os.O_CLOEXEC | os.O_NOFOLLOW | os.O_NONBLOCK)
     except FileNotFoundError:
-        fd = -1  # somebody removed the lock file, so nothing shows that the job lives
+        fd = -1  # without a lock file, the job counts as not running
     except OSError:
         return False
     try:
         if fd >= 0:
             lock_file(fd)
         os.rename(folder, hidden)
-    except OSError:  # its job lives, somebody tests its lock just now, or we may not rename it
+    except OSError:  # the job is running, another process is testing the lock, or renaming is not allowed
         return not os.path.lexists(folder)
     finally:
         if fd >= 0:
@@ -227,14 +228,14 @@ def remove_record(root: bytes, name: str) -> bool:
 
 
 def _sweep(hidden: bytes) -> None:
-    """Removes a hidden folder whose process died while it made or removed a record."""
+    """Removes a hidden directory whose process died while creating or removing a record."""
     with contextlib.suppress(OSError):
         if time.time() - os.lstat(hidden).st_mtime > HIDDEN_OLD_S and _is_own(hidden) and not is_locked(hidden):
             remove_tree(hidden, ignore_errors=True)
 
 
 def _is_own(folder: bytes) -> bool:
-    """Whether a folder is ours. This matters to root, who could remove the folders of others."""
+    """Returns whether the current user owns a directory. This keeps root from removing other users' records."""
     try:
         status = os.lstat(folder)
     except OSError:

@@ -1,7 +1,7 @@
 """Reads the records of jobs: while the jobs run, after their end, and after a crash.
 
-The reader trusts nothing in a record: a file that is damaged, torn or missing reads as one that says nothing, and
-:attr:`StoredJob.damage` reports what could not be read. Only the lock of a record shows whether its job lives.
+The reader trusts nothing in a record: a corrupt, torn or missing file is treated as empty, and :attr:`StoredJob.damage`
+lists the problems. Only the lock of a record shows whether its job is running.
 """
 
 from __future__ import annotations
@@ -47,8 +47,8 @@ LAST = "last"
 JSON_BYTES_MAX = 16 << 20  # a command line alone may take 2 MiB
 LINE_BYTES_MAX = 16 << 20
 READ_BYTES = 1 << 20
-NAMED_MAX = 5  # jobs that a message names
-NUMBER_MAX = 1 << 96  # no record has a larger number; damage may make one too large for arithmetic and for text
+NAMED_MAX = 5  # the maximum number of job IDs in an error message
+NUMBER_MAX = 1 << 96  # a larger number is corrupt, and could be too large to compute with or print
 DEPTH_MAX = 32
 
 _UNDECODABLE = (msgspec.MsgspecError, ValueError, RecursionError)
@@ -65,26 +65,26 @@ class Event(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class JobSummary:
-    """A job, as a list of jobs shows it."""
+    """One row of the job list."""
 
     id: str
     state: str  # running, crashed, or an outcome
     what: str
     started: str  # ISO 8601 with its zone
     elapsed_s: float
-    tasks: dict[str, tuple[int, int]]  # by phase: committed, and all
+    tasks: dict[str, tuple[int, int]]  # phase name -> (committed tasks, total tasks)
     output: str
     error: str
     pid: int
 
 
 class StoredJob:
-    """One record.
+    """Reads the history record of one job.
 
     Attributes:
-        id: its name.
-        folder: its path.
-        damage: what the reader could not read so far.
+        id: the job ID.
+        folder: the path of the record's directory.
+        damage: descriptions of the read problems found so far.
     """
 
     def __init__(self, identity: str, folder: bytes) -> None:
@@ -95,7 +95,7 @@ class StoredJob:
     @property
     def state(self) -> str:
         """``running``, ``crashed``, or how the job ended, as of now."""
-        if is_locked(self.folder):  # asked first, because a job writes its outcome before it releases the lock
+        if is_locked(self.folder):  # checked first, because a job writes its outcome before it releases the lock
             return RUNNING
         outcome = self.status().get("outcome")
         if outcome == DETACHED and os.path.lexists(os.path.join(self.folder, CANCEL.encode())):
@@ -104,35 +104,35 @@ class StoredJob:
 
     @cached_property
     def about(self) -> dict[str, Any]:
-        """What was known when the job began."""
+        """The content of ``job.json``: the metadata recorded when the job began."""
         return self._json(JOB)
 
     def status(self) -> dict[str, Any]:
-        """Returns the newest numbers, and how the job ended; empty while there are none."""
+        """Returns the latest progress and the outcome from ``status.json``, or an empty dict if there is none yet."""
         return self._json(STATUS)
 
     def events(self) -> Iterator[Event]:
-        """Yields what happened, in order. It skips lines that do not parse, such as the torn last one of a crash."""
-        bad = 0
+        """Yields the job's events in order, skipping invalid lines such as a last line torn by a crash."""
+        invalid_lines = 0
         for line in self._lines():
             event = _decode_event(line)
             if event is None:
-                bad += 1
+                invalid_lines += 1
             else:
                 yield event
-        if bad:
-            self._note(f"{EVENTS}: {bad} lines do not parse")
+        if invalid_lines:
+            self._note(f"{EVENTS}: {invalid_lines} lines do not parse")
 
     def open(self, name: bytes) -> int:
         """Opens a regular file of the record for reading. The caller owns the descriptor.
 
         Raises:
-            OSError: it is not there, or something else is.
+            OSError: the file is missing or is not a regular file.
         """
         return open_plain_file(os.path.join(self.folder, name))
 
     def request_cancel(self) -> None:
-        """Asks the job to end, by a file for which the job looks four times a second.
+        """Requests cancellation by creating a file that the job polls for four times a second.
 
         Raises:
             OutputExistsError, DiskFullError: the file cannot be written.
@@ -142,12 +142,12 @@ class StoredJob:
             os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600))
 
     def elapsed_s(self, state: str) -> float:
-        """Returns the seconds from the job's start to its end, to now, or to the last sign of life if it crashed."""
+        """Returns the job's duration in seconds: up to now if it is running, or to its last write if it crashed."""
         from datetime import datetime
 
-        took = self.status().get("t")
-        if state not in (RUNNING, CRASHED) and isinstance(took, int):
-            return max(0, took) / 1e9
+        duration_ns = self.status().get("t")
+        if state not in (RUNNING, CRASHED) and isinstance(duration_ns, int):
+            return max(0, duration_ns) / 1e9
         try:
             started = datetime.fromisoformat(str(self.about.get("started"))).timestamp()
         except (ValueError, OverflowError):
@@ -155,22 +155,22 @@ class StoredJob:
         return max(0.0, _now_s() - started if state == RUNNING else self._last_sign_s() - started)
 
     def summary(self) -> JobSummary:
-        """Returns the job as a list of jobs shows it."""
+        """Returns the job's row for the job list."""
         state = self.state
         status = self.status()
-        about = self.about
-        paths = about.get("paths")
-        words = [text_of(about.get(word)) for word in ("verb", "name")]
+        metadata = self.about
+        paths = metadata.get("paths")
+        words = [text_of(metadata.get(word)) for word in ("verb", "name")]
         words += map(text_of, paths if isinstance(paths, list) else ())
-        pid = about.get("pid")
+        pid = metadata.get("pid")
         return JobSummary(
             self.id,
             state,
             " ".join(word for word in words if word) or "?",
-            text_of(about.get("started")),
+            text_of(metadata.get("started")),
             round(self.elapsed_s(state), 3),
             _tasks(status.get("tasks")),
-            text_of(about.get("output")),
+            text_of(metadata.get("output")),
             text_of(status.get("error")),
             pid if isinstance(pid, int) else 0,
         )
@@ -183,20 +183,20 @@ class StoredJob:
             names = sorted(os.listdir(os.path.join(self.folder, LOGS.encode())))
         except OSError:
             return []
-        unescaped = (_ESCAPED.sub(lambda found: bytes([int(found[1], 16)]), name) for name in names)
+        unescaped = (_ESCAPED.sub(lambda match: bytes([int(match[1], 16)]), name) for name in names)
         return [os.fsdecode(name.removesuffix(LOG_END)) for name in unescaped if name.endswith(LOG_END)]
 
     def log_size(self, worker: str) -> int:
-        """Returns the bytes of a worker's log; 0 if it has none, or if something else is there."""
+        """Returns the size of a worker's log in bytes, or 0 if it is missing or not a regular file."""
         with contextlib.suppress(OSError):
-            found = os.lstat(self._log(worker))
-            if stat.S_ISREG(found.st_mode):
-                return found.st_size
+            status = os.lstat(self._log(worker))
+            if stat.S_ISREG(status.st_mode):
+                return status.st_size
             self._note(f"{LOGS}: the log of {shown(worker)} is not a file")
         return 0
 
     def read_log(self, worker: str, start: int, stop: int) -> Iterator[bytes]:
-        """Yields a part of what a worker printed, in pieces, as far as it is there and can be read."""
+        """Yields bytes ``[start, stop)`` of a worker's log in blocks, stopping early at its end or on a read error."""
         try:
             fd = open_plain_file(self._log(worker))
         except FileNotFoundError:
@@ -219,13 +219,14 @@ class StoredJob:
         return os.path.join(self.folder, LOGS.encode(), log_name(worker))
 
     def _json(self, name: str) -> dict[str, Any]:
+        """Returns the object in a JSON file of the record, or an empty dict if the file is missing or invalid."""
         path = os.path.join(self.folder, name.encode())
         try:
             fd = open_plain_file(path)
         except FileNotFoundError:
             return {}
         except OSError as error:
-            if error.errno in TOO_MANY:  # no damage: a job that has succeeded would read as one that has crashed
+            if error.errno in TOO_MANY:  # not corruption; ignoring it would make a successful job appear crashed
                 raise
             self._note(f"{name}: {error.strerror}")
             return {}
@@ -241,6 +242,7 @@ class StoredJob:
         return content
 
     def _lines(self) -> Iterator[bytes]:
+        """Yields the complete lines of the event file."""
         path = os.path.join(self.folder, EVENTS.encode())
         try:
             fd = open_plain_file(path)
@@ -249,7 +251,7 @@ class StoredJob:
             return
         with open(fd, "rb") as file:
             while line := self._read_line(file):
-                if line.endswith(b"\n"):  # otherwise it is torn, or is being written just now
+                if line.endswith(b"\n"):  # otherwise the line is torn, or still being written
                     yield line
 
     def _read_line(self, file: BufferedReader) -> bytes:
@@ -266,55 +268,58 @@ class StoredJob:
                 times.append(os.lstat(os.path.join(self.folder, name.encode())).st_mtime)
         return max(times)
 
-    def _note(self, what: str) -> None:
-        if what not in self.damage:
-            self.damage.append(what)
+    def _note(self, problem: str) -> None:
+        if problem not in self.damage:
+            self.damage.append(problem)
 
 
 def list_jobs(limit: int | None = None) -> list[JobSummary]:
-    """Returns all records, or the newest ``limit``; the newest is the last. One that is removed meanwhile is left out.
+    """Returns summaries of all jobs, or of the newest ``limit``, oldest first. Records removed meanwhile are skipped.
 
     Raises:
-        InputError: the folder of records cannot be read.
+        InputError: the history directory cannot be read.
     """
     jobs = [StoredJob(identity, folder) for identity, folder in _records()[-(limit or 0) :]]
-    found = [(job.summary(), job.folder) for job in jobs]
-    return [summary for summary, folder in found if os.path.isdir(folder)]
+    summaries = [(job.summary(), job.folder) for job in jobs]
+    return [summary for summary, folder in summaries if os.path.isdir(folder)]
 
 
-def find_job(wanted: str) -> StoredJob:
-    """Returns the job whose ID, or the last part of it, begins with ``wanted``. ``last`` is the newest job.
+def find_job(prefix: str) -> StoredJob:
+    """Returns the job whose ID, or the last part of its ID, starts with ``prefix``. ``last`` selects the newest job.
 
     Raises:
-        UsageError: there is no such job, or more than one.
-        InputError: the folder of records cannot be read.
+        UsageError: no job matches, or more than one.
+        InputError: the history directory cannot be read.
     """
-    if ID.fullmatch(wanted) and (job := job_by_id(wanted)) is not None:  # the service may have 100,000
+    # Avoid listing the records, of which the service may have 100,000.
+    if ID.fullmatch(prefix) and (job := job_by_id(prefix)) is not None:
         return job
     records = _records()
     if not records:
-        raise UsageError(f"no job {shown(wanted)}: the history in {shown(_root())} is empty")
-    if wanted == LAST:
+        raise UsageError(f"no job {shown(prefix)}: the history in {shown(_root())} is empty")
+    if prefix == LAST:
         return StoredJob(*records[-1])
-    found = [record for record in records if wanted and record[0].startswith(wanted)]
-    found = found or [record for record in records if wanted and record[0].rpartition("-")[2].startswith(wanted)]
-    if not found:
-        raise UsageError(f"no job {shown(wanted)}: 'mrcore jobs list' shows all jobs; 'last' is the newest")
-    if len(found) > 1:
-        names = ", ".join(identity for identity, _ in found[-NAMED_MAX:])
-        more = "" if len(found) <= NAMED_MAX else f"{len(found)} jobs, the newest of them "
-        raise UsageError(f"more than one job {shown(wanted)}: {more}{names}: give more of its ID")
-    return StoredJob(*found[0])
+    matches = [record for record in records if prefix and record[0].startswith(prefix)]
+    matches = matches or [record for record in records if prefix and record[0].rpartition("-")[2].startswith(prefix)]
+    if not matches:
+        raise UsageError(f"no job {shown(prefix)}: 'mrcore jobs list' shows all jobs; 'last' is the newest")
+    if len(matches) > 1:
+        names = ", ".join(identity for identity, _ in matches[-NAMED_MAX:])
+        count_text = "" if len(matches) <= NAMED_MAX else f"{len(matches)} jobs, the newest of them "
+        raise UsageError(f"more than one job {shown(prefix)}: {count_text}{names}: give more of its ID")
+    return StoredJob(*matches[0])
 
 
-def job_by_id(identity: str) -> StoredJob | None:
-    """Returns the job with this whole ID; None if it has no record."""
-    folders = [os.path.join(root, identity.encode()) for root in _roots()] if ID.fullmatch(identity) else []
-    return next((StoredJob(identity, one) for one in folders if os.path.isdir(one) and not os.path.islink(one)), None)
+def job_by_id(job_id: str) -> StoredJob | None:
+    """Returns the job with exactly this ID, or None if it has no record."""
+    folders = [os.path.join(root, job_id.encode()) for root in _roots()] if ID.fullmatch(job_id) else []
+    return next(
+        (StoredJob(job_id, folder) for folder in folders if os.path.isdir(folder) and not os.path.islink(folder)), None
+    )
 
 
 def text_of(value: object) -> str:
-    """Returns a value of a record as text; empty if there is none."""
+    """Returns a field of a record as text, or an empty string for None."""
     return "" if value is None else value if isinstance(value, str) else str(value)
 
 
@@ -324,15 +329,17 @@ def _root() -> bytes:
 
 
 def _roots() -> tuple[bytes, bytes]:
+    """Returns the history directories of locally started jobs and of the service's jobs."""
     return _root(), served_folder()
 
 
 def _records() -> list[tuple[str, bytes]]:
-    found: list[tuple[str, bytes]] = []
+    """Returns the ID and directory of every record, oldest first."""
+    records: list[tuple[str, bytes]] = []
     for root in _roots():
         with reading(root):
-            found += [(identity, os.path.join(root, identity.encode())) for identity in record_ids(root)]
-    return sorted(found)
+            records += [(job_id, os.path.join(root, job_id.encode())) for job_id in record_ids(root)]
+    return sorted(records)
 
 
 def _decode_event(line: bytes) -> Event | None:
@@ -348,22 +355,23 @@ def _decode_event(line: bytes) -> Event | None:
 
 
 def _is_plausible(value: object) -> bool:
-    """Whether a value is fit for arithmetic and printing: no number is too large, and it is not nested too deeply."""
+    """Returns whether a JSON value is safe to compute with and print: no huge integers and no deep nesting."""
     level = [value]
     for _ in range(DEPTH_MAX):
-        below = list[object]()
-        for one in level:
-            if isinstance(one, int) and abs(one) >= NUMBER_MAX:
+        next_level = list[object]()
+        for item in level:
+            if isinstance(item, int) and abs(item) >= NUMBER_MAX:
                 return False
-            if isinstance(one, dict | list):
-                below += one.values() if isinstance(one, dict) else one
-        if not below:
+            if isinstance(item, dict | list):
+                next_level += item.values() if isinstance(item, dict) else item
+        if not next_level:
             return True
-        level = below
+        level = next_level
     return False
 
 
 def _tasks(value: object) -> dict[str, tuple[int, int]]:
+    """Returns the committed and total task counts by phase from a status field, skipping invalid entries."""
     pairs = value.items() if isinstance(value, dict) else ()
     return {
         name: (min(counts[0], counts[1]), counts[1])  # a task is committed again if its output was lost

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 NUMBERS = history_timeline.NUMBERS
 COMMITTED = history_timeline.COMMITTED
 OPEN = ""
-"""The outcome of an attempt if no event says how it ended."""
+"""The outcome of an attempt that has no end event."""
 
 
 @dataclass(slots=True)
@@ -44,8 +44,8 @@ class Attempt:
     outcome: str = OPEN
     error: str = ""
     numbers: dict[str, int] = field(default_factory=dict)
-    log: tuple[int, int] | None = None  # which bytes of its worker's log it printed
-    stamp: int = 0  # of its start; 0: the record is of version 1, which has none
+    log: tuple[int, int] | None = None  # the byte range of its output in its worker's log
+    stamp: int = 0  # the hybrid clock timestamp of its start; 0 in version 1 records
     notes: list[Note] = field(default_factory=list)
 
     @property
@@ -55,12 +55,12 @@ class Attempt:
 
 
 class Note(NamedTuple):
-    """A text that a user's function gave to ``ctx.log`` or ``ctx.status``."""
+    """A message that a user function passed to ``ctx.log`` or ``ctx.status``."""
 
     t_ns: int
     kind: str
     text: str
-    stamp: int = 0  # as of an attempt
+    stamp: int = 0  # the hybrid clock timestamp, or 0 if unknown
 
 
 @dataclass(slots=True)
@@ -85,7 +85,7 @@ class Worker:
     name: str
     pid: int
     start_ns: int
-    end_ns: int = -1  # -1: no event says when it ended
+    end_ns: int = -1  # -1 if it has no end event
     how: str = ""
 
 
@@ -108,7 +108,7 @@ class Replay(TimelineReader):
         self.attempts: list[Attempt] = []  # in the order in which they started
         self.notes: list[Note] = []  # notes without a known attempt
         self.counters: dict[str, Any] = {}
-        self.left_out = False  # whether events past the limit of the record are missing
+        self.left_out = False  # whether events were dropped at the record's size limit
         self._latest: dict[str, Attempt] = {}
         self._by_stage: dict[tuple[int, int, int], Phase] = {}
         self._timeline = Timeline(self)
@@ -123,7 +123,7 @@ class Replay(TimelineReader):
         self._end_phases()
 
     def label(self, attempt: Attempt) -> str:
-        """Returns a task's name for people, such as ``map 3``; in jobs of several steps, with the step's number."""
+        """Returns a task's display name, such as ``map 3``. It includes the step if the job has several."""
         phase = self.phase_of(attempt)
         name = f"{phase.name if phase else f'stage {attempt.stage} task'} {attempt.task}"
         if self.steps > 1:
@@ -131,19 +131,21 @@ class Replay(TimelineReader):
         return f"{name}, repeat {attempt.repeat}" if attempt.repeat else name
 
     def phase_of(self, attempt: Attempt) -> Phase | None:
-        """Returns the phase of an attempt; None if no event told of it."""
+        """Returns the phase of an attempt, or None if no event announced that phase."""
         return self._by_stage.get((attempt.step, attempt.repeat, attempt.stage))
 
     @property
     def steps(self) -> int:
-        """How many steps had a phase."""
+        """The number of steps with at least one phase."""
         return len({phase.step for phase in self.phases})
 
     def on_stage(self, stage: Stage) -> None:
         """Adds a phase."""
-        place = stage.step, stage.repeat, stage.number
-        self.phases.append(Phase(stage.name, *place, stage.tasks, self._timeline.last_ns, operators=stage.operators))
-        self._by_stage[place] = self.phases[-1]
+        stage_key = stage.step, stage.repeat, stage.number
+        self.phases.append(
+            Phase(stage.name, *stage_key, stage.tasks, self._timeline.last_ns, operators=stage.operators)
+        )
+        self._by_stage[stage_key] = self.phases[-1]
 
     def on_worker(self, worker: str) -> None:
         """Adds a worker."""
@@ -151,7 +153,7 @@ class Replay(TimelineReader):
 
     def on_worker_end(self, t_ns: int, worker: str, how: str, stamp: int) -> None:
         """Ends the latest incarnation of a worker."""
-        alive = [one for one in self.workers if one.name == worker and one.end_ns < 0]
+        alive = [process for process in self.workers if process.name == worker and process.end_ns < 0]
         if alive:
             alive[-1].end_ns = t_ns
             alive[-1].how = how
@@ -161,7 +163,7 @@ class Replay(TimelineReader):
     def on_start(self, attempt: history_timeline.Attempt) -> None:
         """Adds an attempt."""
         stage = attempt.stage
-        kept = Attempt(
+        stored_attempt = Attempt(
             attempt.key,
             stage.step,
             stage.repeat,
@@ -173,22 +175,27 @@ class Replay(TimelineReader):
             speculative=attempt.speculative,
             stamp=attempt.stamp,
         )
-        self._latest[attempt.key] = kept
-        self.attempts.append(kept)
-        if phase := self.phase_of(kept):
-            phase.attempts.append(kept)
+        self._latest[attempt.key] = stored_attempt
+        self.attempts.append(stored_attempt)
+        if phase := self.phase_of(stored_attempt):
+            phase.attempts.append(stored_attempt)
 
     def on_end(self, attempt: history_timeline.Attempt) -> None:
         """Stores the result of an attempt."""
-        kept = self._latest[attempt.key]
+        stored_attempt = self._latest[attempt.key]
         fields = attempt.ending
-        kept.end_ns = attempt.end_ns
-        kept.outcome = attempt.outcome
-        kept.error = text_in(fields.get("error"))
-        kept.numbers = {name: count_in(fields[name]) for name in NUMBERS if name in fields}
+        stored_attempt.end_ns = attempt.end_ns
+        stored_attempt.outcome = attempt.outcome
+        stored_attempt.error = text_in(fields.get("error"))
+        stored_attempt.numbers = {name: count_in(fields[name]) for name in NUMBERS if name in fields}
         log = fields.get("log")
-        if isinstance(log, list) and len(log) == 2 and all(type(at) is int for at in log) and 0 <= log[0] <= log[1]:
-            kept.log = (log[0], log[1])
+        if (
+            isinstance(log, list)
+            and len(log) == 2
+            and all(type(offset) is int for offset in log)
+            and 0 <= log[0] <= log[1]
+        ):
+            stored_attempt.log = (log[0], log[1])
 
     def on_note(self, t_ns: int, attempt: history_timeline.Attempt | None, kind: str, text: str, stamp: int) -> None:
         """Adds a note to its attempt."""

@@ -1,7 +1,7 @@
-"""The records of jobs that the service has accepted. Whoever makes such a record has *claimed* the job.
+"""The records of jobs that the service has accepted. The process that creates such a record *claims* the job.
 
-The service gives a job its ID when it is submitted. Only one process can make a folder of this name, so only one runs
-the job, however often the service starts one for it. The service claims a job itself to cancel it while it waits.
+The service assigns a job's ID on submission. Only one process can create the directory with this name, so the job runs
+only once, however many processes the service starts for it. To cancel a queued job, the service claims the job itself.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ from mrcore.storage.job_history.history_files import JOB, make_folders, new_id, 
 RESULT = "result"
 """The file with the standard output of the job's command."""
 DRIVER = "driver"
-"""In the place of a worker's name: the log with the standard error of the job's command."""
+"""The pseudo worker name of the log with the standard error of the job's command."""
 
 
 class ServedRecord(JobRecord):
-    """A record that lasts as long as its process: it begins before the job is planned, and ends behind its output."""
+    """A record that spans the whole driver process, from before planning until after the output is written."""
 
     events_bytes_max = 1 << 30  # two million tasks
-    # somebody may be watching
+    # Short intervals, because a client may be following the job live.
     buffer_age_ns = 50_000_000
     status_interval_ns = 50_000_000
 
@@ -33,20 +33,20 @@ class ServedRecord(JobRecord):
         self._ending: dict[str, object] = {}
 
     @classmethod
-    def claim(cls, identity: str, about: dict[str, object]) -> ServedRecord | None:
-        """Makes the record of a job; returns None if it has one.
+    def claim(cls, job_id: str, metadata: dict[str, object]) -> ServedRecord | None:
+        """Creates and returns the record of a job, or returns None if the job was already claimed.
 
         Raises:
             OSError: the record cannot be written.
         """
         root = served_folder()
         make_folders(root)
-        hidden = os.path.join(root, b"." + new_id().encode())  # not by its ID: two may try at the same time
+        hidden = os.path.join(root, b"." + new_id().encode())  # not the job's ID: two processes may race
         os.mkdir(hidden, 0o700)
         record = None
         try:
-            record = cls._open(identity, hidden)
-            record._about = record._publish(root, about)
+            record = cls._open(job_id, hidden)
+            record._about = record._publish(root, metadata)
         except OSError as error:
             if record is not None:
                 record._close()
@@ -57,29 +57,29 @@ class ServedRecord(JobRecord):
         return record
 
     def take_standard_files(self) -> None:
-        """Sends standard output and standard error of this process into the record. Its standard input is empty.
+        """Redirects standard output and error of this process into the record, and standard input from /dev/null.
 
         Raises:
-            OSError: the files cannot be made.
+            OSError: the files cannot be created.
         """
-        written = os.O_WRONLY | os.O_CREAT | os.O_APPEND
+        write_flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND
         result = os.path.join(self.folder, RESULT.encode())
-        places = [(os.devnull.encode(), os.O_RDONLY), (result, written), (self.log_file(DRIVER), written)]
-        for standard, (path, flags) in enumerate(places):
-            os.dup2(fd := os.open(path, flags, 0o600), standard)
+        targets = [(os.devnull.encode(), os.O_RDONLY), (result, write_flags), (self.log_file(DRIVER), write_flags)]
+        for standard_fd, (path, flags) in enumerate(targets):
+            os.dup2(fd := os.open(path, flags, 0o600), standard_fd)
             os.close(fd)
 
-    def tell(self, about: dict[str, object]) -> ServedRecord:
-        """Adds what is known when the job is planned; returns this record."""
-        self._ending = {}  # of a first run that has failed, if the job is repeated with wider types
-        self._tried(lambda: self._replace(JOB, about | self._about))
+    def tell(self, metadata: dict[str, object]) -> ServedRecord:
+        """Adds the metadata of the planned job to ``job.json``, and returns this record."""
+        self._ending = {}  # may be left from a failed first run, if the job is retried with wider types
+        self._tried(lambda: self._replace(JOB, metadata | self._about))
         return self
 
     def end(self, outcome: str, error: str = "", **fields: object) -> None:
-        """Notes what the job says of its end. The command may still fail, so only :meth:`finish` writes it."""
+        """Saves the job's final status fields. The command may still fail, so only :meth:`finish` writes them."""
         self._tried(self._flush)
         self._ending = self._ending or fields
 
     def finish(self, outcome: str, error: str = "", **fields: object) -> None:
-        """See :meth:`mrcore.storage.job_history.history.JobRecord.end`."""
+        """Writes the command's outcome with the fields that :meth:`end` saved, and releases the lock."""
         super().end(outcome, error, **self._ending | fields)

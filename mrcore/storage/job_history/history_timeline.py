@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 OPEN_MAX = 1 << 16
-"""Attempts without an end that are kept. The oldest one beyond them ends as ``unknown``."""
+"""The maximum number of open attempts. Beyond it, the oldest one is ended as ``unknown``."""
 TIME_MAX = 1 << 62
 NUMBERS = ("bytes_in", "bytes_out", "records_in", "records_out")
 PARTS = ("stage_input", "run", "sync", "publish")
@@ -31,8 +31,8 @@ class Stage:
     """A stage of a step.
 
     Attributes:
-        key: its name, with which those of its attempts begin: ``p0.1``.
-        name: for people, such as ``map``; empty if no event has told it.
+        key: its name, such as ``p0.1``, which is the prefix of its attempts' names.
+        name: its display name, such as ``map``; empty if no event has reported it.
         operators: what its tasks do, such as ``read_csv, filter``; empty in records before version 4.
         repeat: how often its step was run before.
     """
@@ -51,7 +51,7 @@ class Stage:
         self.end_ns = t_ns
 
     def label(self, task: int) -> str:
-        """Returns the name of one of its tasks for people, such as ``map 3``."""
+        """Returns the display name of one of the stage's tasks, such as ``map 3``."""
         name = f"{self.name or f'stage {self.number} task'} {task}" + (f" of step {self.step}" if self.step else "")
         return f"{name}, repeat {self.repeat}" if self.repeat else name
 
@@ -61,9 +61,9 @@ class Attempt:
 
     Attributes:
         key: its name, as in the events.
-        pid, host: of its worker; 0 and empty if no event has told them.
-        stamp: of its start; 0: not known.
-        ending: the fields of the event that has ended it, unchecked; none if there was no such event.
+        pid, host: the process ID and host of its worker; 0 and empty if no event has reported them.
+        stamp: the hybrid clock timestamp of its start, or 0 if unknown.
+        ending: the unvalidated fields of its end event; empty if it has none.
     """
 
     __slots__ = (
@@ -87,53 +87,53 @@ class Attempt:
         self.ending: Mapping[str, Any] = {}
 
     def parts(self) -> Iterator[tuple[str, int, int]]:
-        """Yields name, start and end of its parts. They follow each other, inside the attempt."""
-        found = self.ending.get("spans")
-        at = self.start_ns
-        for one in found if isinstance(found, list | tuple) else ():
-            match one:
+        """Yields the name, start and end of each timed span, clamped to lie within the attempt without overlapping."""
+        spans = self.ending.get("spans")
+        span_end_ns = self.start_ns
+        for span in spans if isinstance(spans, list | tuple) else ():
+            match span:
                 case (str(name), int(start), int(end)) if name in PARTS:
-                    first = min(max(at, self.start_ns + start), self.end_ns)
-                    at = min(max(first, self.start_ns + end), self.end_ns)
-                    yield name, first, at
+                    span_start_ns = min(max(span_end_ns, self.start_ns + start), self.end_ns)
+                    span_end_ns = min(max(span_start_ns, self.start_ns + end), self.end_ns)
+                    yield name, span_start_ns, span_end_ns
 
     def fetches(self) -> Iterator[tuple[str, int, int, int, bool, str]]:
-        """Yields its fetches, as :data:`mrcore.wire.cluster_fields.Fetches` has them, with times of the job."""
-        found = self.ending.get("fetches")
-        for one in found if isinstance(found, list | tuple) else ():
-            match one:
+        """Yields the attempt's fetches as in :data:`mrcore.wire.cluster_fields.Fetches`, timed from the job's start."""
+        fetches = self.ending.get("fetches")
+        for fetch in fetches if isinstance(fetches, list | tuple) else ():
+            match fetch:
                 case (str(holder), int(start), int(end), int(size), bool(is_hedged), str(error)):
-                    first = min(self.start_ns + max(0, start), self.end_ns)
-                    last = min(max(first, self.start_ns + end), self.end_ns)
-                    yield text_in(holder), first, last, count_in(size), is_hedged, text_in(error)
+                    fetch_start_ns = min(self.start_ns + max(0, start), self.end_ns)
+                    fetch_end_ns = min(max(fetch_start_ns, self.start_ns + end), self.end_ns)
+                    yield text_in(holder), fetch_start_ns, fetch_end_ns, count_in(size), is_hedged, text_in(error)
 
 
 class TimelineReader:
     """The callbacks of a :class:`Timeline`. By default they do nothing."""
 
     def on_stage(self, stage: Stage) -> None:
-        """A stage starts."""
+        """Called when a stage starts."""
 
     def on_worker(self, worker: str) -> None:
-        """A worker begins to work for the job."""
+        """Called when a worker joins the job."""
 
     def on_worker_end(self, t_ns: int, worker: str, how: str, stamp: int) -> None:
-        """A worker has ended."""
+        """Called when a worker has ended."""
 
     def on_start(self, attempt: Attempt) -> None:
-        """An attempt starts."""
+        """Called when an attempt starts."""
 
     def on_end(self, attempt: Attempt) -> None:
-        """An attempt has ended, or the events have. Nothing changes it any more."""
+        """Called when an attempt ends, or is still open after the last event. The attempt no longer changes."""
 
     def on_late_commit(self, task: str) -> None:
-        """A task is committed by an attempt that had ended, which happens when results are verified."""
+        """Called when an attempt that had already ended commits its task, as happens when results are verified."""
 
     def on_note(self, t_ns: int, attempt: Attempt | None, kind: str, text: str, stamp: int) -> None:
-        """A user function has logged a text. ``attempt`` is None if it is not running."""
+        """Called when a user function logs a message. ``attempt`` is None if the attempt is not running."""
 
     def on_late_note(self, t_ns: int, key: str, kind: str, text: str, stamp: int) -> None:
-        """A text arrives for an attempt that is not running."""
+        """Called when a message arrives for an attempt that is not running."""
         self.on_note(t_ns, None, kind, text, stamp)
 
 
@@ -141,8 +141,8 @@ class Timeline:
     """Matches the start and end events of attempts, and calls a :class:`TimelineReader`.
 
     Attributes:
-        stages: in the order in which they began.
-        trace, ending: the fields of the events ``trace`` and ``ended``, unchecked; none as long as there is none.
+        stages: the stages by key, in the order in which they began.
+        trace, ending: the unvalidated fields of the events ``trace`` and ``ended``; empty until these occur.
         workers: process ID and host, by name.
         last_ns: the time of the last event.
     """
@@ -154,7 +154,7 @@ class Timeline:
         self.ending: Mapping[str, Any] = {}
         self.workers: dict[str, tuple[int, str]] = {}
         self.last_ns = 0
-        self._named: dict[str, Stage] = {}  # by the beginning of the names of attempts, which has several spellings
+        self._named: dict[str, Stage] = {}  # by attempt name prefix, which has several spellings per stage
         self._open: OrderedDict[str, Attempt] = OrderedDict()
         self._handlers: dict[str, Callable[[Mapping[str, Any]], None]] = {
             "start": self._start,
@@ -168,31 +168,35 @@ class Timeline:
         }
 
     def take(self, t_ns: int, name: str, fields: Mapping[str, Any]) -> None:
-        """Takes the next event."""
+        """Processes the next event."""
         if self.last_ns < t_ns < TIME_MAX:
             self.last_ns = t_ns
         if (handle := self._handlers.get(name)) is not None:
             handle(fields)
 
     def finish(self, t_ns: int, outcome: str) -> None:
-        """Ends the attempts without an end, at a time and with an outcome."""
+        """Ends all open attempts at ``t_ns`` with the given outcome."""
         self.take(t_ns, "", {})
         while self._open:
             self._close(self._open.popitem(last=False)[1], outcome)
 
     def _trace(self, fields: Mapping[str, Any]) -> None:
+        """Handles a ``trace`` event. Only the first one counts."""
         self.trace = self.trace or fields
 
     def _ended(self, fields: Mapping[str, Any]) -> None:
+        """Handles the job's ``ended`` event."""
         self.ending = fields
 
     def _stage(self, step: str, number: int) -> Stage | None:
-        if (found := parse_step(step)) is None:
+        """Returns a stage of a step, creating it on first use, or None if the step name is invalid."""
+        if (step_and_repeat := parse_step(step)) is None:
             return None
-        stage = Stage(*found, number, self.last_ns)
+        stage = Stage(*step_and_repeat, number, self.last_ns)
         return self.stages.setdefault(stage.key, stage)
 
     def _phase(self, fields: Mapping[str, Any]) -> None:
+        """Handles a ``phase`` event, which announces a stage."""
         if (stage := self._stage(text_in(fields.get("step", "0")), count_in(fields.get("stage")))) is not None:
             stage.name = stage.name or text_in(fields.get("name"))
             stage.tasks = count_in(fields.get("tasks"))
@@ -200,30 +204,32 @@ class Timeline:
             self._reader.on_stage(stage)
 
     def _worker(self, fields: Mapping[str, Any]) -> None:
+        """Handles a ``worker`` event, which announces a worker."""
         name = text_in(fields.get("worker"))
         self.workers[name] = count_in(fields.get("pid")), text_in(fields.get("host"))
         self._reader.on_worker(name)
 
     def _worker_ended(self, fields: Mapping[str, Any]) -> None:
         worker = text_in(fields.get("worker"))
-        how = text_in(fields.get("how"))
-        self._reader.on_worker_end(self.last_ns, worker, how, count_in(fields.get("at")))
+        cause = text_in(fields.get("how"))
+        self._reader.on_worker_end(self.last_ns, worker, cause, count_in(fields.get("at")))
 
     def _start(self, fields: Mapping[str, Any]) -> None:
+        """Handles a ``start`` event by opening an attempt. Ignores names other than ``STEP.STAGE.TASK.ATTEMPT``."""
         key = text_in(fields.get("attempt"))
-        words = key.rsplit(".", 2)
-        if len(words) < 3 or len(key) > 60 or not (words[1].isdecimal() and words[2].isdecimal()):
+        name_parts = key.rsplit(".", 2)
+        if len(name_parts) < 3 or len(key) > 60 or not (name_parts[1].isdecimal() and name_parts[2].isdecimal()):
             return
-        if (stage := self._named.get(words[0])) is None:
-            step, _, number = words[0].partition(".")
+        if (stage := self._named.get(name_parts[0])) is None:
+            step, _, number = name_parts[0].partition(".")
             if not number.isdecimal() or (stage := self._stage(step, count_in(int(number)))) is None:
                 return
-            self._named[words[0]] = stage
+            self._named[name_parts[0]] = stage
         if key in self._open:
             self._close(self._open.pop(key), UNKNOWN)
         elif len(self._open) >= OPEN_MAX:
             self._close(self._open.popitem(last=False)[1], UNKNOWN)
-        attempt = Attempt(key, stage, int(words[1]) % TIME_MAX, int(words[2]) % TIME_MAX, self.last_ns)
+        attempt = Attempt(key, stage, int(name_parts[1]) % TIME_MAX, int(name_parts[2]) % TIME_MAX, self.last_ns)
         attempt.worker = text_in(fields.get("worker"))
         attempt.stamp = count_in(fields.get("at"))
         attempt.pid, attempt.host = self.workers.get(attempt.worker, (0, ""))
@@ -232,6 +238,7 @@ class Timeline:
         self._reader.on_start(attempt)
 
     def _end(self, fields: Mapping[str, Any]) -> None:
+        """Handles an ``end`` event by closing its attempt, or by reporting a late commit if it is already closed."""
         key = text_in(fields.get("attempt"))
         outcome = text_in(fields.get("outcome")) or UNKNOWN
         if (attempt := self._open.pop(key, None)) is not None:
@@ -247,6 +254,7 @@ class Timeline:
         self._reader.on_end(attempt)
 
     def _note(self, fields: Mapping[str, Any]) -> None:
+        """Handles a ``note`` event, which carries a message from a user function."""
         key = text_in(fields.get("attempt"))
         note = text_in(fields.get("kind")), text_in(fields.get("text")), count_in(fields.get("at"))
         if key in self._open:
@@ -263,5 +271,5 @@ def text_in(value: object) -> str:
 
 
 def count_in(value: object) -> int:
-    """Returns a field of an event as a number that fits into int64 and is not negative; 0 if it is none."""
+    """Returns an event field if it is a non-negative int64, or else 0."""
     return value if type(value) is int and 0 <= value < 1 << 63 else 0

@@ -1,4 +1,7 @@
-"""Says of which state in a store a local folder is the cache: a file beside the folder has its path and the URL."""
+"""Records which stream state in an object store a local directory caches.
+
+A file ``origin`` next to the directory holds the directory's path and the URL of the state.
+"""
 
 from __future__ import annotations
 
@@ -11,12 +14,12 @@ _ORIGIN = b"origin"
 
 
 def mark_cache(folder: bytes, url: str) -> None:
-    """Writes that file."""
+    """Records that ``folder`` is a local cache of the stream state at ``url``."""
     replace_file(os.path.join(os.path.dirname(folder), _ORIGIN), folder + b"\0" + url.encode(), sync=False)
 
 
 def url_of_cache(folder: bytes) -> str | None:
-    """Returns the URL of the state that a folder of this user caches; None: it is no cache."""
+    """Returns the URL of the stream state that a directory of this user caches, or None if it is not a cache."""
     try:
         origin = read_own_file(os.path.join(os.path.dirname(folder), _ORIGIN))
     except (MrcoreError, ValueError):

@@ -1,11 +1,11 @@
-"""Remembers which streams were started here, for ``mrcore stream list``.
+"""Records which streams were started on this machine, for ``mrcore stream list``.
 
-``docs/reference/formats/history.md`` says what the files hold. Each state of a stream has one, beside the records of
-jobs, which the next start with this state replaces. Whether a stream runs, only the lock of its state says, so a killed
-stream needs no care. As for jobs, no stream depends on its record: what cannot be written is left out, and what cannot
-be read counts as missing.
+``docs/reference/formats/history.md`` describes the files, which are stored next to the job history. Each state
+directory has one record, which the next run with that state replaces. Only the lock of the state shows whether a stream
+is running, so a killed stream needs no cleanup. As with jobs, no stream depends on its record: write errors are
+ignored, and an unreadable record counts as missing.
 
-Beside its record, a running stream writes its status about once a second.
+A running stream also writes a status file next to its record, about once a second.
 """
 
 from __future__ import annotations
@@ -34,15 +34,15 @@ T = TypeVar("T")
 
 
 class StreamRecord(msgspec.Struct, frozen=True):
-    """What is known of a stream.
+    """The history entry of a stream's latest run.
 
     Attributes:
-        state: path of its folder, as :func:`os.fsdecode` gives it.
-        output: the same of its output, or what else its ends are.
-        pid: the process in which it was started last.
-        started: when that was, as in ISO 8601.
-        outcome: how it ended: ``stopped``, ``drained``, ``interrupted`` or ``failed``; empty: it did not say.
-        error: why it failed.
+        state: the path of its state directory, decoded with :func:`os.fsdecode`.
+        output: the path of its output, decoded likewise, or a description of its other sinks.
+        pid: the process ID of the run.
+        started: the start time of the run, in ISO 8601.
+        outcome: ``stopped``, ``drained``, ``interrupted`` or ``failed``; empty if none was recorded.
+        error: the error message, if it failed.
     """
 
     state: str
@@ -64,9 +64,9 @@ def is_stream_running(state: bytes) -> bool:
 
 
 def begin_record(state: bytes, output: str) -> StreamRecord:
-    """Notes that this process starts a stream, and returns the record for :func:`end_record`.
+    """Records that this process is starting a stream, and returns the record for :func:`end_record`.
 
-    To be called, as that one, while the process has the state open.
+    Both functions must be called while the process holds the lock of the state.
     """
     started = time.strftime("%Y-%m-%dT%H:%M:%S%z")
     record = StreamRecord(os.fsdecode(state), output, os.getpid(), started)
@@ -78,13 +78,13 @@ def begin_record(state: bytes, output: str) -> StreamRecord:
 
 
 def end_record(record: StreamRecord, outcome: str, error: str = "") -> None:
-    """Notes how a stream has ended."""
+    """Records the outcome of a stream, ignoring write errors."""
     with contextlib.suppress(OSError):
         _write(msgspec.structs.replace(record, outcome=outcome, error=error))
 
 
 def find_record(state: bytes) -> StreamRecord | None:
-    """Returns the record of a state, whose path is absolute; None if there is none."""
+    """Returns the record for the absolute path of a state directory, or None if there is none."""
     try:
         return _read(_path_of(state))
     except OSError:
@@ -92,12 +92,12 @@ def find_record(state: bytes) -> StreamRecord | None:
 
 
 def stream_id(state: bytes) -> str:
-    """Returns the 16 hexadecimal digits by which the files of a state are named."""
+    """Returns the ID that names a stream's history files: 16 hexadecimal digits derived from its state path."""
     return xxh3_64_hexdigest(state)
 
 
 def record_by_id(identity: str) -> StreamRecord | None:
-    """Returns the record with such a name; None if there is none, or its state is gone."""
+    """Returns the record with this stream ID, or None if it is missing or its state directory is gone."""
     record = _read(os.path.join(_folder(), (identity + _END).encode()))
     return record if record is not None and os.path.isdir(record.state) else None
 
@@ -108,7 +108,7 @@ def write_status(state: bytes, status: bytes) -> None:
     Raises:
         OSError: it cannot be written.
     """
-    # The last status of a run comes when the state is free, and the next run may have begun.
+    # A run writes its last status after unlocking the state, when the next run may already have begun.
     write_atomically(_status_beside(_path_of(state)), status, sync=False, mode=PRIVATE, concurrent=True)
 
 
@@ -130,13 +130,13 @@ def forget_record(state: bytes) -> None:
 
 
 def list_records() -> list[StreamRecord]:
-    """Returns the records of all streams whose state is still there. The last one is that which began or ended last.
+    """Returns the records of all streams whose state still exists, with the most recently started or ended last.
 
     Raises:
-        OSError: their folder cannot be listed.
+        OSError: the directory of records cannot be listed.
     """
-    found = [record for path in _paths() if (record := _read(path)) is not None]
-    return [record for record in found if os.path.isdir(record.state)]
+    records = [record for path in _paths() if (record := _read(path)) is not None]
+    return [record for record in records if os.path.isdir(record.state)]
 
 
 def _folder() -> bytes:
@@ -147,12 +147,12 @@ def _path_of(state: bytes) -> bytes:
     return os.path.join(_folder(), (stream_id(state) + _END).encode())
 
 
-def _status_beside(path: bytes) -> bytes:
-    return path.removesuffix(_END.encode()) + _STATUS
+def _status_beside(record_path: bytes) -> bytes:
+    return record_path.removesuffix(_END.encode()) + _STATUS
 
 
 def _paths() -> list[bytes]:
-    """Returns the paths of all records; that which was written last is the last."""
+    """Returns the paths of all records, sorted by modification time."""
     folder = _folder()
     times = {}
     if os.path.isdir(folder):
@@ -169,34 +169,35 @@ def _content(path: bytes) -> bytes:
 
 
 def _read(path: bytes) -> StreamRecord | None:
+    """Returns the stream record in a file, or None if the file is missing or invalid."""
     try:
         record = msgspec.convert(json.loads(_content(path)), StreamRecord)
         try:
             os.fsencode(record.state)
-        except UnicodeEncodeError:  # it was written in a locale that has UTF-8
+        except UnicodeEncodeError:  # it was written in a UTF-8 locale
             return msgspec.structs.replace(record, state=os.fsdecode(record.state.encode(errors="surrogateescape")))
         return record
-    except (OSError, ValueError, RecursionError, msgspec.MsgspecError):  # it is damaged, or not ours
+    except (OSError, ValueError, RecursionError, msgspec.MsgspecError):  # corrupt, or another user's
         return None
 
 
 def _write(record: StreamRecord) -> None:
-    text = json.dumps(msgspec.to_builtins(record))  # paths may be no UTF-8, which msgspec refuses
-    # One stream has this state at a time, so nobody else writes its record.
+    text = json.dumps(msgspec.to_builtins(record))  # paths may be invalid UTF-8, which msgspec rejects
+    # Only one stream uses a state at a time, so there is no concurrent writer.
     write_atomically(_path_of(os.fsencode(record.state)), text.encode(), sync=False, mode=PRIVATE)
 
 
 def _remove(path: bytes) -> None:
-    """Removes a record, and all files beside it that belong to it."""
+    """Removes a record and its companion files, such as the status."""
     folder, name = os.path.split(path.removesuffix(_END.encode()))
     with contextlib.suppress(FileNotFoundError):
-        for one in os.listdir(folder):
-            if one.startswith(name + b"."):
-                os.unlink(os.path.join(folder, one))
+        for file_name in os.listdir(folder):
+            if file_name.startswith(name + b"."):
+                os.unlink(os.path.join(folder, file_name))
 
 
 def _prune() -> None:
-    """Removes the oldest records if there are too many, but none whose stream runs."""
+    """Removes the oldest records beyond ``STREAMS_MAX``, except those of running streams."""
     for path in _paths()[:-STREAMS_MAX]:
         record = _read(path)
         if record is None or record.status != RUNNING:
