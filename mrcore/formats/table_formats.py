@@ -96,7 +96,8 @@ def _format_of(source: Input, check_start: StartCheck | None = None) -> str:
     by_name = _format_by_name(source.path)
     if by_name in COLUMNAR and has_packed_name(source.path) and source.packing:
         raise InputError(
-            f"cannot read {COLUMNAR[by_name].title} inside compressed data: {shown(source.path)}: decompress it first"
+            f"{COLUMNAR[by_name].title} inside compressed data is not supported: {shown(source.path)}: decompress it "
+            "first"
         )
     if by_name or source.size == 0:
         return by_name

@@ -288,6 +288,5 @@ def _refused(path: bytes, kind: str, evidence: str) -> InputError:
         file = os.fsdecode(name)
         where = shown(name)
         remedy = f"decompress it: {command} {shown(shlex.quote(file))} | mrcore ..."
-    return InputError(
-        f"cannot read {kind} data, detected {evidence}: {where}: {remedy}; or read its raw bytes: {AS_BYTES}"
-    )
+    # Corpus extraction writes the text before the first colon to its output, as the reason for skipping the file.
+    return InputError(f"{kind} data, {evidence}: {where}: {remedy}; or read its raw bytes: {AS_BYTES}")

@@ -210,7 +210,7 @@ class Decompressor:
         if encoding := self._kind if self._kind in UNICODE else unicode_of(self._head):
             self._recoder = _Recoder(self._read, encoding, self._path, may_grow=self._may_grow, is_marked=True)
         elif (inner := content_of(b"", self._head)) in TABLES or self._head.startswith(b"\x1f\x8b\x08"):
-            problem = f"cannot read {inner or 'gzip'} data inside {self._kind} data"
+            problem = f"{inner or 'gzip'} data inside {self._kind} data"
             raise InputError(f"{problem}: {show_input(self._path)}: decompress it first")
 
     def _read(self, view: memoryview) -> int:
@@ -260,7 +260,7 @@ class Decompressor:
             return InputError(f"trailing bytes after {self._kind} data: {place}: remove them")
         if isinstance(self._text, _ZstdFrames) and self._text.lacks_dictionary:
             remedy = "decompress it with zstd -d -D DICTIONARY"
-            return InputError(f"the zstd data needs a dictionary from another file: {place}: {remedy}")
+            return InputError(f"zstd data that needs a dictionary from another file: {place}: {remedy}")
         check = _CHECKS.get(self._kind, "hadoop fs -text")
         return InputError(f"damaged {self._kind} data: {place}: {error}: copy the file again; {check} checks it")
 
