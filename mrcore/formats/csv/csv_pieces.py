@@ -1,4 +1,4 @@
-"""Cuts the whole text of a CSV file into pieces of complete rows, for inference from all rows."""
+"""Splits a whole CSV file into chunks of complete rows, for schema inference from all rows."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ ROW_BYTES_MAX = 16 << 20  # a longer row more likely has an unclosed quote, whic
 
 
 def row_pieces(source: Input, form: Csv, header: Header) -> Iterator[bytes | None]:
-    """Yields the rows below the header, in pieces. Where a row is too long to be held, it yields None and ends.
+    """Yields the rows below the header in chunks. If a row is too long to buffer, yields None and stops.
 
     Raises:
         InputError: the file cannot be read, or its compressed data is damaged.

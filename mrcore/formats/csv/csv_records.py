@@ -1,7 +1,7 @@
-"""Splits the first lines of a CSV file, and says what they look like: a header, a row, or a table of their own.
+"""Parses the first lines of a CSV file, and tests whether they look like a header, a row, or a separate table.
 
-The standard library's lenient parser splits these few lines. :mod:`mrcore.formats.csv.csv_layout` draws the
-conclusions, and :mod:`mrcore.formats.csv.csv_single_header` asks the same questions about a header that it writes.
+The standard library's lenient parser splits these few lines. :mod:`mrcore.formats.csv.csv_layout` combines the tests
+into a decision, and :mod:`mrcore.formats.csv.csv_single_header` applies them to the headers that it writes.
 """
 
 from __future__ import annotations
@@ -19,14 +19,15 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-# that are looked at behind the leading comments; of long lines, at least three
+# Limits on the sample, not counting leading comments. At least three lines are sampled, however long.
 _LINES = 200
 _BYTES = 64 << 10
-_ROWS = 30  # that decide what a column holds
-_MOST = 0.7  # of its values must be numbers or times, which leaves room for footnotes and totals
-_PREAMBLE_LINES_MAX = 20  # of keys and values in one block; more are a table
-_PLAIN_NUMBER = r"[-+]?(?:\d+(?:\.\d*|,\d\d?)?|\.\d+)(?:[eE][-+]?\d+)?"  # not 1,234, whose size is in doubt
-_ESCAPED = r'\\"[^,;|\t\r\n]'  # a quote behind a backslash that ends no field
+_ROWS = 30  # the number of rows used to classify a column
+# The share of values that makes a column one of numbers or times. The rest allows for footnotes and totals.
+_MOST = 0.7
+_PREAMBLE_LINES_MAX = 20  # a longer block of key-value lines counts as a table
+_PLAIN_NUMBER = r"[-+]?(?:\d+(?:\.\d*|,\d\d?)?|\.\d+)(?:[eE][-+]?\d+)?"  # excludes the ambiguous 1,234
+_ESCAPED = r'\\"[^,;|\t\r\n]'  # a backslash and a quote that do not end a field
 _LIKE_VALUE = re.compile(r"[-+]?[.,]?\d[\d.,:/ T+-]*(?:[eE][-+]?\d+|Z)?")  # also ranges, versions and phone numbers
 _NUMBER = r"[-+]?(?:\d+(?:[.,]\d+|[ '\u00a0\u202f]\d{3})*\.?|[.,]\d+)(?:[eE][-+]?\d+)?"
 _MONTH = r"(?:jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*\.?"
@@ -39,12 +40,12 @@ _TIME = rf"(?i)(?:{_DATE})(?:[t :]{_CLOCK})?|{_CLOCK}"
 
 
 class Record(NamedTuple):
-    """A line that is not blank, or several if a quoted field spans them.
+    """A non-blank line, or several lines if a quoted field spans them.
 
     Attributes:
         line: the number of its first line, from 0.
-        cells: its fields, without blanks around them.
-        text: as the file has it.
+        cells: its fields, stripped of surrounding whitespace.
+        text: its raw text.
     """
 
     line: int
@@ -58,35 +59,35 @@ class Record(NamedTuple):
 
     @property
     def has_hash(self) -> bool:
-        """Whether it begins as comments do."""
+        """Whether the record begins with ``#``, like a comment."""
         return self.text.startswith("#")
 
     def fits(self, width: int) -> bool:
-        """Whether it has so many fields, and at most empty ones behind them."""
+        """Whether the record has at least ``width`` fields, and all further fields are empty."""
         return len(self.cells) >= width and not any(self.cells[width:])
 
     def is_quoted(self, cell: str) -> bool:
-        """Whether a cell stands in quotes."""
+        """Whether this field value appears in quotes in the record's raw text."""
         return '"' + cell.replace('"', '""') + '"' in self.text
 
 
 def first_lines(text: bytes, *, is_whole: bool) -> list[str]:
-    """Returns the lines to look at."""
-    found = list[str]()
+    """Decodes the first complete lines of a file for layout detection. Leading comments do not count to the limits."""
+    lines = list[str]()
     size = 0
     count = 0
     for line in io.BytesIO(text):
         if count >= _LINES or (size > _BYTES and count >= 3) or not (is_whole or line.endswith(b"\n")):
             break
-        found.append(line.decode("utf-8", "replace"))
+        lines.append(line.decode("utf-8", "replace"))
         if count or not (line.startswith(b"#") or line.isspace()):
             size = size + len(line)
             count = count + 1
-    return found
+    return lines
 
 
 def split_records(lines: Sequence[str], split: Split) -> list[Record]:
-    """Returns the records of lines. Backslashes escape quotes only if the lines need that to be a table."""
+    """Parses lines into records. Backslashes escape quotes only if the field counts would otherwise be uneven."""
     records = _records(lines, split)
     if has_one_width(records) or not any("\\" in line and re.search(_ESCAPED, line) for line in lines):
         return records
@@ -94,16 +95,17 @@ def split_records(lines: Sequence[str], split: Split) -> list[Record]:
 
 
 def _records(lines: Sequence[str], split: Split) -> list[Record]:
+    """Parses lines into records, omitting blank lines and a last record that is truncated inside quotes."""
     records: list[Record] = []
     start = 0
     try:
         for fields, end in split_rows(lines, split._replace(skip_spaces=split.delimiter != " ")):
             text = "".join(lines[start:end])
-            is_cut = end == len(lines) and end > start + 1 and fields[-1].endswith("\n") and text.count('"') % 2
-            if (len(fields) > 1 or text.strip()) and not (is_cut and records):
+            is_truncated = end == len(lines) and end > start + 1 and fields[-1].endswith("\n") and text.count('"') % 2
+            if (len(fields) > 1 or text.strip()) and not (is_truncated and records):
                 records.append(Record(start, [field.strip() for field in fields], text))
             start = end
-    except csv.Error:  # the lines before it must do
+    except csv.Error:  # use the records parsed so far
         pass
     return records
 
@@ -114,12 +116,12 @@ def has_one_width(records: Sequence[Record]) -> bool:
 
 
 def kind_of(cell: str) -> str:
-    """Returns what a cell holds: ``number``, ``time``, ``text``, or ``missing``."""
+    """Classifies a field as ``number``, ``time``, ``text`` or ``missing``."""
     if cell.isdecimal():
         return "number"
     if _is_gap(cell):
         return "missing"
-    if not any(map(str.isdecimal, cell)):  # spares most files the time to compile the patterns
+    if not any(map(str.isdecimal, cell)):  # for most files, this avoids compiling the patterns
         return "text"
     if re.fullmatch(_TIME, cell):
         return "time"
@@ -127,7 +129,7 @@ def kind_of(cell: str) -> str:
 
 
 def is_value(cell: str) -> bool:
-    """Whether a cell holds a number or a time."""
+    """Whether a field holds a number or a time."""
     return kind_of(cell) in ("number", "time")
 
 
@@ -136,18 +138,18 @@ def _is_gap(cell: str) -> bool:
 
 
 def columns_of(records: Sequence[Record]) -> Iterator[tuple[str, ...]]:
-    """Yields the cells of each column, with empty ones for records that are too short."""
+    """Transposes records into columns, padding short records with empty fields."""
     return itertools.zip_longest(*[record.cells for record in records], fillvalue="")
 
 
 def _columns_below(record: Record, rows: Sequence[Record], count: int = _ROWS) -> Iterator[list[str]]:
-    """Yields the values that each column has in the first rows, without the missing ones."""
+    """Yields the non-missing values of each column in the first ``count`` rows, ignoring repeats of ``record``."""
     for values in columns_of([row for row in rows[:count] if row.cells != record.cells] or rows[:1]):
         yield [value for value in values if value and not _is_gap(value)]
 
 
 def _over_values(record: Record, rows: Sequence[Record]) -> list[str]:
-    """Returns the cells of a record, but for missing values, in the columns that have numbers or times below it."""
+    """Returns the non-missing fields of a record that lie above columns of numbers or times."""
     return [
         cell
         for cell, values in zip(record.cells, _columns_below(record, rows), strict=False)
@@ -156,15 +158,16 @@ def _over_values(record: Record, rows: Sequence[Record]) -> list[str]:
 
 
 def names_numbers(record: Record, rows: Sequence[Record]) -> bool:
-    """Whether a record has mostly names over the columns of numbers and times, which proves it a header."""
+    """Whether a record has mostly text above the columns of numbers and times, which proves that it is a header."""
     cells = _over_values(record, rows)
     return 2 * sum(not _LIKE_VALUE.fullmatch(cell) for cell in cells) > len(cells)
 
 
 def resembles_rows(record: Record, rows: Sequence[Record]) -> bool:
-    """Whether a record has no names over the numbers and times of rows; if they have none, whether it has their texts.
+    """Whether a record looks like the rows below it.
 
-    That is too little to take it for a row; see :func:`is_row`.
+    It does if its fields above columns of numbers and times all look like such values. If there are no such columns, at
+    least two of its fields must recur in their columns. This is too weak to prove it a data row; see :func:`is_row`.
     """
     if cells := _over_values(record, rows or [record]):
         return all(map(_LIKE_VALUE.fullmatch, cells))
@@ -172,10 +175,11 @@ def resembles_rows(record: Record, rows: Sequence[Record]) -> bool:
 
 
 def is_row(record: Record, rows: Sequence[Record]) -> bool:
-    """Whether some columns of rows have numbers or times, and a record above them has such a value in each of these.
+    """Whether a record is a data row: it has a number or a time above every column of numbers or times.
 
-    A marker such as ``NA`` counts as a value, and so does an empty cell beside much other evidence. Years, consecutive
-    ints, and values that are quoted unlike those below them are names.
+    There must be at least one such column. A marker such as ``NA`` counts as a value, and so does an empty field if the
+    other evidence is strong. Years, consecutive integers, and values that are quoted unlike those below them count as
+    column names.
     """
     if not any(map(str.isdecimal, record.text)) or are_labels(record.cells) or has_quoted_numbers(record, rows):
         return False
@@ -202,7 +206,7 @@ def is_row(record: Record, rows: Sequence[Record]) -> bool:
 
 
 def has_quoted_numbers(record: Record, rows: Sequence[Record]) -> bool:
-    """Whether a record quotes a number or a time to make it a name: its writer does not quote all such values."""
+    """Whether a record quotes a number or a time that its writer would normally not quote, marking it as a name."""
     for index, cell in enumerate(record.cells if '"' in record.text else ()):
         if not is_value(cell) or "," in cell or not record.is_quoted(cell):  # a comma may need the quotes
             continue
@@ -219,13 +223,13 @@ def _is_year(cell: str) -> bool:
 
 
 def are_years(cells: Sequence[str]) -> bool:
-    """Whether the numbers and times among cells are several years, each of them once."""
+    """Whether the numbers and times among the fields are two or more distinct years."""
     values = [*filter(is_value, cells)]
     return len(set(values)) == len(values) > 1 and all(map(_is_year, values))
 
 
 def are_labels(cells: Sequence[str]) -> bool:
-    """Whether the numbers and times among cells are several years, or several consecutive ints."""
+    """Whether the numbers and times among the fields look like column labels: several years or consecutive integers."""
     values = [*filter(is_value, cells)]
     if len(values) < 2 or not all(value.isdecimal() and len(value) < 10 for value in values):
         return False
@@ -244,7 +248,11 @@ def are_outliers(record: Record, rows: Sequence[Record]) -> bool:
 
 
 def _is_far(label: float, values: Sequence[str]) -> bool:
-    """Whether a number is off the range of values by a factor, and by more than its width on a linear or log scale."""
+    """Whether ``label`` lies far outside the range of the numeric ``values``.
+
+    It must differ from the nearest value by a factor of at least 3, and by more than the width of the range on a linear
+    or a logarithmic scale.
+    """
     numbers = sorted(float(value.replace(",", ".")) for value in values if re.fullmatch(_PLAIN_NUMBER, value))
     if len(numbers) < max(1, sum(map(is_value, values))):
         return False
@@ -256,7 +264,10 @@ def _is_far(label: float, values: Sequence[str]) -> bool:
 
 
 def is_sentence(record: Record, below: Sequence[Record], delimiter: str) -> bool:
-    """Whether a line with ``#`` and delimiters reads like a sentence. It takes two signs: a header may show any one."""
+    """Whether a line that starts with ``#`` and contains delimiters is a prose comment rather than a header.
+
+    Two signs of prose are required, because a header may show any one of them.
+    """
     word_counts = [len(cell.lstrip("#").split()) for cell in record.cells]
     if not record.has_hash or record.text.startswith("# of ") or len(word_counts) < 2 or not word_counts[0]:
         return False
@@ -274,7 +285,7 @@ def is_sentence(record: Record, below: Sequence[Record], delimiter: str) -> bool
 
 
 def _is_cased_like(record: Record, rows: Sequence[Record]) -> bool:
-    """Whether a record has capitals, and each of its cells has the letter case of the one below it."""
+    """Whether a record has capitals, and each of its fields has the same letter case as the field below it."""
 
     def case_of(cell: str) -> tuple[bool, bool]:
         return cell.isupper(), cell.islower()
@@ -309,6 +320,6 @@ def _is_table(first: Record, rows: Sequence[Record]) -> bool:
         return has_values and len(rows) > 1
     if len(rows) >= _PREAMBLE_LINES_MAX:
         return True
-    if any(len(column_kinds) > 1 for column_kinds in kinds):  # as the values of a list are
+    if any(len(column_kinds) > 1 for column_kinds in kinds):  # mixed types are typical of a key-value list
         return has_values and len(rows) > 1
     return first.filled > 2 or len(rows) > 1 or kinds[-1] == {"number"}

@@ -1,8 +1,8 @@
 """Infers the types of CSV columns from the first rows of files.
 
-A column is of the first of the types int, float and string that keeps the meaning of the sample's values. The kernel
-that reads the files classifies them, so it takes every value of the sample later. No task guesses anything: a value
-after the sample that is of another type is a fault.
+A column gets the first of the types int, float and string that preserves the meaning of the sampled values. The kernel
+that later reads the files also classifies the sample, so it accepts every sampled value. Tasks never infer types: a
+value of another type after the sample is an error.
 """
 
 from __future__ import annotations
@@ -24,23 +24,23 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Csv
 
 ODD_CELLS_MAX = 3
-"""A column with numbers and no more different texts than these was probably meant to have only numbers."""
+"""A column with numbers and at most this many distinct other strings was probably meant to be numeric."""
 LIKE_NUMBER = r"[-+\u2212(<>~$€£¥ ]*\d[\d,.' \u00a0\u202f]*[-)%$€£¥ ]*(?: ?[A-Za-z]{1,3})?"
 
-_COLUMNS_AT_ONCE = 500  # because each takes 17 KiB in a batch
+_COLUMNS_AT_ONCE = 500  # columns per parsing pass; each takes 17 KiB in a batch
 _SAFE_DIGITS = 14  # with fewer digits before the point, a float always holds two decimal places
-_KEPT_BYTES = 4 << 20  # of the texts of floats, among which equal numbers are looked for
+_KEPT_BYTES = 4 << 20  # the most float text that is retained, to find different spellings of one number
 
 
 class Sample:
-    """The columns of the files that were looked at so far.
+    """Collects example values from CSV files, and infers the column types from them.
 
     Args:
-        names: of the columns to look at, which may be only some of the files' columns.
+        names: the columns to sample, which may be a subset of the files' columns.
 
     Attributes:
-        is_whole: whether all rows of all files were looked at.
-        kept_as_text: after :meth:`columns`, those of numbers that parsing would change, each with the reason.
+        is_whole: whether all rows of all files were sampled.
+        kept_as_text: after :meth:`columns`, the numeric columns that parsing would change, each with the reason.
     """
 
     def __init__(self, names: tuple[str, ...], form: Csv, types: Mapping[str, str]) -> None:
@@ -49,12 +49,14 @@ class Sample:
         self._examples: dict[str, dict[bytes, int]] = {name: {} for name in names}  # see CsvReader.classify()
         for name, kind in types.items():
             if name not in self._examples:
-                raise UsageError(f"type for unknown column: {name!r}{did_you_mean(name, names, hint(names, form)[2:])}")
+                raise UsageError(
+                    f"cannot set a type for unknown column: {name!r}{did_you_mean(name, names, hint(names, form)[2:])}"
+                )
             check_type(kind)
         self._stated = dict(types)
         self._wanted = self._examples.keys() - self._stated.keys()
         self._separators = dict(zip(names, form.separators_of(list(names)), strict=True))
-        self._floats: dict[str, list[bytes]] = {}  # lines with the texts of columns that have floats
+        self._floats: dict[str, list[bytes]] = {}  # the raw values of each float column, one per line
         self._room = _KEPT_BYTES
         self.is_whole = True
         self.kept_as_text: dict[str, str] = {}
@@ -62,23 +64,29 @@ class Sample:
     def read(
         self, text: bytes, header: Header | tuple[str, ...], at: int, *, is_whole: bool, is_cut: bool = False
     ) -> None:
-        """Reads the rows of a text from an offset on. Faulty ones are left to the job.
+        """Samples the rows of ``text`` from the offset ``at``. Skips malformed rows, which the job handles later.
 
         Args:
-            header: of the text, or its names.
-            is_cut: the text may end inside quotes; the lines behind such a quote are no rows.
+            header: the header of the text, or its column names.
+            is_cut: the text may be truncated inside a quoted field. The lines after the opening quote are then ignored.
         """
         header = header if isinstance(header, Header) else Header(header, 0)
         places = [place for place, name in enumerate(header.names) if name in self._wanted]
         for first in range(0, len(places), _COLUMNS_AT_ONCE):
             self._read(text, header, places[first : first + _COLUMNS_AT_ONCE], at, is_whole=is_whole, is_cut=is_cut)
 
-    def _read(self, text: bytes, header: Header, places: list[int], at: int, *, is_whole: bool, is_cut: bool) -> None:
+    def _read(
+        self, text: bytes, header: Header, places: list[int], offset: int, *, is_whole: bool, is_cut: bool
+    ) -> None:
+        """Classifies the values of the columns at the header indices ``places``.
+
+        Padded short rows get a second pass.
+        """
         columns = Columns(["binary"] * len(places))
-        short = bytearray()
+        padded_rows = bytearray()
         reader = reader_of(self._form, header, columns, places)
-        while at < len(text):
-            reader.begin(text, at)
+        while offset < len(text):
+            reader.begin(text, offset)
             while reader.read(len(text), len(text), is_whole):
                 for index, place in enumerate(places):
                     name = header.names[place]
@@ -90,26 +98,26 @@ class Sample:
                         self._room -= len(lines)
             if not reader.fault or (is_cut and reader.fault == "open quote"):
                 break
-            at = reader.fault_end or text.find(b"\n", reader.next) + 1 or len(text)
+            offset = reader.fault_end or text.find(b"\n", reader.next) + 1 or len(text)
             if reader.fault == "few fields" and self._form.fills:
                 missing = header.leading + len(header.names) - reader.fault_fields
-                short += fill_row(text[reader.next : at], missing, self._form)
+                padded_rows += fill_row(text[reader.next : offset], missing, self._form)
         reader.end()
-        if short:
-            self._read(bytes(short), header, places, 0, is_whole=True, is_cut=False)
+        if padded_rows:
+            self._read(bytes(padded_rows), header, places, 0, is_whole=True, is_cut=False)
 
     @property
     def is_to_come(self) -> bool:
-        """Whether there was no value yet, and the user does not state all types."""
+        """Whether types remain to be inferred, but no value has been seen yet."""
         return not any(self._examples.values()) and not self._stated.keys() >= {*self.names}
 
     def _values_of(self, name: str) -> dict[str, int]:
-        """Returns the examples of a column, but for texts that stand for null, which may be quoted."""
-        found = {text.decode(errors="replace"): bits for text, bits in self._examples[name].items()}
-        return {text: bits for text, bits in found.items() if text.strip() not in self._form.nulls}
+        """Returns a column's example values with their class bits, excluding null strings, even quoted ones."""
+        examples = {text.decode(errors="replace"): bits for text, bits in self._examples[name].items()}
+        return {text: bits for text, bits in examples.items() if text.strip() not in self._form.nulls}
 
     def may_have_thousands(self) -> dict[str, str]:
-        """Returns the columns of floats whose points may all separate thousands, each with one of its values."""
+        """Returns the float columns in which every dot could be a thousands separator, each with an example value."""
         examples = {}
         for name, lines in self._floats.items():
             if self._separators[name] != "." or not self.has_numbers(name):
@@ -121,24 +129,28 @@ class Sample:
         return examples
 
     def texts_of(self, name: str) -> list[str]:
-        """Returns the first few values of a column that are no numbers."""
+        """Returns the first few non-numeric values of a column."""
         return [text.strip() for text, bits in self._values_of(name).items() if bits == IS_TEXT]
 
     def kinds_of(self, name: str) -> int:
-        """Returns the bits, such as ``IS_FLOAT``, of all values of a column."""
+        """Returns the union of the class bits, such as ``IS_FLOAT``, of a column's sampled values."""
         return functools.reduce(operator.or_, self._values_of(name).values(), 0)
 
     def has_numbers(self, name: str) -> bool:
-        """Whether a column has numbers, and no other text than markers of missing ones."""
+        """Whether a column has numbers, and no text other than missing-value markers."""
         bits = self.kinds_of(name)
         return bool(bits & (IS_INT | IS_FLOAT)) and not bits & IS_TEXT
 
     def columns(self, *, may_grow: bool = False) -> tuple[Column, ...]:
-        """Returns the columns. One with no other numbers than nan and inf, or without values so far, is of strings."""
+        """Returns the columns with their declared or inferred types.
+
+        A column is text if its only numbers are nan and inf, or if a partial sample has no value for it.
+        """
         stated = {name: Column(name, kind) for name, kind in self._stated.items()}
         return tuple([stated.get(name) or self._guess(name, may_grow=may_grow) for name in self.names])
 
     def _guess(self, name: str, *, may_grow: bool) -> Column:
+        """Infers one column from its examples. Numbers stay text if parsing would be lossy or they include markers."""
         if not self._examples[name]:
             if self.is_whole:
                 return Column(name, "int", True, is_empty=not may_grow)
@@ -147,16 +159,16 @@ class Sample:
         missing = tuple([text for text, bits in values.items() if bits == IS_MISSING])
         if not self.has_numbers(name):
             texts = self.texts_of(name)
-            if long := next((text for text in texts if re.fullmatch(r"-?[1-9]\d{18,}", text)), ""):
-                self.kept_as_text[name] = f"{long} does not fit an int"
-            has_few = len(texts) <= ODD_CELLS_MAX and self.kinds_of(name) & (IS_INT | IS_FLOAT)
-            is_like_numbers = has_few or all(map(re.compile(LIKE_NUMBER).fullmatch, texts))
+            if long_int := next((text for text in texts if re.fullmatch(r"-?[1-9]\d{18,}", text)), ""):
+                self.kept_as_text[name] = f"{long_int} does not fit an int"
+            has_few_texts = len(texts) <= ODD_CELLS_MAX and self.kinds_of(name) & (IS_INT | IS_FLOAT)
+            is_like_numbers = has_few_texts or all(map(re.compile(LIKE_NUMBER).fullmatch, texts))
             return Column(name, "string", True, markers=(tuple(texts[:1]) or missing) if is_like_numbers else ())
         bits = self.kinds_of(name)
         kind = "float" if bits & (IS_FLOAT | IS_NOT_FINITE) else "int"
-        if why := self._loss_of(name, values, bits) if kind == "float" else "":
-            self.kept_as_text[name] = why
-        is_lossy = bool(why or bits & IS_CODE)
+        if loss := self._loss_of(name, values, bits) if kind == "float" else "":
+            self.kept_as_text[name] = loss
+        is_lossy = bool(loss or bits & IS_CODE)
         if is_lossy or bits & IS_MISSING:
             return Column(
                 name,
@@ -167,11 +179,11 @@ class Sample:
                 separators="" if self._separators[name] == "." else self._separators[name],
                 output_type="string" if is_lossy else kind,
             )
-        padded = [text for text, one in values.items() if one & IS_PADDED]
+        padded = [text for text, value_bits in values.items() if value_bits & IS_PADDED]
         return Column(name, kind, True, markers=tuple(padded[:1]), is_sampled=not self.is_whole or may_grow)
 
     def _loss_of(self, name: str, values: Mapping[str, int], bits: int) -> str:
-        """Returns what parsing would lose in a column of floats; an empty text if it loses nothing that matters."""
+        """Explains what parsing a column as floats would lose, or returns an empty string if nothing that matters."""
         for text, kind in values.items():
             if kind & IS_CODE and kind & IS_FLOAT and not text.lstrip().startswith("+"):
                 return f"{text} may be a code"
@@ -186,14 +198,14 @@ class Sample:
             return f"a float would lose digits of {amount}"
         if pair := _equal_numbers(numbers):
             return f"{pair[0]} and {pair[1]} would be the same number"
-        may_be_version = bits & IS_PADDED and self._separators[name].startswith(".")  # none has a decimal comma
+        may_be_version = bits & IS_PADDED and self._separators[name].startswith(".")  # versions never use a comma
         if may_be_version and (version := _padded_version(name, numbers)):
             return f"{version} may be a version"
         return ""
 
 
 def replacements(separators: str) -> list[tuple[str, str]]:
-    """Returns what to replace in numbers with these separators, one after the other, to make them plain."""
+    """Returns the (old, new) replacements, in order, that convert numbers with these separators to plain notation."""
     decimal = separators[:1]
     thousands = separators[1:]
     dropped = " \u00a0\u202f" if thousands == " " else thousands
@@ -212,7 +224,7 @@ def _loses_cents(text: str) -> bool:
 
 
 def _padded_version(name: str, numbers: Sequence[str]) -> str:
-    """Returns a value such as 1.10 if the name of its column, or its place after 1.9, shows that it is a version."""
+    """Returns a value such as 1.10 if the column name, or its position after 1.9, shows it is a version, else empty."""
     if any(re.search(r"\.0\d|\.\d{3}|-", text) for text in numbers):
         return ""
     is_named = re.search(r"(?i)(?<!con)(?<!di)(?<!in)version|release(?!d)", name) is not None
@@ -229,7 +241,7 @@ def _padded_version(name: str, numbers: Sequence[str]) -> str:
 
 
 def _equal_numbers(numbers: Iterable[str]) -> tuple[str, str] | None:
-    """Returns two texts of one float that is not whole, such as 3.10 and 3.1."""
+    """Returns two different spellings of the same non-integer float, such as 3.10 and 3.1, or None."""
     texts: dict[float, str] = {}
     for text in numbers:
         number = float(text)
