@@ -1,19 +1,19 @@
-"""Reads the rows of columnar files, as :class:`mrcore.engine.scan.text_rows.RowReader` reads those of text.
+"""Reads the rows of columnar files, with the interface of :class:`mrcore.engine.scan.text_rows.RowReader`.
 
 Parquet is decoded natively wherever :mod:`mrcore.engine.scan.parquet_columns` allows it. All other row groups and
-formats go to :mod:`mrcore.engine.scan.table_rows`, which loads pyarrow.
+formats fall back to :mod:`mrcore.engine.scan.table_rows`, which imports pyarrow.
 
-The native scan exists because loading pyarrow takes as long as a short query, and because pyarrow expands every value
-before a filter sees it. Nested columns are decoded by :mod:`mrcore.engine.scan.nested_columns`.
+The native scan exists because importing pyarrow takes as long as a short query, and because pyarrow materializes every
+value before a filter sees it. Nested columns are decoded by :mod:`mrcore.engine.scan.nested_columns`.
 
-- The scan reads byte ranges, as object stores offer them. With a mapping, every codec library would have to survive the
-  SIGBUS of a truncated file.
-- Writers choose the size of pages, up to 100 MB in DuckDB's files, and the footer does not state it. Pages beyond the
-  scan's memory therefore go to mapped temporary files, so that no job fails because of its input's writer.
-- A task that begins inside a row group skips pages by their headers. The page index is not used, because pyarrow and
-  DuckDB do not write it by default.
-- pandas' ``RangeIndex`` reaches the scan as a generated page of deltas, so filters, splits and pruning treat it like
-  any column.
+- The scan reads byte ranges, which object stores also support. If it mapped the file, every codec library would have to
+  survive the SIGBUS caused by a truncated file.
+- The writer chooses the page size (up to 100 MB in DuckDB's files), and the footer does not record it. Pages that
+  exceed the scan's memory are therefore held in mapped temporary files, so that no page size makes a job fail.
+- A task that starts inside a row group skips pages by reading their headers. The page index is not used, because
+  pyarrow and DuckDB do not write it by default.
+- pandas' ``RangeIndex`` is passed to the scan as a generated delta-encoded page, so filters, splits and pruning treat
+  it like any other column.
 """
 
 from __future__ import annotations
@@ -66,22 +66,22 @@ if TYPE_CHECKING:
     from mrcore.storage.filesystem.mapped_out import FileBuffers
     from mrcore.storage.inputs.byte_ranges import ByteRanges
 
-    Chunks = Sequence[Chunk | None]  # of the wanted columns in a row group
+    Chunks = Sequence[Chunk | None]  # the column chunks of the requested columns in one row group
 
-SAMPLE_BATCHES = 2  # at each place of a file that is sampled
-SAMPLE_ROWS = 1 << 16  # most rows that are read for them, if the source keeps only a fraction
-SAMPLE_BYTES = 256 << 10  # of a column chunk in an object are fetched ahead for them
+SAMPLE_BATCHES = 2  # the number of batches read at each sampled position of a file
+SAMPLE_ROWS = 1 << 16  # the maximum rows scanned to fill these batches, if the source keeps only a fraction of its rows
+SAMPLE_BYTES = 256 << 10  # the bytes prefetched from each sampled column chunk in an object store
 _DAY_US = 86_400_000_000
 
 
 class Segment(NamedTuple):
-    """Consecutive rows of a file, of which any range can be read at little cost, also after an error.
+    """Consecutive rows of a file, any range of which can be read cheaply, even after an error.
 
     Attributes:
-        start, stop: numbers of rows in the file.
-        batch_rows: how many rows make a record batch.
-        read: yields the rows from one such number up to another.
-        batch: the rows, if pyarrow has read them.
+        start, stop: the range of row numbers in the file.
+        batch_rows: the number of rows per record batch.
+        read: yields the batches for a (start, stop) range of row numbers.
+        batch: the record batch with the rows, if pyarrow has read them.
     """
 
     start: int
@@ -92,14 +92,14 @@ class Segment(NamedTuple):
 
 
 class ParquetReader:
-    """Reads the spans of a source; see :class:`mrcore.engine.scan.text_rows.RowReader`, whose members it has.
+    """Reads spans of Parquet and Arrow files, with the interface of :class:`mrcore.engine.scan.text_rows.RowReader`.
 
     Args:
-        limit: bytes of memory for pages and dictionaries. What exceeds it is mapped from files in ``folder``.
+        limit: the memory budget in bytes for pages and dictionaries. The excess is mapped from files in ``folder``.
 
     Attributes:
-        pruned: number of row groups that were left out, because a condition on the rows is true for none of them.
-        filtered: number of rows that were read, but not yielded; see :meth:`push_down`.
+        pruned: the number of row groups skipped because their statistics show that no row can match.
+        filtered: the number of rows that were read but not yielded; see :meth:`push_down`.
     """
 
     def __init__(
@@ -111,12 +111,14 @@ class ParquetReader:
         self._progress = progress
         self._pruner = Pruner(source.where, source.columns)
         self._pool = PagePool(limit, _overflow_in(folder))
-        self._leaves: list[Leaf | None] = []  # for which the cursors are
-        self._marks: LegacyMarks | None = None  # of the file for which they are
+        self._leaves: list[Leaf | None] = []  # the leaf columns that the cursors read
+        # The legacy calendar markers of the file for which the cursors were created.
+        self._marks: LegacyMarks | None = None
         self._cursors: list[ColumnCursor | None] = []
-        self._nested: dict[int, NestedColumn] = {}  # of the file that batches() reads
+        self._nested: dict[int, NestedColumn] = {}  # the nested columns of the current file that are read natively
         self.pass_arrays: Callable[[dict[str, Any]], dict[str, Any]] | None = None  # see engine.python.passed_arrays
-        self.needs_row_group: Callable[[dict[str, Range]], bool] | None = None  # asked with its statistics
+        # Decides from a row group's statistics whether to read it.
+        self.needs_row_group: Callable[[dict[str, Range]], bool] | None = None
         self._is_native = False  # whether the last batch was read natively
         self.skipped = 0
         self.rows = 0
@@ -125,8 +127,8 @@ class ParquetReader:
         self._pushdown: Pushdown | None = None
         self._only_counts = False
         self._unused: Collection[str] = ()
-        self._scan: Scan  # of the last batch
-        self.ranges: Sequence[RowRange] = ()  # a row group begins with a row
+        self._scan: Scan  # the scan that produced the last batch
+        self.ranges: Sequence[RowRange] = ()  # always empty: row groups start at row boundaries, so none need verifying
 
     @functools.cached_property
     def _plain_scan(self) -> Scan:
@@ -144,27 +146,29 @@ class ParquetReader:
         return TableReader(self._source, self.pass_arrays)
 
     def push_down(self, pushdown: Pushdown, unused: Collection[str], top: TopFilter | None = None) -> None:
-        """Has the native scan apply conditions. Its batches are then ``FilteredColumns``; those of pyarrow are not.
+        """Makes the native scan apply pushed-down predicates.
+
+        Batches that it has filtered are of class ``FilteredColumns``. Batches read by pyarrow are not filtered.
 
         Args:
-            unused: names of the columns that these batches may lack. They have zeros or empty strings.
-            top: the task's filter, if the pushdown has a sort key.
+            unused: the columns that need not be decoded in filtered batches. They hold zeros or empty strings.
+            top: the task's top-k filter, if the pushdown has a sort key.
         """
         self._pushdown = pushdown
         self._unused = unused
         pushdown.begin(self._wanted, top)
 
     def count_from_footers(self) -> None:
-        """Has the native scan yield no batches. It adds their rows to :attr:`filtered`, unless it must sample them."""
+        """Makes the native scan only count rows, in :attr:`filtered`, unless the source samples its rows."""
         self._only_counts = True
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
-        """Returns the rows of the last batch, and the number of each in the file."""
+        """Returns the rows of the last batch as dicts, and their row numbers in the file."""
         if not self._is_native:
             return self._table.rows_at()
         names = tuple([column.name for column in self._wanted])
-        places = self._scan.places()
-        return self._scan.columns.dicts(names) if names else [{} for _ in places], places
+        row_numbers = self._scan.places()
+        return self._scan.columns.dicts(names) if names else [{} for _ in row_numbers], row_numbers
 
     def places(self) -> Sequence[int]:
         """Returns the number of each row of the last batch in its file."""
@@ -172,7 +176,7 @@ class ParquetReader:
 
     @property
     def batch(self) -> Batch | None:
-        """The last record batch, if pyarrow has read it and whole rows are wanted."""
+        """The last record batch if pyarrow read it and the source asks for whole rows, otherwise None."""
         return None if self._is_native else self._table.batch
 
     @property
@@ -181,10 +185,12 @@ class ParquetReader:
         return self._scan.first_row if self._is_native else self._table.begin
 
     def batches(self, span: Span) -> Iterator[Columns]:
-        """Yields each batch of a span's rows. If whole rows are wanted, only :meth:`rows_at` may have them.
+        """Yields the batches of a span.
+
+        If the source asks for whole rows, a batch may be empty and its rows only available from :meth:`rows_at`.
 
         Raises:
-            InputError: the file cannot be read or is damaged, has changed, or has text that is not UTF-8.
+            InputError: the file is unreadable or corrupt, has changed, or contains text that is not UTF-8.
         """
         with open_input(span.original, span.state) as fd, reading(span.path):
             if isinstance(self._source.form, Parquet):
@@ -192,12 +198,14 @@ class ParquetReader:
                 footer = read_footer(source, span.path, self._source.form)
                 _check_names(footer, span)
                 leaves = self._leaves_of(footer)
-                may_divide = not isinstance(leaves, str) and object_of(fd) is None  # both tasks would fetch its chunks
+                # In an object store, two tasks that share a row group would both download its chunks.
+                may_divide = not isinstance(leaves, str) and object_of(fd) is None
                 pieces, pruned = pieces_of(footer, span, self._wanted, self._pruner, may_divide=may_divide)
                 self.pruned += pruned
-                if self.needs_row_group is not None and may_divide:  # a sorted file has its extremes at both ends
+                # Read the last and the first row group first, because a sorted file has its extreme values there.
+                if self.needs_row_group is not None and may_divide:
                     pieces = pieces[-1:] + pieces[:-1]
-                # Pages of lists do not say which rows they have, so their row groups stay undivided.
+                # The pages of list columns do not record which rows they hold, so their row groups are never divided.
                 self._nested = {} if self._source.as_batches or span.row_range else nested_columns(footer, self._wanted)
                 leaves = leaves_of(footer, self._wanted, self._nested) if self._nested else leaves
                 with self._expecting(fd, footer, pieces):
@@ -216,12 +224,13 @@ class ParquetReader:
         self._progress(span.stop - span.start)
 
     def segments(self, fd: int, path: bytes, row: int) -> Iterator[Segment]:
-        """Yields the segments of an open file, from the row group on that has a row. Each is valid until the next one.
+        """Yields the segments of an open file, starting with the row group that contains ``row``.
 
-        A segment is a row group for the native scan, and a record batch for pyarrow.
+        A segment is a row group for the native scan, and a record batch for pyarrow. Each is valid until the next is
+        yielded.
 
         Raises:
-            InputError: as :meth:`batches`.
+            InputError: the file is unreadable or corrupt; see :meth:`batches`.
         """
         leaves: list[Leaf | None] | str = ""
         if isinstance(self._source.form, Parquet):
@@ -244,7 +253,7 @@ class ParquetReader:
                 yield self._native_segment(source, footer, group, chunks)
 
     def native_segment(self, fd: int, path: bytes, group: RowGroup) -> Segment | None:
-        """Returns the segment of one row group of an open Parquet file; None if only pyarrow can read it."""
+        """Returns the segment for one row group of an open Parquet file, or None if only pyarrow can read it."""
         assert isinstance(self._source.form, Parquet)
         source = ranges_of(fd)
         footer = read_footer(source, path, self._source.form)
@@ -257,6 +266,7 @@ class ParquetReader:
         return self._native_segment(source, footer, group, chunks)
 
     def _native_segment(self, source: ByteRanges, footer: Footer, group: RowGroup, chunks: Chunks) -> Segment:
+        """Returns a segment that reads any row range of a row group with the native scan."""
         first_row = group.first_row
 
         def read(start: int, stop: int) -> Iterator[Columns]:
@@ -266,6 +276,8 @@ class ParquetReader:
         return Segment(first_row, first_row + group.rows, batch_rows, read)
 
     def _table_segments(self, file: TableFile, group: RowGroup, path: bytes) -> Iterator[Segment]:
+        """Reads a row group with pyarrow, and yields a segment for each record batch."""
+
         def read(batch: Batch, first_row: int, start: int, stop: int) -> Iterator[Columns]:
             self._is_native = False
             return self._table.take(file, batch.slice(start - first_row, stop - start), start, path)
@@ -276,7 +288,7 @@ class ParquetReader:
             row += batch.num_rows
 
     def sample(self, path: bytes, places: int) -> Iterator[Columns]:
-        """Yields some rows at so many places at most, evenly over a file."""
+        """Yields a few batches from each of at most ``places`` evenly spaced positions in a file."""
         with open_input(path) as fd, reading(path):
             if isinstance(self._source.form, Parquet):
                 source = ranges_of(fd)
@@ -292,19 +304,27 @@ class ParquetReader:
                 yield from itertools.islice(self._read_table(file, Piece(group, 0, -1), path), SAMPLE_BATCHES)
 
     def _expecting(self, fd: int, footer: Footer, pieces: Sequence[Piece]) -> contextlib.AbstractContextManager[None]:
-        """Has the chunks of the wanted columns fetched ahead, if they are in an object."""
-        if (one := object_of(fd)) is None:
+        """Returns a context that prefetches the pieces' column chunks, if the file is in an object store."""
+        if (remote_object := object_of(fd)) is None:
             return contextlib.nullcontext()
         from mrcore.engine.store_tasks import expect_chunks
 
-        return expect_chunks(one, footer, [piece.group for piece in pieces], leaves_under(footer, self._wanted))
+        return expect_chunks(
+            remote_object, footer, [piece.group for piece in pieces], leaves_under(footer, self._wanted)
+        )
 
     def _leaves_of(self, footer: Footer) -> list[Leaf | None] | str:
+        """Returns the Parquet leaf of each requested column, or a string with the reason to fall back to pyarrow."""
         return AS_BATCHES if self._source.whole and self._source.as_batches else leaves_of(footer, self._wanted)
 
     def _read_parquet(
         self, fd: int, source: ByteRanges, footer: Footer, leaves: list[Leaf | None] | str, pieces: Sequence[Piece]
     ) -> Iterator[Columns]:
+        """Yields the batches of the given row ranges, natively where possible and otherwise with pyarrow.
+
+        Args:
+            leaves: the leaf of each requested column, or the reason why the whole file needs pyarrow.
+        """
         file = None
         if isinstance(leaves, str):
             file = self._open_table(fd, footer.path, leaves)
@@ -322,28 +342,31 @@ class ParquetReader:
                 continue
             try:
                 yield from self._read_piece(source, footer, piece, chunks)
-            except BadValueError:  # pyarrow reads the rest, or says what is wrong with it
+            except BadValueError:  # fall back to pyarrow, which reads the remaining rows or reports the bad value
                 rest = piece._replace(start=self._scan.first_row - piece.group.first_row)
                 yield from self._read_table(self._open_table(fd, footer.path), rest, footer.path)
 
     def _read_piece(self, source: ByteRanges, footer: Footer, piece: Piece, chunks: Chunks) -> Iterator[Columns]:
-        for cursor, leaf, chunk in zip(self._cursors, self._leaves, chunks, strict=False):  # nested leaves follow
+        """Opens the cursors on a row group's column chunks, and returns the native scan's batches for the piece."""
+        # The extra chunks at the end belong to nested columns.
+        for cursor, leaf, chunk in zip(self._cursors, self._leaves, chunks, strict=False):
             if cursor is not None and chunk is not None and (codec := codec_of(chunk.codec)) is not None:
                 read_into = _index_reader(footer, piece.group) if leaf is footer.index_leaf else source.read_into
                 cursor.open(read_into, shown(footer.path), chunk.start, chunk.size, codec, chunk.values)
         return self._read_native(source, piece, footer, _batch_rows(piece.group, chunks))
 
     def _make_cursors(self, footer: Footer, leaves: list[Leaf | None]) -> None:
-        """Makes a cursor for each leaf, unless the last file had the same ones."""
+        """Creates a cursor for each leaf, or keeps the cursors if the previous file had equal leaves."""
         if leaves != self._leaves or footer.marks != self._marks:
             self._marks = footer.marks
             self._cursors = [
                 leaf and _cursor_of(self._pool, index, leaf, column, footer)
                 for index, (leaf, column) in enumerate(zip(leaves, self._wanted, strict=True))
             ]
-        self._leaves = leaves  # also if they are equal, because a footer knows its index by identity
+        self._leaves = leaves  # assign even if equal, because the leaf of the pandas index is recognized by identity
 
     def _begin_file(self, footer: Footer, leaves: list[Leaf | None]) -> None:
+        """Prepares the cursors for a file, and warns about missing columns and omitted pandas metadata."""
         self._make_cursors(footer, leaves)
         for column in self._wanted:
             name = ".".join(column.path) or column.name
@@ -352,15 +375,21 @@ class ParquetReader:
         report_omissions(footer.pandas_metadata, footer.path)
 
     def _read_native(self, source: ByteRanges, piece: Piece, footer: Footer, batch_rows: int) -> Iterator[Columns]:
+        """Yields the batches of a piece with the native scan, applying pushed-down filters and sampling.
+
+        The cursors of the flat columns must already be open on the piece's row group.
+        """
         path = footer.path
         sample = self._source.sample
         draw = None
         conditions = None
         pushdown = self._pushdown
         cursors = zip(self._wanted, self._cursors, strict=True)
+        # Predicates are pushed down only if all their columns have a cursor in this file.
         if pushdown and pushdown.names.isdisjoint([column.name for column, cursor in cursors if cursor is None]):
             conditions = pushdown.filter_for(footer, piece.group)
             if conditions is None:
+                # No row can match. A divided row group is counted only by the task that has its first row.
                 self.pruned += not piece.start
                 return
         is_needed = self.needs_row_group is None or self.needs_row_group(footer.ranges(piece.group, self._wanted))
@@ -381,13 +410,17 @@ class ParquetReader:
         columns = scan.columns
         group = piece.group
         period = 0
-        if self._source.as_batches:  # the function sees where batches end
+        if self._source.as_batches:  # the user function can observe the batch boundaries
             batch_rows = BATCH
             period = footer.record_batch_rows(group, [column.name for column in self._wanted])
         nested = self._nested
-        opened = {column: column.open(self._pool, source, footer, group) for column in dict.fromkeys(nested.values())}
-        all_cursors = [opened[nested[at]] if at in nested else cursor for at, cursor in enumerate(self._cursors)]
-        rejected = 0  # before the batch that is being read
+        nested_cursors = {
+            column: column.open(self._pool, source, footer, group) for column in dict.fromkeys(nested.values())
+        }
+        all_cursors = [
+            nested_cursors[nested[index]] if index in nested else cursor for index, cursor in enumerate(self._cursors)
+        ]
+        rejected = 0  # the rows filtered out before the batch that is being read
         try:
             scan.begin(all_cursors, group.first_row, piece.start, piece.stop, draw, batch_rows, conditions, period)
             while rows := scan.read():
@@ -398,6 +431,7 @@ class ParquetReader:
             self.filtered = self.filtered + scan.rejected
         except BadValueError as error:
             if nested:
+                # The caller falls back to pyarrow, starting with the failed batch.
                 self.rows += rejected
                 self.filtered += rejected
                 raise
@@ -409,6 +443,7 @@ class ParquetReader:
                 report_truncated(column.name, path, is_int96=leaf.physical == INT96)
 
     def _bad_value(self, footer: Footer, row: int, index: int) -> InputError:
+        """Returns the user-facing error for the value in ``row`` of column ``index`` that the scan has rejected."""
         from mrcore.engine.scan.bad_times import bad_time
         from mrcore.formats.parquet.time_corrections import legacy_timestamp
 
@@ -422,11 +457,12 @@ class ParquetReader:
             return bad_time(path, row, column.name)
         if not leaf.type.is_uint64 and leaf.type.precision <= DECIMAL_DIGITS:
             return bad_value(path, row, column)
-        wide = "uint64" if leaf.type.is_uint64 else column.type.replace("(", "(38,")
-        what = f"a value that does not fit type {column.type}: {shown(path)}, column {column.name}: row {row + 1}"
-        return BadRecordError(f"{what} needs more than 63 bits: state its type as {wide} or float, in a schema")
+        wide_type = "uint64" if leaf.type.is_uint64 else column.type.replace("(", "(38,")
+        problem = f"a value that does not fit type {column.type}: {shown(path)}, column {column.name}: row {row + 1}"
+        return BadRecordError(f"{problem} needs more than 63 bits: state its type as {wide_type} or float, in a schema")
 
     def _open_table(self, fd: int, path: bytes, reason: str = "") -> TableFile:
+        """Opens a file with pyarrow and checks its columns. ``reason`` goes into the error if pyarrow is missing."""
         if reason:
             import_pyarrow(f"{shown(path)} ({reason})")
         file = open_columnar(self._source.form, fd, path)
@@ -434,7 +470,7 @@ class ParquetReader:
         return file
 
     def _read_table(self, file: TableFile, piece: Piece, path: bytes) -> Iterator[Columns]:
-        """Reads a piece with pyarrow. A stop of -1 is the end of the row group."""
+        """Yields the batches of a piece, read with pyarrow. A ``piece.stop`` of -1 means the end of the row group."""
         self._is_native = False
         table = self._table
         for columns in table.read(file, piece.group, path, piece.start, piece.stop):
@@ -444,6 +480,7 @@ class ParquetReader:
 
 
 def _check_names(file: Footer | TableFile, span: Span) -> None:
+    """Checks that a file's column names match one of the schemas that the span allows, if it lists any."""
     if span.schemas:
         from mrcore.formats.schemas.schema_check import arrow_names, check_names, parquet_names
 
@@ -451,24 +488,25 @@ def _check_names(file: Footer | TableFile, span: Span) -> None:
 
 
 def _why_unreadable(leaves: Sequence[Leaf | None], chunks: Chunks) -> str:
-    """Returns why pyarrow must read a row group; empty if the native scan can."""
+    """Returns the reason why a row group needs pyarrow, or an empty string if the native scan can read it."""
     reasons = [why_unreadable(leaf, chunk) for leaf, chunk in zip(leaves, chunks, strict=True) if leaf and chunk]
     return max(reasons, default="")
 
 
 def _groups_from(groups: Sequence[RowGroup], row: int) -> Sequence[RowGroup]:
-    """Returns the last row group that begins at or before a row, and all behind it."""
-    begun = sum([group.first_row <= row for group in groups])
-    return groups[max(0, begun - 1) :]
+    """Returns the last row group that starts at or before ``row``, and all later row groups."""
+    started_count = sum([group.first_row <= row for group in groups])
+    return groups[max(0, started_count - 1) :]
 
 
 def _batch_rows(group: RowGroup, chunks: Chunks) -> int:
+    """Returns the rows per batch, at most ``BATCH``, for which a decoded batch takes about ``BATCH_BYTES``."""
     size = sum([chunk.decoded_size for chunk in chunks if chunk is not None])
     return min(BATCH, BATCH_BYTES * group.rows // max(1, size))
 
 
 def sampled_chunks(path: bytes, columns: Sequence[Column], places: int) -> list[tuple[bytes, int, int]]:
-    """Returns about the ranges of a Parquet file that :meth:`ParquetReader.sample` reads."""
+    """Returns the approximate (path, start, stop) byte ranges that :meth:`ParquetReader.sample` will read."""
     with open_input(path) as fd, reading(path):
         footer = read_footer(ranges_of(fd), path)
     leaves = leaves_under(footer, columns)
@@ -477,7 +515,7 @@ def sampled_chunks(path: bytes, columns: Sequence[Column], places: int) -> list[
 
 
 def _sampled(footer: Footer, places: int) -> Iterator[Piece]:
-    """Yields at most so many disjoint pieces, which begin evenly over a file."""
+    """Yields at most ``places`` disjoint row ranges whose starts are spread evenly over a file."""
     groups = [group for group in footer.row_groups if group.rows]
     for group in groups[:: -(-len(groups) // places) or 1]:
         step = max(SAMPLE_BATCHES * BATCH, -(-group.rows // max(1, places // len(groups))))
@@ -486,9 +524,11 @@ def _sampled(footer: Footer, places: int) -> Iterator[Piece]:
 
 
 def _overflow_in(folder: bytes) -> Callable[[int], memoryview]:
+    """Returns an allocator of buffers that are mapped from temporary files in ``folder``."""
+
     @functools.cache
     def buffers() -> FileBuffers:
-        from mrcore.storage.filesystem.mapped_out import FileBuffers  # which loads tempfile
+        from mrcore.storage.filesystem.mapped_out import FileBuffers  # imported late, because it imports tempfile
 
         return FileBuffers(folder)
 
@@ -496,7 +536,7 @@ def _overflow_in(folder: bytes) -> Callable[[int], memoryview]:
 
 
 def _index_reader(footer: Footer, group: RowGroup) -> Callable[[memoryview, int], int]:
-    """Returns what a cursor reads the chunk of pandas' index with, which is not in the file."""
+    """Returns a read function for the generated page of pandas' ``RangeIndex``, which the file does not store."""
     assert footer.index is not None
     page = footer.index.page(group.first_row, group.rows)
 
@@ -509,6 +549,7 @@ def _index_reader(footer: Footer, group: RowGroup) -> Callable[[memoryview, int]
 
 
 def _cursor_of(pool: PagePool, index: int, leaf: Leaf, column: Column, footer: Footer) -> ColumnCursor:
+    """Returns a cursor that decodes a Parquet leaf column as the type of ``column``."""
     assert leaf.type is not None
     multiplier = _DAY_US if leaf.type.kind == "date" != column.type else 1000 if leaf.unit == "ms" else 1
     return ColumnCursor(

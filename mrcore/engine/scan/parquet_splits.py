@@ -1,9 +1,11 @@
-"""Decides which rows of a Parquet file the task of a span reads, and skips row groups by their statistics.
+"""Decides which rows of a Parquet file belong to a span, and prunes row groups by their statistics.
 
-By default, a span owns the row groups that begin in it. Jobs without a shuffle write a part file for each span, so that
-rule must not change. A *balanced* span only stands for its share of the file: of the bytes of the columns that are
-read, in the row groups that are not skipped. Its ends may be inside row groups. Each task computes its ends from the
-footer with the same function, so neighbours agree, and the driver need not look into the file.
+By default, a span owns the row groups that begin in it. Jobs without a shuffle write one part file per span, so that
+rule must not change.
+
+The offsets of a *balanced* span only denote a fraction of the file's work, which is the bytes of the requested columns
+in the row groups that are not pruned. Such a span may begin and end inside row groups. Every task computes its
+boundaries from the footer with the same function, so adjacent tasks agree, and the driver need not read the file.
 """
 
 from __future__ import annotations
@@ -30,10 +32,12 @@ if TYPE_CHECKING:
     from mrcore.formats.schemas.column_ranges import Range
 
 PROBES = 12
-"""Most row groups whose statistics every task checks, unless it can skip one of them."""
+"""The maximum number of row groups whose statistics every task probes. If any can be pruned, it checks all."""
 SNAP = 16
-"""An end moves to the border of a row group if that is within this fraction of a split: both tasks of a divided row
-group decode its dictionaries, and one page of each column."""
+"""A span boundary moves to a row group boundary that is within 1/SNAP of a split.
+
+Dividing a row group has a cost: both tasks decode its dictionaries and one page of each column.
+"""
 
 
 class Piece(NamedTuple):
@@ -45,41 +49,46 @@ class Piece(NamedTuple):
 
 
 class Pruner:
-    """Finds the row groups for whose rows one of some conditions is never true."""
+    """Prunes the row groups whose statistics show that no row satisfies all the predicates."""
 
     def __init__(self, where: Sequence[Expression], columns: Sequence[Column]) -> None:
-        # Terms are tried one by one, so that the first selective one spares most row groups the others.
+        # Conjuncts are tested one at a time, so that after a selective one, few row groups need the remaining tests.
         self.where = tuple([term for condition in where for term in conjuncts(condition)])
         self._names = [tuple(columns_in(condition)) for condition in self.where]
         self._columns = columns
 
     def wanted(self, file: Footer | TableFile, groups: Sequence[RowGroup]) -> list[RowGroup]:
-        """Returns the other row groups."""
-        left = list(groups)
+        """Returns the row groups that may contain a matching row."""
+        remaining = list(groups)
         for condition, names in zip(self.where, self._names, strict=True):
             columns = [column for column in self._columns if column.name in names]
-            ranges = [file.ranges(group, columns) for group in left]
-            if len(left) < 2 or not _is_true_of_common(condition, names, ranges):
-                left = [group for group, known in zip(left, ranges, strict=True) if may_be_true(condition, known)]
-        return left
+            ranges = [file.ranges(group, columns) for group in remaining]
+            if len(remaining) < 2 or not _is_true_of_common(condition, names, ranges):
+                remaining = [
+                    group for group, stats in zip(remaining, ranges, strict=True) if may_be_true(condition, stats)
+                ]
+        return remaining
 
 
-def _is_true_of_common(condition: Expression, names: Sequence[str], found: Sequence[dict[str, Range]]) -> bool:
-    """Whether a condition may be true within what all ranges have in common, as is usual for unsorted data."""
-    common = {}
+def _is_true_of_common(condition: Expression, names: Sequence[str], group_stats: Sequence[dict[str, Range]]) -> bool:
+    """Returns whether a predicate may be true within the intersection of all row groups' value ranges.
+
+    If so, it can prune no row group, and need not be tested on each. This is the usual case for unsorted data.
+    """
+    intersection = {}
     for name in names:
-        ranges = [one[name] for one in found if name in one]
+        ranges = [stats[name] for stats in group_stats if name in stats]
         if not ranges:
             continue
-        if any(one.least is None or not one.has_values for one in ranges):
+        if any(column_range.least is None or not column_range.has_values for column_range in ranges):
             return False
-        least = max([one.least for one in ranges])
-        most = min([one.most for one in ranges])
-        if least > most:
+        lower = max([column_range.least for column_range in ranges])
+        upper = min([column_range.most for column_range in ranges])
+        if lower > upper:
             return False
-        has_nulls = all(one.has_nulls for one in ranges)
-        common[name] = ranges[0]._replace(least=least, most=most, has_nulls=has_nulls)
-    return may_be_true(condition, common)
+        has_nulls = all(column_range.has_nulls for column_range in ranges)
+        intersection[name] = ranges[0]._replace(least=lower, most=upper, has_nulls=has_nulls)
+    return may_be_true(condition, intersection)
 
 
 def owned_groups(groups: Sequence[RowGroup], span: Span) -> list[RowGroup]:
@@ -98,53 +107,60 @@ def pieces_in(groups: Sequence[RowGroup], first: int, stop: int) -> list[Piece]:
 def pieces_of(
     footer: Footer, span: Span, columns: Sequence[Column], pruner: Pruner, *, may_divide: bool
 ) -> tuple[list[Piece], int]:
-    """Returns the rows of a span, and how many skipped row groups it counts.
+    """Returns the row ranges that a span's task must read, and the number of pruned row groups that it reports.
 
     Args:
-        may_divide: the reader can begin inside a row group.
+        may_divide: whether the reader can start inside a row group.
     """
     if span.row_range is not None:
         return pieces_in(footer.row_groups, *span.row_range), 0
     if not span.balanced_bytes or span.stop - span.start == span.size:
         owned = owned_groups(footer.row_groups, span)
-        wanted = pruner.wanted(footer, owned)
-        return [Piece(group, 0, group.rows) for group in wanted if group.rows], len(owned) - len(wanted)
+        remaining = pruner.wanted(footer, owned)
+        return [Piece(group, 0, group.rows) for group in remaining if group.rows], len(owned) - len(remaining)
     shares = _shares_of(footer, tuple(columns), pruner)
     pieces = list(shares.pieces(span, may_divide=may_divide))
     if shares.pruned is not None:
+        # The whole file is already pruned, and its first span reports the count.
         return pieces, 0 if span.start else shares.pruned
-    numbers = {group.number for group in pruner.wanted(footer, [piece.group for piece in pieces])}
-    skipped = [piece for piece in pieces if piece.group.number not in numbers and not piece.start]
-    return [piece for piece in pieces if piece.group.number in numbers], len(skipped)
+    remaining_numbers = {group.number for group in pruner.wanted(footer, [piece.group for piece in pieces])}
+    skipped = [piece for piece in pieces if piece.group.number not in remaining_numbers and not piece.start]
+    return [piece for piece in pieces if piece.group.number in remaining_numbers], len(skipped)
 
 
 def leaves_under(footer: Footer, columns: Sequence[Column]) -> list[Leaf]:
-    """Returns the leaves that may be read for some columns: all of the nested columns that they are in."""
-    roots = {name for one in columns for name in (one.name, one.name.partition(".")[0], *one.path[:1])}
+    """Returns the Parquet leaves that reading ``columns`` may touch: all leaves of their top-level fields."""
+    roots = {name for column in columns for name in (column.name, column.name.partition(".")[0], *column.path[:1])}
     return [leaf for leaf in footer.schema.leaves if leaf.path[0] in roots]
 
 
 class _Shares:
-    """The work of reading some columns of a file, in bytes, and where it is.
+    """Maps fractions of a file's work to rows, using prefix sums over its row groups.
+
+    The work of a row group is the bytes of the requested columns, plus one per row.
 
     Attributes:
-        pruned: number of row groups that are left out; None: probes found none, so each task checks only its own.
+        pruned: the number of pruned row groups. None if no probed row group could be pruned, in which case each task
+            prunes only its own.
     """
 
     def __init__(self, footer: Footer, columns: Sequence[Column], pruner: Pruner) -> None:
         leaves = leaves_under(footer, columns)
         groups = footer.row_groups
         probes = groups[:: -(-len(groups) // PROBES) or 1]
-        wanted = pruner.wanted(footer, probes)
+        remaining = pruner.wanted(footer, probes)
         self.pruned: int | None = None
-        if len(wanted) < len(probes) or len(probes) == len(groups):
-            groups = wanted if len(probes) == len(groups) else pruner.wanted(footer, groups)
+        if len(remaining) < len(probes) or len(probes) == len(groups):
+            groups = remaining if len(probes) == len(groups) else pruner.wanted(footer, groups)
             self.pruned = len(footer.row_groups) - len(groups)
         self._groups = [group for group in groups if group.rows]
-        self._starts = [0, *itertools.accumulate([one.rows + footer.size_of(one, leaves) for one in self._groups])]
+        self._starts = [
+            0,
+            *itertools.accumulate([group.rows + footer.size_of(group, leaves) for group in self._groups]),
+        ]
 
     def pieces(self, span: Span, *, may_divide: bool) -> Iterator[Piece]:
-        """Yields the rows of a balanced span."""
+        """Yields the row ranges that make up a balanced span's fraction of the work."""
         total = self._starts[-1]
         snap = total * span.balanced_bytes // span.size // SNAP if may_divide else total
         (first, start), (last, stop) = [self._row_at(total * at // span.size, snap) for at in (span.start, span.stop)]
@@ -154,25 +170,32 @@ class _Shares:
                 yield piece
 
     def _row_at(self, work: int, snap: int) -> tuple[int, int]:
-        """Returns the index of a row group and a row in it, which never descend as the work before them grows."""
+        """Returns the row group index, and the row within it, at a given amount of cumulative work.
+
+        The result snaps to a row group boundary within ``snap`` of ``work``, or else is rounded down to a whole batch.
+        It never decreases as ``work`` grows.
+        """
         index = bisect.bisect_right(self._starts, work) - 1
         if index == len(self._groups):
             return index, 0
         before = work - self._starts[index]
-        behind = self._starts[index + 1] - work
-        if min(before, behind) <= snap:
-            return index + (behind < before), 0
-        return index, self._groups[index].rows * before // (before + behind) // BATCH * BATCH
+        after = self._starts[index + 1] - work
+        if min(before, after) <= snap:
+            return index + (after < before), 0
+        return index, self._groups[index].rows * before // (before + after) // BATCH * BATCH
 
 
 _last: tuple[Footer, object, _Shares] | None = None
 
 
 def _shares_of(footer: Footer, columns: tuple[Column, ...], pruner: Pruner) -> _Shares:
-    """Consecutive tasks of a process mostly read the same file, so the last result is cached."""
+    """Returns how a file's work is distributed over its row groups.
+
+    The last result is cached, because consecutive tasks of a process usually read the same file.
+    """
     global _last
-    # the literals 1, 1.0 and True are equal
     last = _last
+    # repr() distinguishes the literals 1, 1.0 and True, which compare equal.
     key = (columns, repr(pruner.where))
     if last is None or last[0] is not footer or last[1] != key:
         last = (footer, key, _Shares(footer, columns, pruner))

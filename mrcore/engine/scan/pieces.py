@@ -1,14 +1,13 @@
-"""Cuts the text of a compressed file into pieces, each in a file of its own, so that several tasks can read them.
+"""Splits the text of a compressed file into pieces, one file each, so that several tasks can read it.
 
-Only one reader can decompress a file, from its beginning on. A piece ends behind a whole record, so that whoever reads
-it needs no other. In its file all bytes stand at their places in the text: before the piece is a hole, which takes no
-space on the disk. So the offsets in errors, and those that functions see, are those of the text. The file begins with
-the header line, if the text has one::
+Such a file can only be decompressed sequentially, by one process. Each piece ends at a record boundary, so a task needs
+no other piece. A piece's file is sparse: every byte is at its offset in the whole text, after a hole that takes no disk
+space. The offsets in error messages and those passed to user functions are therefore offsets in the text. The file
+begins with the header line, if the text has one::
 
     file := header hole LF record*
 
-Where a piece ends follows from the text alone, and not from the time or from the library that decompresses. So a piece
-can be made again.
+The end of a piece depends only on the text, not on timing or on the decompression library, so a piece can be recreated.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ if TYPE_CHECKING:
     from mrcore.formats.codecs.decompression import Reading
 
 WINDOW = 1 << 20
-# bytes that are read at a time to find the end of a record
+# The bytes read at a time while searching for the end of a record. The step doubles up to the maximum.
 _STEP_LEAST = 64 << 10
 _STEP_MAX = 8 << 20
 _NUMBERS = struct.Struct("=QQq8s")
@@ -41,11 +40,11 @@ _MARK = b"mrpiece1"
 
 
 class Borders(Protocol):
-    """Finds where records end in a file that has a part of the text.
+    """Finds record boundaries in a file that holds part of a text.
 
     Attributes:
-        header: bytes at the beginning of the text that each piece needs.
-        rows: rows before the last border that was found; -1: they are not counted.
+        header: the bytes at the start of the text that every piece needs.
+        rows: the number of rows before the last boundary found, or -1 if rows are not counted.
     """
 
     header: bytes
@@ -56,43 +55,44 @@ class Borders(Protocol):
         ...
 
     def find(self, fd: int, start: int, at: int, end: int, *, final: bool) -> int | None:
-        """Returns the offset of the first record that begins at ``at`` or behind it; None: more text is needed.
+        """Returns the offset of the first record that starts at or after ``at``, or None if more text is needed.
 
         Args:
-            start: where a record begins, at ``at`` or before it.
-            end: the file has the text up to here.
-            final: no more text will come.
+            start: a known record boundary at or before ``at``.
+            end: the offset up to which the file holds the text.
+            final: whether ``end`` is the end of the whole text.
         """
         ...
 
 
 class TextBorders:
-    """Cuts text between keys; see :class:`Borders`."""
+    """Finds the boundaries between the tokens or lines of plain text; see :class:`Borders`."""
 
     header = b""
     rows = -1
 
     def __init__(self, tokenizer: str) -> None:
         self._table = CountTable(tokenizer)
-        self._seen = 0  # there is no border between the place that is wanted and this one
+        self._seen = 0  # the text from the requested offset up to here has no boundary
 
     def open(self, fd: int) -> None:
         pass
 
     def find(self, fd: int, start: int, at: int, end: int, *, final: bool) -> int | None:
+        """Returns the first token boundary at or after ``at``, or None if more text is needed."""
         at = max(at, self._seen)
         while at < end:
             data = os.pread(fd, min(WINDOW, end - at + 1), at - 1)
-            found = at - 1 + self._table.align(data, 1)
-            if found < at - 1 + len(data):
-                return found
-            at = found
-            self._seen = found
+            boundary = at - 1 + self._table.align(data, 1)
+            if boundary < at - 1 + len(data):
+                return boundary
+            at = boundary
+            self._seen = boundary
         return end if final else None
 
 
 class RowBorders:
-    """Cuts CSV between rows; see :class:`Borders`. It reads all rows, because a line end may be inside quotes."""
+    """Finds CSV row boundaries by parsing every row, because a line break may be quoted; see :class:`Borders`."""
 
     def __init__(self, form: Csv, path: bytes) -> None:
         self._form = form
@@ -106,20 +106,21 @@ class RowBorders:
         self.header = os.pread(fd, self._header.end, 0)
 
     def find(self, fd: int, start: int, at: int, end: int, *, final: bool) -> int | None:
+        """Returns the first row boundary at or after ``at``, or None if more text is needed. Counts the rows."""
         if not start:
             self.open(fd)
             if not final and not read_header(fd, self._path, self._form, may_grow=True).names:
                 return None
         first = max(start, self._header.end)
-        rows, found = count_rows(fd, self._form, self._header, first, at, -1 if final else end)
-        if found < at and not final:
+        rows, boundary = count_rows(fd, self._form, self._header, first, at, -1 if final else end)
+        if boundary < at and not final:
             return None
         self.rows += rows
-        return found
+        return boundary
 
 
 def borders_of(source: TextSource | RowSource, path: bytes) -> Borders:
-    """Returns what finds the borders of the records that a task reads."""
+    """Returns the record boundary finder for a source's format."""
     rows = source.rows if isinstance(source, TextSource) else source
     if rows is None:
         assert isinstance(source, TextSource)
@@ -128,9 +129,12 @@ def borders_of(source: TextSource | RowSource, path: bytes) -> Borders:
 
 
 class Piece(NamedTuple):
-    """Where the piece in a file begins and ends in the text, and how many rows are before it, or -1.
+    """The location of a piece in the decompressed text.
 
-    ``cut`` is the error of a file whose text ends too early, behind this piece.
+    Attributes:
+        start, stop: its byte range.
+        rows: the number of rows before it, or -1 if unknown.
+        cut: the error message, if the compressed file is truncated after this piece.
     """
 
     start: int
@@ -139,15 +143,15 @@ class Piece(NamedTuple):
     cut: str = ""
 
     def encode(self) -> bytes:
-        """Returns the numbers for a file beside that of the piece."""
+        """Returns the contents of the metadata file that is stored next to the piece's text."""
         return _NUMBERS.pack(self.start, self.stop, self.rows, _MARK)
 
     @classmethod
     def decode(cls, data: bytes, path: bytes) -> Piece:
-        """Returns what :meth:`encode` made.
+        """Parses a metadata file that :meth:`encode` produced.
 
         Raises:
-            CorruptionError: it did not make this.
+            CorruptionError: the data is invalid.
         """
         if len(data) == _NUMBERS.size:
             start, stop, rows, mark = _NUMBERS.unpack(data)
@@ -157,12 +161,12 @@ class Piece(NamedTuple):
 
 
 class PieceCutter:
-    """Writes the pieces of a text, one after the other.
+    """Writes consecutive pieces of a text, each ending at a record boundary.
 
     Args:
-        read: reads the text.
-        taken: called with the number of bytes that are about to be written; may raise to refuse them.
-        start: offset in the text of the first byte that is read. Then the first piece may begin inside a record.
+        read: reads the next bytes of the text into a buffer.
+        taken: called with the number of bytes about to be written. It may raise an error to refuse them.
+        start: the offset in the text of the first byte read. If it is not 0, the first piece may begin inside a record.
     """
 
     def __init__(
@@ -172,17 +176,19 @@ class PieceCutter:
         self._borders = borders
         self._taken = taken
         self._buffer = bytearray(WINDOW)
-        self._start = start  # of the next piece
-        self._left = b""  # text of the next piece that was read already
+        self._start = start  # the offset of the next piece
+        self._left = b""  # the text already read past the end of the previous piece
         self._is_whole = False  # whether the text has been read to its end
 
     @property
     def is_done(self) -> bool:
-        """Whether the pieces have all of the text."""
+        """Whether all of the text has been written to pieces."""
         return self._is_whole and not self._left
 
     def write(self, fd: int, until: int) -> Piece:
-        """Writes the next piece into an empty file: the text up to the first record from ``until`` on; -1: to the end.
+        """Writes the next piece into the empty file ``fd``, and returns its location.
+
+        The piece ends at the first record boundary at or after ``until``, or at the end of the text if that is -1.
 
         Raises:
             InputError: the text cannot be read.
@@ -196,41 +202,45 @@ class PieceCutter:
         _write(fd, self._left, start)
         end = start + len(self._left)
         step = _STEP_LEAST
+        # Copy the text up to the nominal end of the piece.
         while end < until or until < 0:
             count = self._read_more(fd, end, WINDOW if until < 0 else until - end)
             if not count:
                 break
             end += count
-        border = start if 0 <= until <= start else end if until < 0 or end < until else None
-        while border is None:
-            border = self._borders.find(fd, start, until, end, final=self._is_whole)
-            aim = end + step
-            while border is None and end < aim and (count := self._read_more(fd, end, aim - end)):
+        boundary = start if 0 <= until <= start else end if until < 0 or end < until else None
+        # Copy more text, in growing steps, until it contains a record boundary.
+        while boundary is None:
+            boundary = self._borders.find(fd, start, until, end, final=self._is_whole)
+            target_end = end + step
+            while boundary is None and end < target_end and (count := self._read_more(fd, end, target_end - end)):
                 end += count
             step = min(_STEP_MAX, 2 * step)
         if not start:
             self._borders.open(fd)
-        self._left = _read(fd, border, end)
-        os.ftruncate(fd, border)
-        self._start = border
-        return Piece(start, border, rows)
+        # The text after the boundary belongs to the next piece.
+        self._left = _read(fd, boundary, end)
+        os.ftruncate(fd, boundary)
+        self._start = boundary
+        return Piece(start, boundary, rows)
 
-    def _read_more(self, fd: int, at: int, most: int) -> int:
+    def _read_more(self, fd: int, offset: int, bytes_max: int) -> int:
+        """Copies up to ``bytes_max`` more bytes of text to ``offset`` in the file. Returns the count, 0 at the end."""
         if self._is_whole:
             return 0
         with memoryview(self._buffer) as view:
-            count = self._read(view[:most])
+            count = self._read(view[:bytes_max])
             self._taken(count)
-            _write(fd, view[:count], at)
+            _write(fd, view[:count], offset)
         self._is_whole = not count
         return count
 
 
-def _write(fd: int, data: bytes | memoryview, at: int) -> None:
+def _write(fd: int, data: bytes | memoryview, offset: int) -> None:
     with memoryview(data) as view:
-        done = 0
-        while done < len(view):
-            done += os.pwrite(fd, view[done:], at + done)
+        bytes_written = 0
+        while bytes_written < len(view):
+            bytes_written += os.pwrite(fd, view[bytes_written:], offset + bytes_written)
 
 
 def _read(fd: int, start: int, stop: int) -> bytes:

@@ -1,8 +1,8 @@
-"""Finds out that a condition is true for no row of a part of a file, from what is known of the part's columns.
+"""Uses column statistics to prove that a predicate is true for no row of a file or row group.
 
-The values of a column fall into up to three kinds: nulls, NaN, and all others, which lie between two ends. For each
-combination of kinds, an expression has a set of possible results. Each set may be too large, but never too small. If no
-set has True in it, nobody needs to read the part.
+The values of a column fall into up to three kinds: nulls, NaN, and ordinary values between a minimum and a maximum. For
+each combination of kinds, the predicate is evaluated to a set of possible results: a subset of True, False and null.
+Each set may be too large, but never too small. If no set contains True, the rows need not be read.
 """
 
 from __future__ import annotations
@@ -39,9 +39,9 @@ if TYPE_CHECKING:
 
     from mrcore.engine.operators.row_spec import RowStep
 
-COLUMNS_MAX = 4  # of a condition; with more, the combinations would be too many
-SINGLE_COLUMNS_MAX = 16  # of such a condition that are tried one by one
-UNKNOWN = ""  # stands for a computed column
+COLUMNS_MAX = 4  # the maximum number of columns evaluated together; more would give too many combinations
+SINGLE_COLUMNS_MAX = 16  # a predicate with more columns is tested on each column alone, for at most this many columns
+UNKNOWN = ""  # the placeholder name of a computed column, which has no statistics
 _MAY_FAIL = {"add", "subtract", "multiply", "floor", "remainder", "absolute", "round", "days_after", "to_int", *PARSES}
 _DATE_BYTES = len("2026-01-31")
 _ANY = frozenset((True, False, None))
@@ -49,53 +49,56 @@ Results = frozenset[bool | None]
 
 
 def conditions_of(steps: Iterable[RowStep], by_file: Collection[str] = ()) -> tuple[Expression, ...]:
-    """Returns the first conditions on rows, in terms of the columns that are read.
+    """Returns the predicates of the leading filter steps, rewritten in terms of the input columns.
 
-    They end before the first step that may fail, as an int may leave its range. Whether a job fails must not depend on
-    which parts of a file it reads. They also end before other rows are joined, and before event time is read, because
-    each row moves that.
+    Collection stops at the first step that may fail, for example by integer overflow, because whether a job fails must
+    not depend on pruning. It also stops at a join, and at the assignment of event time, which every row may advance.
 
     Args:
-        by_file: columns that have one value in each file. What a condition computes of them alone may fail all the
-            same: the caller computes it for each file, and reads those for which it does.
+        by_file: the columns that are constant within each file. A subexpression of only these columns is allowed to
+            fail: the caller evaluates it for each file, and reads the files for which it fails.
     """
-    found: list[Expression] = []
-    names: dict[str, str] = {}  # of the columns that were read, by their present names; others have theirs still
+    predicates: list[Expression] = []
+    # Maps current column names to input column names; columns that are not listed are unchanged.
+    input_names: dict[str, str] = {}
     for step in steps:
         if not isinstance(step, Where | Select):
             break
-        made = [step.condition] if isinstance(step, Where) else [one for _, one in step.columns]
-        is_doubtful = any(map(may_fail, made))
-        if is_doubtful and not (by_file and isinstance(step, Where)):
+        expressions = [step.condition] if isinstance(step, Where) else [expression for _, expression in step.columns]
+        is_fallible = any(map(may_fail, expressions))
+        if is_fallible and not (by_file and isinstance(step, Where)):
             break
-        read = [renamed(one, {name: names.get(name, name) for name in columns_in(one)}) for one in made]
-        if is_doubtful and may_fail(_without_parts_of(by_file, read[0])):
+        rewritten = [
+            renamed(one, {name: input_names.get(name, name) for name in columns_in(one)}) for one in expressions
+        ]
+        if is_fallible and may_fail(_without_parts_of(by_file, rewritten[0])):
             break
         if isinstance(step, Where):
-            found += read
+            predicates += rewritten
         else:
-            kept = zip(step.columns, read, strict=True)
-            names |= {name: one.name if isinstance(one, Col) else UNKNOWN for (name, _), one in kept}
-    return tuple(found)
+            kept = zip(step.columns, rewritten, strict=True)
+            input_names |= {name: one.name if isinstance(one, Col) else UNKNOWN for (name, _), one in kept}
+    return tuple(predicates)
 
 
 def _without_parts_of(names: Collection[str], expression: Expression) -> Expression:
-    """Returns an expression with a column in the place of each part that reads only some columns."""
+    """Returns the expression with each subexpression that reads only columns in ``names`` replaced by a column."""
 
     def of_call(call: Call, arguments: list[Expression]) -> Expression:
-        read = [one for one in arguments if not isinstance(one, Lit)]
-        if read and all(isinstance(one, Col) and one.name in names for one in read):
-            return read[0]
+        non_literals = [argument for argument in arguments if not isinstance(argument, Lit)]
+        if non_literals and all(isinstance(argument, Col) and argument.name in names for argument in non_literals):
+            return non_literals[0]
         return Call(call.operation, tuple(arguments))
 
     return compact(fold(expression, lambda leaf: leaf, of_call))
 
 
 def may_fail(expression: Expression) -> bool:
-    """Whether an expression may have no value for some rows, as an int may leave its range."""
+    """Returns whether an expression may raise an error for some row, for example by integer overflow."""
 
-    def of_call(call: Call, arguments: list[Lit | bool]) -> Lit | bool:  # its constant value, or whether it may fail
-        constants = tuple([one for one in arguments if isinstance(one, Lit)])
+    # Returns the call's value if it is constant, and otherwise whether it may fail.
+    def of_call(call: Call, arguments: list[Lit | bool]) -> Lit | bool:
+        constants = tuple([argument for argument in arguments if isinstance(argument, Lit)])
         if len(constants) == len(arguments):
             return _constant(Call(call.operation, constants)) or True
         return operation_may_fail(call.operation) or True in arguments
@@ -104,12 +107,12 @@ def may_fail(expression: Expression) -> bool:
 
 
 def operation_may_fail(operation: str) -> bool:
-    """Whether an operation fails for some values of some types."""
+    """Returns whether an operation can raise an error for any values of any argument types."""
     return OPERATIONS[operation].may_fail if "." in operation else operation in _MAY_FAIL
 
 
 def _constant(call: Call) -> Lit | None:
-    """Returns the value of a call of literals; None if it cannot be computed, or no literal has its type."""
+    """Evaluates a call whose arguments are literals. Returns None if it fails or no literal can hold the result."""
     if "." in call.operation and OPERATIONS[call.operation].gives == "json":
         return None
     try:
@@ -120,12 +123,15 @@ def _constant(call: Call) -> Lit | None:
 
 
 def renamed(expression: Expression, names: Mapping[str, str]) -> Expression:
-    """Returns an expression with other names of columns. Parts without columns are computed."""
+    """Returns the expression with its columns renamed by ``names``, and its constants folded."""
     return substituted(expression, {name: Col(new) for name, new in names.items()})
 
 
 def substituted(expression: Expression, values: Mapping[str, Expression]) -> Expression:
-    """Returns an expression with other expressions in place of its columns. Parts without columns are computed."""
+    """Returns the expression with its columns replaced by ``values``, and its constants folded.
+
+    A column that is not in ``values`` becomes the ``UNKNOWN`` column.
+    """
 
     def of_leaf(leaf: Col | Lit) -> Expression:
         return values.get(leaf.name, Col(UNKNOWN)) if isinstance(leaf, Col) else leaf
@@ -138,10 +144,10 @@ def substituted(expression: Expression, values: Mapping[str, Expression]) -> Exp
 
 
 def may_be_true(condition: Expression, ranges: Mapping[str, Range]) -> bool:
-    """Whether there may be a row for which the condition is true.
+    """Returns False if the statistics prove that no row satisfies the condition, and otherwise True.
 
     Args:
-        ranges: of columns, by name; of others nothing is known.
+        ranges: the statistics of columns, by name. Other columns may have any value.
     """
     names = [name for name in columns_in(condition) if name in ranges]
     if len(names) > COLUMNS_MAX:  # one column alone may still rule it out, as in a conjunction
@@ -150,44 +156,52 @@ def may_be_true(condition: Expression, ranges: Mapping[str, Range]) -> bool:
 
 
 def is_always_true(condition: Expression, ranges: Mapping[str, Range]) -> bool:
-    """Whether the condition is true for every row; see :func:`may_be_true`."""
+    """Returns whether the column statistics in ``ranges`` prove that every row satisfies the condition."""
     return all(results == {True} for results in _results_by_kinds(condition, ranges))
 
 
 def _results_by_kinds(condition: Expression, ranges: Mapping[str, Range]) -> Iterable[Results]:
+    """Returns the condition's possible results for each combination of ordinary, NaN and null column values."""
     names = [name for name in columns_in(condition) if name in ranges]
     if len(names) > COLUMNS_MAX:
         return (_ANY,)
     kinds = [_kinds_of(ranges[name]) for name in names]
-    return (_results(condition, dict(zip(names, each, strict=True))) for each in itertools.product(*kinds))
+    return (
+        _results(condition, dict(zip(names, combination, strict=True))) for combination in itertools.product(*kinds)
+    )
 
 
-def _kinds_of(known: Range) -> list[Range]:
-    """Returns a range for each kind of values: null has None for both ends, and no values."""
-    kinds = [known._replace(has_nulls=False, has_nan=False)] if known.has_values else []
-    kinds += [Range(math.nan, math.nan, has_nulls=False)] if known.has_nan else []
-    return kinds + ([Range(has_values=False)] if known.has_nulls else [])
+def _kinds_of(stats: Range) -> list[Range]:
+    """Splits a column's statistics into one range for each kind of value present: ordinary, NaN and null.
+
+    The range for nulls has no values, and None for both bounds.
+    """
+    kinds = [stats._replace(has_nulls=False, has_nan=False)] if stats.has_values else []
+    kinds += [Range(math.nan, math.nan, has_nulls=False)] if stats.has_nan else []
+    return kinds + ([Range(has_values=False)] if stats.has_nulls else [])
 
 
 def _results(expression: Expression, kinds: Mapping[str, Range]) -> Results:
-    """Returns what a truth value may be, if each column has values of one kind."""
+    """Returns the possible results of a boolean expression, if each column is within its range in ``kinds``."""
     return fold(expression, functools.partial(_of_leaf, kinds), functools.partial(_of_call, kinds))
 
 
 def _of_leaf(kinds: Mapping[str, Range], leaf: Col | Lit) -> Results:
+    """Returns the possible truth values of a literal or a boolean column."""
     if isinstance(leaf, Lit):
         return frozenset((leaf.value,)) if isinstance(leaf.value, bool | None) else _ANY
-    found = kinds.get(leaf.name, Range())
-    if not found.has_values:
+    stats = kinds.get(leaf.name, Range())
+    if not stats.has_values:
         return frozenset((None,))
-    return _ANY if found.least is None else frozenset((found.least, found.most))
+    return _ANY if stats.least is None else frozenset((stats.least, stats.most))
 
 
 def _of_call(kinds: Mapping[str, Range], call: Call, results: list[Results]) -> Results:
+    """Returns the possible truth values of a call, given those of its arguments in ``results``."""
     operation = call.operation
     arguments = call.arguments
     if operation == "not":
-        return frozenset(None if one is None else not one for one in results[0])
+        return frozenset(None if result is None else not result for result in results[0])
     if operation in ("and", "or"):
         return frozenset((_both if operation == "and" else _either)(*pair) for pair in itertools.product(*results))
     if operation == IS_IN:
@@ -195,40 +209,47 @@ def _of_call(kinds: Mapping[str, Range], call: Call, results: list[Results]) -> 
     if operation == "is_null" and isinstance(arguments[0], Col) and arguments[0].name in kinds:
         return frozenset((not kinds[arguments[0].name].has_values,))
     if operation in ("equal", "less"):
-        return _compared(operation, *[_range_of(one, kinds) for one in arguments])
+        return _compared(operation, *[_range_of(argument, kinds) for argument in arguments])
     return _ANY
 
 
-def _looked_up(known: Range, values: list[Any]) -> Results:
-    """Returns what ``is_in`` may be. Of the sorted values, only the first from the range's beginning on matters."""
-    if not known.has_values or known.least is None:
-        return _ANY if known.has_values else frozenset((None,))
-    at = bisect.bisect_left(values, _rank(known.least), key=_rank)
-    if at == len(values):
-        return frozenset((False, None) if known.has_nulls else (False,))
-    return _compared("equal", known, Range(values[at], values[at], has_nulls=False))
+def _looked_up(stats: Range, values: list[Any]) -> Results:
+    """Returns the possible results of ``is_in`` for a column range and a sorted list of values.
+
+    Only the first value at or above the range's minimum needs to be compared.
+    """
+    if not stats.has_values or stats.least is None:
+        return _ANY if stats.has_values else frozenset((None,))
+    index = bisect.bisect_left(values, _rank(stats.least), key=_rank)
+    if index == len(values):
+        return frozenset((False, None) if stats.has_nulls else (False,))
+    return _compared("equal", stats, Range(values[index], values[index], has_nulls=False))
 
 
 @functools.lru_cache(4)
 def _sorted(values: Lit) -> list[Any]:
+    """Returns the values of an ``is_in`` list in ascending order, with strings encoded as in statistics."""
     found = [one.object for one in literals_of(values)]
     return sorted([one.encode(errors="surrogatepass") if type(one) is str else one for one in found], key=_rank)
 
 
 def _rank(value: Any) -> tuple[bool, Any]:
-    return (True, 0) if value != value else (False, value)  # NaN is the largest
+    """Returns a sort key that orders NaN after all other values."""
+    return (True, 0) if value != value else (False, value)
 
 
 def _both(a: bool | None, b: bool | None) -> bool | None:
+    """Returns ``a AND b`` in three-valued logic."""
     return False if False in (a, b) else None if None in (a, b) else True
 
 
 def _either(a: bool | None, b: bool | None) -> bool | None:
+    """Returns ``a OR b`` in three-valued logic."""
     return True if True in (a, b) else None if None in (a, b) else False
 
 
 def _range_of(expression: Expression, kinds: Mapping[str, Range]) -> Range:
-    """Returns the range of a value that is compared."""
+    """Returns the value range of a literal, a column, or a cast of either. Any other operand is unbounded."""
     if isinstance(expression, Lit):
         value = expression.object
         value = value.encode() if isinstance(value, str) else value
@@ -236,27 +257,28 @@ def _range_of(expression: Expression, kinds: Mapping[str, Range]) -> Range:
     if isinstance(expression, Col):
         return kinds.get(expression.name, Range())
     if expression.operation in ("to_float", "to_timestamp"):
-        found = _range_of(expression.arguments[0], kinds)
+        operand = _range_of(expression.arguments[0], kinds)
         convert = OPERATIONS[expression.operation].compute
-        if isinstance(found.least, bytes) and expression.operation == "to_timestamp":
-            return _range_of_times(found)
-        if found.least is None or isinstance(found.least, bytes):
-            return Range() if found.has_values else found
-        return found._replace(least=convert(found.least), most=convert(found.most))
+        if isinstance(operand.least, bytes) and expression.operation == "to_timestamp":
+            return _range_of_times(operand)
+        if operand.least is None or isinstance(operand.least, bytes):
+            return Range() if operand.has_values else operand
+        return operand._replace(least=convert(operand.least), most=convert(operand.most))
     return Range()
 
 
 def _range_of_times(texts: Range) -> Range:
-    """Returns the range of the times in a column of text, if both of its ends begin with a date such as 2026-01-31.
+    """Returns the range of the timestamps parsed from a text column, given the range of its strings.
 
-    The texts between them count as having such dates too, or as being no times, which gives null.
+    The result is unbounded unless both bounds begin with a date such as 2026-01-31. Every string between them is
+    assumed either to begin with such a date too, or to be invalid and become null.
     """
-    ends = (texts.least, texts.most)
-    if not all(re.match(rb"\d{4}-\d\d-\d\d", end) for end in ends):
+    bounds = (texts.least, texts.most)
+    if not all(re.match(rb"\d{4}-\d\d-\d\d", bound) for bound in bounds):
         return Range()
     try:
-        first, last = [datetime.datetime.fromisoformat(end[:_DATE_BYTES].decode()) for end in ends]
-        if any(len(end) > _DATE_BYTES for end in ends):  # an offset moves a time of day by less than a day
+        first, last = [datetime.datetime.fromisoformat(bound[:_DATE_BYTES].decode()) for bound in bounds]
+        if any(len(bound) > _DATE_BYTES for bound in bounds):  # a UTC offset shifts a time by less than a day
             first -= datetime.timedelta(days=1)
             last += datetime.timedelta(days=2)
     except (ValueError, OverflowError):
@@ -265,12 +287,13 @@ def _range_of_times(texts: Range) -> Range:
 
 
 def _compared(operation: str, a: Range, b: Range) -> Results:
+    """Returns the possible results of ``less`` or ``equal`` for two values within the ranges ``a`` and ``b``."""
     if not a.has_values or not b.has_values:
         return frozenset((None,))
     if a.least is None or b.least is None:
         return _ANY
-    if float in map(type, (a.least, b.least)):  # the nearest float of an int is compared
-        a, b = [one._replace(least=float(one.least), most=float(one.most)) for one in (a, b)]
+    if float in map(type, (a.least, b.least)):  # an int is compared with a float as its nearest float
+        a, b = [side._replace(least=float(side.least), most=float(side.most)) for side in (a, b)]
     less = OPERATIONS["less"].compute
     equal = OPERATIONS["equal"].compute
     outcomes = set[bool | None]()
@@ -286,11 +309,12 @@ def _compared(operation: str, a: Range, b: Range) -> Results:
         less(b.most, a.least) and not _goes_on(b, a.least)
     ):
         outcomes.add(True)
+    # They can differ unless both ranges are the same single, untruncated value.
     if not (equal(a.least, a.most) and equal(b.least, b.most) and equal(a.least, b.least)) or a.is_cut or b.is_cut:
         outcomes.add(False)
     return frozenset(outcomes)
 
 
-def _goes_on(known: Range, value: Any) -> bool:
-    """Whether the largest value may be longer than is known, and so larger than this one."""
-    return known.is_cut and bytes(value).startswith(known.most)
+def _goes_on(stats: Range, value: Any) -> bool:
+    """Returns whether the range's maximum is a truncated prefix of ``value``, so the true maximum may exceed it."""
+    return stats.is_cut and bytes(value).startswith(stats.most)

@@ -1,7 +1,7 @@
-"""What the readers of rows and their callers agree on: how long a row may be, and when a fault is only a doubt."""
+"""Definitions shared by row readers and their callers: the row size limit, and the error after a guessed start."""
 
 ROW_SHARE = 8  # a row may take an eighth of the memory
 
 
 class Doubt(Exception):
-    """A row is faulty or too long, unless the first row of the span was guessed wrong."""
+    """A row appears malformed or too long, but the cause may be a wrong guess of the span's first row."""
