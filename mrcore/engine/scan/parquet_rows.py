@@ -510,7 +510,8 @@ def sampled_chunks(path: bytes, columns: Sequence[Column], places: int) -> list[
     with open_input(path) as fd, reading(path):
         footer = read_footer(ranges_of(fd), path)
     leaves = leaves_under(footer, columns)
-    chunks = [footer.chunk(one.group, leaf) for one in _sampled(footer, places) if not one.start for leaf in leaves]
+    groups = (piece.group for piece in _sampled(footer, places) if not piece.start)
+    chunks = [footer.chunk(group, leaf) for group in groups for leaf in leaves]
     return [(path, chunk.start, chunk.start + min(chunk.size, SAMPLE_BYTES)) for chunk in chunks]
 
 
@@ -551,7 +552,13 @@ def _index_reader(footer: Footer, group: RowGroup) -> Callable[[memoryview, int]
 def _cursor_of(pool: PagePool, index: int, leaf: Leaf, column: Column, footer: Footer) -> ColumnCursor:
     """Returns a cursor that decodes a Parquet leaf column as the type of ``column``."""
     assert leaf.type is not None
-    multiplier = _DAY_US if leaf.type.kind == "date" != column.type else 1000 if leaf.unit == "ms" else 1
+    # Timestamps are held in microseconds.
+    if leaf.type.kind == "date" and column.type != "date":
+        multiplier = _DAY_US
+    elif leaf.unit == "ms":
+        multiplier = 1000
+    else:
+        multiplier = 1
     return ColumnCursor(
         pool,
         index,

@@ -163,7 +163,8 @@ class _Shares:
         """Yields the row ranges that make up a balanced span's fraction of the work."""
         total = self._starts[-1]
         snap = total * span.balanced_bytes // span.size // SNAP if may_divide else total
-        (first, start), (last, stop) = [self._row_at(total * at // span.size, snap) for at in (span.start, span.stop)]
+        first, start = self._row_at(total * span.start // span.size, snap)
+        last, stop = self._row_at(total * span.stop // span.size, snap)
         for index, group in enumerate(self._groups[first : last + 1], first):
             piece = Piece(group, start if index == first else 0, stop if index == last else group.rows)
             if piece.start < piece.stop:

@@ -208,7 +208,11 @@ class PieceCutter:
             if not count:
                 break
             end += count
-        boundary = start if 0 <= until <= start else end if until < 0 or end < until else None
+        boundary: int | None = None
+        if 0 <= until <= start:  # the previous piece already reaches the nominal end, so this one is empty
+            boundary = start
+        elif until < 0 or end < until:  # the text has ended
+            boundary = end
         # Copy more text, in growing steps, until it contains a record boundary.
         while boundary is None:
             boundary = self._borders.find(fd, start, until, end, final=self._is_whole)

@@ -68,16 +68,17 @@ def conditions_of(steps: Iterable[RowStep], by_file: Collection[str] = ()) -> tu
         is_fallible = any(map(may_fail, expressions))
         if is_fallible and not (by_file and isinstance(step, Where)):
             break
-        rewritten = [
-            renamed(one, {name: input_names.get(name, name) for name in columns_in(one)}) for one in expressions
-        ]
+        rewritten: list[Expression] = []
+        for expression in expressions:
+            renames = {name: input_names.get(name, name) for name in columns_in(expression)}
+            rewritten.append(renamed(expression, renames))
         if is_fallible and may_fail(_without_parts_of(by_file, rewritten[0])):
             break
         if isinstance(step, Where):
             predicates += rewritten
         else:
-            kept = zip(step.columns, rewritten, strict=True)
-            input_names |= {name: one.name if isinstance(one, Col) else UNKNOWN for (name, _), one in kept}
+            for (name, _), definition in zip(step.columns, rewritten, strict=True):
+                input_names[name] = definition.name if isinstance(definition, Col) else UNKNOWN
     return tuple(predicates)
 
 
@@ -137,8 +138,10 @@ def substituted(expression: Expression, values: Mapping[str, Expression]) -> Exp
         return values.get(leaf.name, Col(UNKNOWN)) if isinstance(leaf, Col) else leaf
 
     def of_call(call: Call, arguments: list[Expression]) -> Expression:
-        made = Call(call.operation, tuple(arguments))
-        return _constant(made) or made if all(isinstance(one, Lit) for one in arguments) else made
+        new_call = Call(call.operation, tuple(arguments))
+        if all(isinstance(argument, Lit) for argument in arguments):
+            return _constant(new_call) or new_call
+        return new_call
 
     return compact(fold(expression, of_leaf, of_call))
 
@@ -203,7 +206,8 @@ def _of_call(kinds: Mapping[str, Range], call: Call, results: list[Results]) -> 
     if operation == "not":
         return frozenset(None if result is None else not result for result in results[0])
     if operation in ("and", "or"):
-        return frozenset((_both if operation == "and" else _either)(*pair) for pair in itertools.product(*results))
+        combine = _both if operation == "and" else _either
+        return frozenset(combine(*pair) for pair in itertools.product(*results))
     if operation == IS_IN:
         return _looked_up(_range_of(arguments[0], kinds), _sorted(arguments[1]))
     if operation == "is_null" and isinstance(arguments[0], Col) and arguments[0].name in kinds:
@@ -229,8 +233,9 @@ def _looked_up(stats: Range, values: list[Any]) -> Results:
 @functools.lru_cache(4)
 def _sorted(values: Lit) -> list[Any]:
     """Returns the values of an ``is_in`` list in ascending order, with strings encoded as in statistics."""
-    found = [one.object for one in literals_of(values)]
-    return sorted([one.encode(errors="surrogatepass") if type(one) is str else one for one in found], key=_rank)
+    objects = [literal.object for literal in literals_of(values)]
+    encoded = [value.encode(errors="surrogatepass") if type(value) is str else value for value in objects]
+    return sorted(encoded, key=_rank)
 
 
 def _rank(value: Any) -> tuple[bool, Any]:
@@ -240,12 +245,16 @@ def _rank(value: Any) -> tuple[bool, Any]:
 
 def _both(a: bool | None, b: bool | None) -> bool | None:
     """Returns ``a AND b`` in three-valued logic."""
-    return False if False in (a, b) else None if None in (a, b) else True
+    if False in (a, b):
+        return False
+    return None if None in (a, b) else True
 
 
 def _either(a: bool | None, b: bool | None) -> bool | None:
     """Returns ``a OR b`` in three-valued logic."""
-    return True if True in (a, b) else None if None in (a, b) else False
+    if True in (a, b):
+        return True
+    return None if None in (a, b) else False
 
 
 def _range_of(expression: Expression, kinds: Mapping[str, Range]) -> Range:
@@ -305,9 +314,10 @@ def _compared(operation: str, a: Range, b: Range) -> Results:
         if not less(a.most, b.least) or _goes_on(a, b.least):
             outcomes.add(False)
         return frozenset(outcomes)
-    if not (less(a.most, b.least) and not _goes_on(a, b.least)) and not (
-        less(b.most, a.least) and not _goes_on(b, a.least)
-    ):
+    # The values can be equal unless the ranges are disjoint.
+    is_a_below_b = less(a.most, b.least) and not _goes_on(a, b.least)
+    are_disjoint = is_a_below_b or (less(b.most, a.least) and not _goes_on(b, a.least))
+    if not are_disjoint:
         outcomes.add(True)
     # They can differ unless both ranges are the same single, untruncated value.
     if not (equal(a.least, a.most) and equal(b.least, b.most) and equal(a.least, b.least)) or a.is_cut or b.is_cut:

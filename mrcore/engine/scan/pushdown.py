@@ -116,8 +116,9 @@ class Pushdown:
         """Returns the columns that only the scan's conditions need, if the caller reads only ``results``."""
         needed = dict.fromkeys(results)
         for step in reversed(self.steps):  # a computed column is evaluated even if it is never read
-            made = step.columns if isinstance(step, Select) else ()
-            needed = prune((step,), [*needed, *[name for name, one in made if isinstance(one, Call)]])[1]
+            projections = step.columns if isinstance(step, Select) else ()
+            computed_names = [name for name, expression in projections if isinstance(expression, Call)]
+            needed = prune((step,), [*needed, *computed_names])[1]
         return frozenset([name for test in self._tests for name in test.names if name not in needed])
 
     def begin(self, columns: Sequence[Column], top: TopFilter | None = None) -> None:
@@ -169,10 +170,12 @@ class Pushdown:
         Bounds are rounded up to powers of two, so that similar row groups share a cached result.
         """
         names, steps = self._guards[guard]
-        found = [_ends(footer, group, self._columns[name]) for name in names]
-        key = (guard, *[64 if ends is None else max(map(abs, ends)).bit_length() for ends in found])
+        column_bounds = [_ends(footer, group, self._columns[name]) for name in names]
+        bit_widths = [64 if bounds is None else max(map(abs, bounds)).bit_length() for bounds in column_bounds]
+        key = (guard, *bit_widths)
         if key not in self._verdicts:
-            self._verdicts[key] = steps.may_fail({at: (1 << bits) - 1 for at, bits in enumerate(key[1:]) if bits < 64})
+            magnitudes = {index: (1 << bits) - 1 for index, bits in enumerate(bit_widths) if bits < 64}
+            self._verdicts[key] = steps.may_fail(magnitudes)
         return self._verdicts[key]
 
     def _condition_of(self, scan_test: _Test) -> Condition:
