@@ -1,6 +1,6 @@
-"""Chooses the reader of a source's rows, and says how much memory it may hold.
+"""Chooses the row reader for a source, and computes its share of the memory budget.
 
-A reader is imported when it is chosen, so that a job on Parquet loads nothing of CSV and JSON.
+Readers are imported on demand, so that a job on Parquet does not load the CSV and JSON modules.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     Reader: TypeAlias = "RowReader | ParquetReader | FolderReader | ColumnReader | MessageReader"
 
-MEMORY = 1 << 30  # of a reader in the program itself
+MEMORY = 1 << 30  # the memory budget of a reader that runs in the driver
 
 
 def reader_of(
@@ -39,10 +39,10 @@ def reader_of(
     log: SkipLog | None = None,
     folder: bytes = b"",
 ) -> Reader:
-    """Returns a reader for the form of a source's files; see :class:`mrcore.engine.scan.text_rows.RowReader`.
+    """Returns a row reader for the source's format. :class:`mrcore.engine.scan.text_rows.RowReader` has the interface.
 
     Args:
-        folder: for temporary files of a Parquet scan whose pages exceed its memory.
+        folder: the directory for temporary files, if the pages of a Parquet scan exceed its memory.
     """
     if isinstance(source.form, ColumnFiles):
         from mrcore.engine.scan.column_rows import ColumnReader
@@ -67,14 +67,17 @@ def reader_of(
 
 
 def held_by_reader(form: RowForm, spans: Sequence[Span], memory: int) -> int:
-    """Returns how many of a task's bytes of memory its reader may hold."""
+    """Returns how many bytes of a task's ``memory`` are reserved for its row reader."""
     if not isinstance(form, Columnar):
         return memory // ROW_SHARE
     return _scan_bytes(spans, memory) if all(span.reader_bytes for span in spans) else ARROW_MEMORY
 
 
 def _scan_bytes(spans: Sequence[Span], memory: int) -> int:
-    """A worker of a cluster may have less memory than the planner assumed."""
+    """Returns the memory budget of a Parquet scan: the planned size, capped at a share of the task's memory.
+
+    The cap is needed because a cluster worker may have less memory than the planner assumed.
+    """
     planned = max([span.reader_bytes for span in spans], default=0) or ARROW_MEMORY
     return min(planned, max(SCAN_LEAST, memory // SCAN_SHARE))
 

@@ -1,8 +1,8 @@
 """Divides the inputs among map tasks: decides which bytes each task reads, without reading any.
 
-Tasks are numbered in input order, and small files share a task. There are two rules. :func:`plan_equal_splits` makes a
-given number of tasks with equal work. :func:`plan_splits` cuts each file at multiples of a given size; jobs without a
-shuffle have a part file for each of these splits, so that rule must not change.
+Tasks are numbered in input order, and small files share a task. There are two strategies. :func:`plan_equal_splits`
+creates a given number of tasks with equal work. :func:`plan_splits` cuts each file at multiples of a given size. Jobs
+without a shuffle write one part file for each of these splits, so that rule must not change.
 
 Both can *taper*: the last splits are smaller, so that the workers end at about the same time (after guided
 self-scheduling: Polychronopoulos and Kuck, IEEE Transactions on Computers C-36(12), 1987).
@@ -27,11 +27,11 @@ if TYPE_CHECKING:
     from mrcore.formats.codecs.packed_blocks import Entry
 
 FILES_MAX = 20_000
-"""Most files that a packed split holds, because their names travel in the task's spec."""
+"""The maximum number of files in one split, because their names are sent in the task spec."""
 FILE_COST = 2 << 10
 """It takes about as long to open a file as to process this many bytes of it."""
 SLACK = 32 << 10
-"""A split that would end this close to the beginning or the end of a file ends there instead."""
+"""A split boundary within this many bytes of the start or end of a file is moved there."""
 
 
 def plan_equal_splits(
@@ -46,34 +46,37 @@ def plan_equal_splits(
 ) -> list[tuple[Span, ...]]:
     """Returns the spans of about ``count`` map tasks with equal work, in input order.
 
-    The inputs are taken as one sequence of bytes, so a task may read the end of one file and the beginning of the next.
-    A file that cannot be cut goes to the task that has its middle. Streams, pieces of compressed files and pieces of
-    large remote files, which should run where their file is, are tasks of their own.
+    The inputs are treated as one sequence of bytes, so a task may read the end of one file and the start of the next.
+    An unsplittable file goes to the task that covers its midpoint. Each stream and each piece of a compressed file is a
+    task of its own. So is each piece of a large remote file, which should run where the file is stored.
 
     Args:
-        piece_bytes: most text in a piece of a compressed file that only one process can decompress.
+        piece_bytes: the maximum text per piece of a compressed file that must be decompressed sequentially.
         tapered: how many of the last splits are smaller by the factor :data:`mrcore.base.config.TAPER`.
-        whole, entries_of, uncut: as for :func:`plan_splits`.
+        whole, entries_of, uncut: see :func:`plan_splits`.
     """
     total = sum([source.bytes for source in inputs])
     work = total + FILE_COST * sum([1 for source in inputs if source.size])
-    share = max(1, work // count)
-    *ends, weight = accumulate([TAPER] * (count - tapered) + [1] * tapered)
-    filler = _Filler([work * end // weight for end in ends])
+    work_per_task = max(1, work // count)
+    # A full split has weight TAPER and a tapered split weight 1. The prefix sums give the task boundaries.
+    *ends, total_weight = accumulate([TAPER] * (count - tapered) + [1] * tapered)
+    filler = _Filler([work * end // total_weight for end in ends])
     for document, source in enumerate(inputs):
         size = source.bytes
         span = _whole_span(source, document)
-        own = [span] if source.size is None else []
+        standalone_spans = [span] if source.size is None else []
         # A small file may turn out to be compressed, and is then read as a whole.
         can_cut = size >= LOOK_BYTES and not (whole or source.is_guess)
         if can_cut and source.packing and source.path not in uncut:
-            own = equal_pieces_of(source, document, round(size / share), entries_of)
-            own = own or pieces_of(source, document, piece_bytes, total, entries_of)
-        elif can_cut and not source.packing and size > share and find_remote(source.path) is not None:
-            step = -(-size // -(-size // share))
-            own = [replace(span, start=start, stop=min(size, start + step)) for start in range(0, size, step)]
-        if own:
-            filler.add_tasks(own, size)
+            standalone_spans = equal_pieces_of(source, document, round(size / work_per_task), entries_of)
+            standalone_spans = standalone_spans or pieces_of(source, document, piece_bytes, total, entries_of)
+        elif can_cut and not source.packing and size > work_per_task and find_remote(source.path) is not None:
+            step = -(-size // -(-size // work_per_task))
+            standalone_spans = [
+                replace(span, start=start, stop=min(size, start + step)) for start in range(0, size, step)
+            ]
+        if standalone_spans:
+            filler.add_tasks(standalone_spans, size)
         elif can_cut and not source.packing and find_remote(source.path) is None:
             filler.cut(span)
         elif size:
@@ -96,14 +99,14 @@ def plan_splits(
     """Returns the spans of each map task, in input order.
 
     Args:
-        inputs: what :func:`mrcore.formats.discovery.inputs.find_inputs` found.
-        split_bytes: target size of a split, at least 1.
-        per_file: make one task of each file, whatever its size.
+        inputs: the result of :func:`mrcore.formats.discovery.inputs.find_inputs`.
+        split_bytes: the target size of a split, at least 1.
+        per_file: create one task per file, regardless of its size.
         taper: halve the split size after three quarters of the bytes.
-        whole: do not cut files.
-        entries_of: returns the places of a large compressed file from which it can be read.
-        continuing: the paths of inputs that follow the one before them in a rotated log. One task reads both.
-        uncut: the paths of inputs that are not cut if they are compressed.
+        whole: do not split files.
+        entries_of: returns the seek points of a large compressed file, at which decompression can start.
+        continuing: the paths of inputs that continue the previous input in a rotated log. One task reads both.
+        uncut: the paths of inputs that must not be split if they are compressed.
     """
     total = sum(source.bytes for source in inputs)
     packer = _Packer(split_bytes, total * 3 // 4 if taper else None)
@@ -112,10 +115,10 @@ def plan_splits(
             packer.continue_with(_whole_span(source, document), source.bytes)
             continue
         is_whole = per_file or whole or source.path in uncut
-        cut = pieces_of(source, document, split_bytes, total, entries_of, whole=is_whole)
-        if cut or source.size is None or per_file:
+        pieces = pieces_of(source, document, split_bytes, total, entries_of, whole=is_whole)
+        if pieces or source.size is None or per_file:
             packer.close()
-            packer.tasks += [(span,) for span in cut or [_whole_span(source, document)]]
+            packer.tasks += [(span,) for span in pieces or [_whole_span(source, document)]]
             packer.seen += source.bytes
         elif source.packing or whole or source.is_guess:
             packer.add(_whole_span(source, document), source.bytes)
@@ -126,6 +129,7 @@ def plan_splits(
 
 
 def _whole_span(source: Input, document: int) -> Span:
+    """Returns the span that covers a whole input. ``document`` is the input's index."""
     size = -1 if source.size is None else source.size
     return Span(
         source.path,
@@ -143,16 +147,16 @@ def _whole_span(source: Input, document: int) -> Span:
 
 
 class _Filler:
-    """Puts spans into tasks that end near given positions of the work, which is in bytes."""
+    """Assigns spans to tasks so that each task ends near its entry of ``ends``, in cumulative bytes of work."""
 
     def __init__(self, ends: list[int]) -> None:
         self.tasks: list[tuple[Span, ...]] = []
-        self._ends = [1 << 63, *reversed(ends)]  # the last one is that of the current task
-        self._spans: list[Span] = []  # of the current task
-        self._at = 0  # the position of the next span
+        self._ends = [1 << 63, *reversed(ends)]  # a stack with the end of the current task on top
+        self._spans: list[Span] = []  # the spans of the current task
+        self._at = 0  # the cumulative work before the next span
 
     def cut(self, span: Span) -> None:
-        """Adds a plain file, of which each task gets what lies before its end."""
+        """Adds an uncompressed file, and splits it at each task boundary that falls inside it."""
         self._close_before(self._at + SLACK)
         while (stop := span.start + self._ends[-1] - self._at) < span.stop - SLACK:
             self._spans.append(replace(span, stop=stop))
@@ -163,7 +167,7 @@ class _Filler:
         self._at += span.stop - span.start + FILE_COST
 
     def add(self, span: Span, size: int) -> None:
-        """Adds a whole file with so many bytes of text."""
+        """Adds an unsplittable file with ``size`` bytes of text to the task that covers its midpoint."""
         self._close_before(self._at + size // 2)
         self._spans.append(span)
         self._at += size + FILE_COST
@@ -181,6 +185,7 @@ class _Filler:
             self._spans = []
 
     def _close_before(self, position: int) -> None:
+        """Ends the current task if its boundary is at or before ``position``, or if it has ``FILES_MAX`` files."""
         while self._ends[-1] <= position:
             self._ends.pop()
             self.close()
@@ -189,10 +194,10 @@ class _Filler:
 
 
 class _Packer:
-    """Puts spans into tasks of at most a given size.
+    """Packs consecutive spans into tasks of at most ``split_bytes``.
 
     Args:
-        taper_from: number of bytes after which the splits are half as large; None: never.
+        taper_from: the number of input bytes after which the split size is halved, or None to keep it.
     """
 
     def __init__(self, split_bytes: int, taper_from: int | None) -> None:
@@ -200,16 +205,17 @@ class _Packer:
         self.seen = 0  # bytes of the inputs before the next span
         self._split_bytes = split_bytes
         self._taper_from = taper_from
-        self._spans: list[Span] = []  # of the next task
-        self._bytes = 0  # of these
+        self._spans: list[Span] = []  # the spans of the current task
+        self._bytes = 0  # the total size of these spans
 
     @property
     def _target(self) -> int:
-        late = self._taper_from is not None and self.seen >= self._taper_from
-        return max(1, self._split_bytes // 2) if late else self._split_bytes
+        """The current split size in bytes, which is halved once tapering starts."""
+        is_tapering = self._taper_from is not None and self.seen >= self._taper_from
+        return max(1, self._split_bytes // 2) if is_tapering else self._split_bytes
 
     def cut(self, source: Input, document: int) -> None:
-        """Adds the spans of a plain file."""
+        """Adds an uncompressed file, as spans of the target size."""
         assert source.size is not None
         start = 0
         while start < source.size:
@@ -229,7 +235,7 @@ class _Packer:
             start = stop
 
     def add(self, span: Span, size: int) -> None:
-        """Adds a span with so many bytes of text, if there are any."""
+        """Adds a span with ``size`` bytes of text, in a new task if the current one is full. Ignores an empty span."""
         if not size:
             return
         if self._spans and (self._bytes + size > self._target or len(self._spans) == FILES_MAX):
@@ -239,7 +245,7 @@ class _Packer:
         self.seen += size
 
     def continue_with(self, span: Span, size: int) -> None:
-        """Adds a span to the task that has the last one, however large that gets."""
+        """Adds a span to the same task as the previous span, regardless of the size limit."""
         if not self._spans:
             self._spans = list(self.tasks.pop())
         self._spans.append(replace(span, continues=True))
@@ -247,7 +253,7 @@ class _Packer:
         self.seen += size
 
     def close(self) -> None:
-        """Ends the task at work."""
+        """Ends the current task."""
         if self._spans:
             self.tasks.append(tuple(self._spans))
         self._spans = []

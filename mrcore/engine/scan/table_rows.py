@@ -1,4 +1,4 @@
-"""Reads rows with pyarrow: of Arrow files, of streams, and of Parquet that the native scan cannot read."""
+"""Reads rows with pyarrow, for Arrow files, streams, and Parquet that the native scan does not support."""
 
 from __future__ import annotations
 
@@ -31,27 +31,30 @@ if TYPE_CHECKING:
     from mrcore.formats.parquet.pyarrow_reader import RowGroup, TableFile
     from mrcore.formats.row_form import TableForm
 
-CELL_BYTES = 2 << 20  # about the most of a record batch that becomes cells at once
+# The approximate limit on the bytes of a record batch whose nested or wide values are encoded at once.
+CELL_BYTES = 2 << 20
 
 
 class _TableColumns(Columns):
-    """Columns whose rows have the objects that pyarrow makes. Native code has text of these, which lacks their types.
+    """A batch whose Python rows take their non-primitive values directly from pyarrow.
+
+    The native columns hold these values only as JSON text, which loses their types.
 
     Attributes:
-        objects: returns the values of such columns in the present rows, by their indices.
+        objects: returns the Python values of these columns for the current rows, by column index.
     """
 
     objects: Callable[[], dict[int, list[Any]]]
 
     def dicts(self, names: tuple[Any, ...], start: int = 0, stop: int | None = None) -> list[dict[Any, Any]]:
-        """See :meth:`mrcore.kernels.values.columns.Columns.dicts`."""
+        """Returns rows ``start`` to ``stop`` as dicts with the keys ``names``."""
         objects = self.objects()
         values = [objects[index] if index in objects else self.values(index) for index in range(len(names))]
         return dicts_of(names, values)[start:stop]
 
 
 class TableReader:
-    """Turns record batches into columns, with members of :class:`mrcore.engine.scan.parquet_rows.ParquetReader`."""
+    """Converts pyarrow record batches to native batches, for :class:`mrcore.engine.scan.parquet_rows.ParquetReader`."""
 
     def __init__(self, source: RowSource, pass_arrays: Callable[[Any], dict[str, Any]] | None = None) -> None:
         self._pass_arrays = pass_arrays or (lambda arrays: {})
@@ -64,30 +67,31 @@ class TableReader:
         if isinstance(self.columns, _TableColumns):
             self.columns.objects = self._objects
         is_stored = any(column.type == "binary" and column.arrow.startswith(STORED) for column in source.columns)
-        self._has_texts = not source.whole and "json" in types  # which Python makes, value by value
+        self._has_texts = not source.whole and "json" in types  # JSON text is encoded in Python, one value at a time
         self._has_cells = not source.whole and (is_stored or any(map(is_cell, types)))
         self._reader = ArrowReader(self.columns)
         self._file: TableFile
-        self._arrays = list[Any]()  # of the columns, in the last record batch
-        self._first_row = 0  # of the batch, in its file
-        self._numbers: Sequence[int] = ()  # of the rows of the batch, in their file
+        self._arrays = list[Any]()  # the Arrow array of each column in the last record batch
+        self._first_row = 0  # the row number in the file at which that batch starts
+        self._numbers: Sequence[int] = ()  # the row number in the file of each of its rows
         self.rows = 0
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
-        """Returns the rows of the last batch, and the number of each in the file."""
+        """Returns the rows of the last batch as dicts, and their row numbers in the file."""
         if not self._is_whole:
             return self.columns.dicts(self._names), list(self.places())
         rows = dicts_of(self._names, list(map(self._file.objects_of, self._arrays, self._wanted)))
         return rows if self._names else [{} for _ in self._numbers], list(self._numbers)
 
     def _objects(self) -> dict[int, list[Any]]:
-        found = {}
+        """Returns the Python values of the non-primitive columns for the current batch, by column index."""
+        values_by_index = {}
         rows = self.columns.rows
         for index, (array, column) in enumerate(zip(self._arrays, map(logical_column, self._wanted), strict=True)):
             if column.type not in PLAIN_TYPES:
-                (stated,) = self._file.as_stated([array.slice(self._reader.at - rows, rows)], [column])
-                found[index] = self._file.objects_of(stated, column)
-        return found
+                (cast_array,) = self._file.as_stated([array.slice(self._reader.at - rows, rows)], [column])
+                values_by_index[index] = self._file.objects_of(cast_array, column)
+        return values_by_index
 
     def places(self) -> Sequence[int]:
         """Returns the number of each row of the last batch in its file."""
@@ -97,7 +101,7 @@ class TableReader:
 
     @property
     def batch(self) -> Batch | None:
-        """The last record batch, if whole rows are wanted."""
+        """The last record batch if the source asks for whole rows, otherwise None."""
         return import_pyarrow().RecordBatch.from_arrays(self._arrays, self._names) if self._is_whole else None
 
     @property
@@ -106,56 +110,66 @@ class TableReader:
         return self._first_row
 
     def read(self, file: TableFile, group: RowGroup, path: bytes, start: int = 0, stop: int = -1) -> Iterator[Columns]:
-        """Yields :attr:`columns` for the rows ``[start, stop)`` of a row group; a stop of -1 is its end."""
-        at = 0
+        """Yields :attr:`columns` for the rows ``[start, stop)`` of a row group. A ``stop`` of -1 means its end."""
+        batch_start = 0
         for batch in file.batches(group, file.paths_of(self._wanted), coded=not self._is_whole):
-            first = max(0, start - at)
-            last = batch.num_rows if stop < 0 else min(batch.num_rows, stop - at)
+            first = max(0, start - batch_start)
+            last = batch.num_rows if stop < 0 else min(batch.num_rows, stop - batch_start)
             if first < last:
-                yield from self.take(file, batch.slice(first, last - first), group.first_row + at + first, path)
-            at += batch.num_rows
-            if 0 <= stop <= at:
+                yield from self.take(
+                    file, batch.slice(first, last - first), group.first_row + batch_start + first, path
+                )
+            batch_start += batch.num_rows
+            if 0 <= stop <= batch_start:
                 return
-        if at < stop:  # pyarrow does not notice levels that join two rows
+        if batch_start < stop:  # pyarrow does not detect corrupt repetition levels that merge two rows
             raise InputError(f"row group {group.number} has too few rows: {shown(path)}: rewrite the damaged file")
 
     def take(self, file: TableFile, batch: Batch, first_row: int, path: bytes) -> Iterator[Columns]:
-        """Yields :attr:`columns` for the rows of a record batch, of which the first has this number in its file."""
+        """Yields :attr:`columns` for the rows of a record batch that starts at row ``first_row`` of its file."""
         step = self._rows_at_once(batch)
         for start in range(0, max(1, batch.num_rows), step):
             yield from self._take_slice(file, batch.slice(start, step), first_row + start, path)
 
     def _rows_at_once(self, batch: Batch) -> int:
-        """Returns how many rows are converted at once: that makes copies, and an Arrow file may be one batch."""
+        """Returns how many rows to convert at once.
+
+        Conversion copies the data, and a whole Arrow file may be a single batch.
+        """
         rows = BATCH if self._has_texts else max(1, batch.num_rows)
         if self._has_cells:
-            fitting = max(1, CELL_BYTES * batch.num_rows // max(1, size_of(batch)))
-            rows = min(rows, fitting if fitting < BATCH else fitting - fitting % BATCH)
+            rows_max = max(1, CELL_BYTES * batch.num_rows // max(1, size_of(batch)))
+            rows = min(rows, rows_max if rows_max < BATCH else rows_max - rows_max % BATCH)
         return rows
 
     def _take_slice(self, file: TableFile, batch: Batch, first_row: int, path: bytes) -> Iterator[Columns]:
+        """Applies the source's sampling to a slice of a record batch, and yields :attr:`columns` for its rows."""
         self._file = file
         self._first_row = first_row
-        kept = None
+        sampled_rows = None
         self._numbers = range(first_row, first_row + batch.num_rows)
         if self._sample is not None:
-            kept = drawn(self._numbers, self._sample.salt(path), self._sample.fraction)
-            self._numbers = [self._numbers[row] for row in kept]
-        self._arrays = file.columns_of(batch, self._wanted, kept)
+            sampled_rows = drawn(self._numbers, self._sample.salt(path), self._sample.fraction)
+            self._numbers = [self._numbers[row] for row in sampled_rows]
+        self._arrays = file.columns_of(batch, self._wanted, sampled_rows)
         if self._is_whole:
             self._arrays = file.as_stated(self._arrays, self._wanted)
             self.rows += len(self._numbers)
             yield self.columns
         else:
-            named = dict(zip(self._names, self._arrays, strict=True))
-            indices = self._pass_arrays(named if len(self._numbers) >= BATCH else {})  # each makes a record batch
+            arrays_by_name = dict(zip(self._names, self._arrays, strict=True))
+            # Arrays are passed through only for large slices, because each produces a separate record batch.
+            indices = self._pass_arrays(arrays_by_name if len(self._numbers) >= BATCH else {})
             arrays = list(map(indices.get, self._names, self._arrays))
-            wanted = [Column(column.name, "binary") if column.name in indices else column for column in self._wanted]
-            self._reader.begin(len(self._numbers), *file.buffers_of(arrays, wanted))
+            native_columns = [
+                Column(column.name, "binary") if column.name in indices else column for column in self._wanted
+            ]
+            self._reader.begin(len(self._numbers), *file.buffers_of(arrays, native_columns))
             yield from self._columns(path)
             self._pass_arrays({})  # the native scan may read the next rows
 
     def _columns(self, path: bytes) -> Iterator[Columns]:
+        """Yields the native batches of the current slice, and raises a user-facing error for an invalid value."""
         try:
             while rows := self._reader.read():
                 self.rows += rows
@@ -164,28 +178,29 @@ class TableReader:
             column = self._wanted[error.args[0]]
             row = self._numbers[error.args[1]]
             is_time = column.type in ("date", "timestamp")
-            found = bad_time(path, row, column.name) if is_time else bad_value(path, row, column)
-            raise found from found.__cause__
+            user_error = bad_time(path, row, column.name) if is_time else bad_value(path, row, column)
+            raise user_error from user_error.__cause__
 
 
 def read_table_rows(path: bytes, table: TableForm) -> Iterator[dict[str, Any]]:
-    """Yields the rows of a file that a job wrote."""
+    """Yields the rows of a Parquet or Arrow file that a job wrote, as dicts."""
     types = import_pyarrow().types
-    columns = tuple([Column(one.name, type_of_array(types, output_type(one))) for one in table.columns])
+    columns = tuple([Column(column.name, type_of_array(types, output_type(column))) for column in table.columns])
     form = columnar_form(table.form)
     reader = TableReader(RowSource((), form, columns, whole=True))
-    objects = [one.name for one in table.columns if one.type == "json" and not has_own_type(one)]  # as text
+    # These columns are stored as text.
+    json_names = [column.name for column in table.columns if column.type == "json" and not has_own_type(column)]
     with open_input(path) as fd, reading(path):
         file = file_format(form).open(fd, path)
         file.check(columns)
         for _ in itertools.chain.from_iterable(reader.read(file, group, path) for group in file.row_groups):
             for row in reader.rows_at()[0]:
-                row.update({name: _value_of(row[name]) for name in objects if row[name] is not None})
+                row.update({name: _value_of(row[name]) for name in json_names if row[name] is not None})
                 yield row
 
 
 def _value_of(text: str) -> Any:
-    """Returns a value of type ``json``. Strings and times of day were written without quotes."""
+    """Decodes the stored text of a ``json`` value. Strings and times of day were written without quotes."""
     try:
         return msgspec.json.decode(text)
     except msgspec.DecodeError:

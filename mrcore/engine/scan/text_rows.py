@@ -1,9 +1,9 @@
 """Reads the rows of spans of CSV, JSON lines and text, in batches of columns.
 
-A span owns the rows that begin in it. A span of CSV may begin inside quotes, so unless its source is ``certain``, the
-reader guesses its first row, and the driver verifies that afterwards (:mod:`mrcore.runtime.stages.csv_splits`). Until
-then a faulty row may be the result of a wrong guess, so it is reported as a doubt. That also saves the pass over the
-file that finds the number of the row for the error.
+A span owns the rows that begin in it. A CSV span may begin inside quotes, so unless the source is ``certain``, the
+reader guesses where its first row starts, and the driver verifies the guess afterwards
+(:mod:`mrcore.runtime.stages.csv_splits`). Until then a malformed row may be the result of a wrong guess, so it only
+raises ``Doubt``. That also avoids the pass over the file that computes the row number for the error message.
 """
 
 from __future__ import annotations
@@ -37,18 +37,19 @@ if TYPE_CHECKING:
 
 
 class RowReader:
-    """Reads the spans of a source, whose files have the same columns.
+    """Reads spans of CSV, JSON Lines or text files as batches. All other row readers have the same interface.
 
     Args:
-        memory: bytes that the reader may hold.
+        source: the files, which all have the same columns.
+        memory: the memory budget in bytes.
         progress: called with the number of bytes consumed since the last call.
-        log: is told which rows are left out.
+        log: records the skipped rows.
 
     Attributes:
-        skipped: number of rows that were left out.
-        rows: number of rows that were read.
-        ranges: for each span that is only a part of its file, where its rows begin and end.
-        pruned: 0, because text says nothing of its rows; see :class:`mrcore.engine.scan.parquet_rows.ParquetReader`.
+        skipped: the number of malformed rows skipped.
+        rows: the number of rows read.
+        ranges: the byte range of the rows of each span that covers only part of its file.
+        pruned: always 0, because text has no statistics; see :class:`mrcore.engine.scan.parquet_rows.ParquetReader`.
     """
 
     def __init__(
@@ -69,23 +70,25 @@ class RowReader:
         self.pruned = 0
         self.ranges: list[RowRange] = []
         self._is_guess = False  # whether the first row of the span was guessed
-        self._passed = 0  # lines in the span before the buffer; of CSV, the rows that were read before the span
-        self.batch = None  # as :class:`mrcore.engine.scan.parquet_rows.ParquetReader` has it
+        self._passed = 0  # for CSV, the rows read before this span; otherwise the lines of this span before the buffer
+        self.batch = None  # only a ParquetReader can have a pyarrow record batch
         self._files = files_of(source, memory)
         self.columns: Columns = self._files.columns
         self._names = tuple([column.name for column in source.columns])
         self._buffer = bytearray(WINDOW)
+        # The file offset of the start of the buffer.
         self._base = 0
         self._reader: TextReader
-        self._open: tuple[int, Span]  # the file that is read
-        self._kept: list[int] | None = None  # offsets of the rows of the last batch, if some were left out
-        self._others = 0  # rows that are not in the sample
+        self._open: tuple[int, Span]  # the descriptor and span of the current file
+        # The offsets of the rows of the last batch, if any rows were dropped from it.
+        self._kept: list[int] | None = None
+        self._others = 0  # the number of rows dropped by sampling
 
     def rows_at(self) -> tuple[list[dict[str, Any]], list[int]]:
-        """Returns the rows of the last batch, and the offset of each in the file.
+        """Returns the rows of the last batch as dicts, and their byte offsets in the file.
 
         Raises:
-            BadRecordError: a value of type ``json`` is none.
+            BadRecordError: a value of type ``json`` is not valid JSON.
         """
         starts = self.places()
         if not isinstance(self._files, JsonRows):
@@ -97,7 +100,7 @@ class RowReader:
         except msgspec.DecodeError:
             rows, starts = self._sound(names, starts, self._files)
         for row in rows:
-            line = row.pop(None, None)  # if it has more keys than there are columns
+            line = row.pop(None, None)  # the whole line, if it has keys outside the schema
             if line is not None:
                 row.update({key: value for key, value in line.items() if key not in row})
         return rows, starts
@@ -109,30 +112,31 @@ class RowReader:
     def _sound(
         self, names: tuple[str | None, ...], starts: list[int], files: JsonRows
     ) -> tuple[list[dict[Any, Any]], list[int]]:
-        """Returns the rows that have no fault, if the others may be left out."""
+        """Decodes the batch row by row, skipping rows with invalid JSON. Returns the valid rows and their offsets."""
         rows = []
-        kept = []
-        for index, at in enumerate(starts):
+        valid_offsets = []
+        for index, offset in enumerate(starts):
             try:
                 rows += self.columns.dicts(names, index, index + 1)
-                kept.append(at)
+                valid_offsets.append(offset)
             except msgspec.DecodeError as error:
-                self._skip_line(at, str(error), files)
-        return rows, kept
+                self._skip_line(offset, str(error), files)
+        return rows, valid_offsets
 
     def _leave_out(self, faults: dict[int, str], files: JsonRows) -> None:
-        """Removes the rows of the last batch that have a value which is no JSON, if they may be left out."""
+        """Removes the rows in ``faults``, which have invalid JSON, from the batch. Raises at the skip limit."""
         starts = self.places()
         for row, reason in sorted(faults.items()):
             self._skip_line(starts[row], reason, files)
-        kept = [row for row in range(len(starts)) if row not in faults]
-        self.columns.keep(kept)
-        self._kept = [starts[row] for row in kept]
+        valid_rows = [row for row in range(len(starts)) if row not in faults]
+        self.columns.keep(valid_rows)
+        self._kept = [starts[row] for row in valid_rows]
 
-    def _skip_line(self, at: int, reason: str, files: JsonRows) -> None:
+    def _skip_line(self, offset: int, reason: str, files: JsonRows) -> None:
+        """Counts and logs the invalid JSON line at ``offset``. Raises BadRecordError if the skip limit is reached."""
         if self.skipped >= self._source.skips:
-            raise files.error_of(*self._open, at, reason) from None
-        start = at - self._base
+            raise files.error_of(*self._open, offset, reason) from None
+        start = offset - self._base
         self._note(start, self._reader.next, start, "", f"not JSON: {reason}")
         self.skipped += 1
 
@@ -145,8 +149,8 @@ class RowReader:
         """Yields :attr:`columns` for each batch of a span's rows.
 
         Raises:
-            BadRecordError: a row is faulty.
-            Doubt: the same, if it is not known how the span begins.
+            BadRecordError: a row is malformed.
+            Doubt: a row appears malformed, but the span's first row was only guessed.
             InputError: the file cannot be read, has changed, or lacks a column.
             BudgetError: a row is too long.
         """
@@ -158,24 +162,27 @@ class RowReader:
             if opened is None:
                 self._add_range(span, span.start, span.stop)
                 return
-            reader, begin = opened
+            reader, data_start = opened
             if span.schemas and isinstance(self._files, CsvRows):
                 from mrcore.formats.schemas.schema_check import check_names
 
                 check_names(self._files.names, span.schemas, span.path)
             self._reader = reader
             self._open = (fd, span)
-            first = begin
-            self._is_guess = span.start > begin and is_cut(span) and bool(self._form.quote) and not self._source.certain
+            # Find the span's first row. With quoting, a line break need not end a row, so this may take a guess.
+            first = data_start
+            self._is_guess = (
+                span.start > data_start and is_cut(span) and bool(self._form.quote) and not self._source.certain
+            )
             if self._is_guess:
                 assert isinstance(reader, CsvReader)
-                first = RowFinder(fd, span, reader, self._form.quote, begin).guess_first()
-            elif span.start > begin:
+                first = RowFinder(fd, span, reader, self._form.quote, data_start).guess_first()
+            elif span.start > data_start:
                 first = next_line(fd, span.start, span.stop)
             self._add_range(span, first, span.stop)
             self._passed = self.rows + self._others + self.skipped if isinstance(self._files, CsvRows) else 0
             if self._log is not None:
-                self._log.begin(span.path, goes_on=span.start > begin)
+                self._log.begin(span.path, goes_on=span.start > data_start)
             try:
                 yield from self._read(fd, span, reader, first)
                 if self._log is not None:
@@ -184,6 +191,7 @@ class RowReader:
                 reader.end()
 
     def _add_range(self, span: Span, first: int, end: int) -> None:
+        """Records the byte range of a partial span's rows, which the driver uses to verify guessed starts."""
         if is_cut(span):
             self.ranges.append(RowRange(first if span.start else 0, end))
 
@@ -193,50 +201,61 @@ class RowReader:
 
     @property
     def _counted_quote(self) -> bytes:
-        """The quote, if its number says which line ends are inside quotes; else no byte."""
+        """The quote character if counting it reveals which line breaks are quoted, otherwise empty."""
         return b"" if isinstance(self._form, Csv) and self._form.is_irregular else self._form.quote.encode()
 
     def _read(self, fd: int, span: Span, reader: TextReader, base: int) -> Iterator[Columns]:
-        """Reads the rows from ``base`` on that begin before the end of the span."""
-        held = 0  # bytes in the buffer, which begins at `base` of the file
+        """Yields the batches of the rows that start between the file offset ``base`` and the end of the span."""
+        buffered_bytes = 0  # the buffer begins at file offset `base`
         if span.cut and base >= span.stop:
+            # The span has no rows, but the truncation of its compressed file must still be reported.
             self._base = base
             reader.begin(self._buffer)
             yield from self._read_to_cut(fd, span, reader, 0)
         while base < span.stop:
             self._base = base
             with memoryview(self._buffer) as view:
-                count = read_into(fd, view[held : max(span.stop - base + LOOK_AHEAD, 2 * held)], base + held)
-            held += count
-            is_end = base + held >= span.size
-            if not count and not is_end:
+                bytes_read = read_into(
+                    fd,
+                    view[buffered_bytes : max(span.stop - base + LOOK_AHEAD, 2 * buffered_bytes)],
+                    base + buffered_bytes,
+                )
+            buffered_bytes += bytes_read
+            is_end = base + buffered_bytes >= span.size
+            if not bytes_read and not is_end:
                 raise changed(span.path, span.state)
             reader.begin(self._buffer)
-            yield from self._read_buffer(fd, span, reader, held, final=is_end and not span.cut)
+            yield from self._read_buffer(fd, span, reader, buffered_bytes, final=is_end and not span.cut)
             if is_end and span.cut:
-                yield from self._read_to_cut(fd, span, reader, held)
-            done = held if is_end and span.cut else reader.next
+                yield from self._read_to_cut(fd, span, reader, buffered_bytes)
+            parsed_bytes = buffered_bytes if is_end and span.cut else reader.next
             if self._log is not None and not isinstance(self._files, CsvRows):
-                self._passed = self._rows_before(done)
-            self._progress(min(done, max(0, span.stop - base)))
+                self._passed = self._rows_before(parsed_bytes)
+            self._progress(min(parsed_bytes, max(0, span.stop - base)))
             reader.end()
             if is_end:
-                base += done
+                base += parsed_bytes
                 break
-            if not done and held == len(self._buffer):
+            if not parsed_bytes and buffered_bytes == len(self._buffer):
                 self._grow(span, base)
-            held -= done
-            self._buffer[:held] = self._buffer[done : done + held]
-            base += done
+            # Move the incomplete last row to the front of the buffer.
+            buffered_bytes -= parsed_bytes
+            self._buffer[:buffered_bytes] = self._buffer[parsed_bytes : parsed_bytes + buffered_bytes]
+            base += parsed_bytes
         if is_cut(span):
             self.ranges[-1] = RowRange(self.ranges[-1].first, min(base, span.size))
 
     def _read_buffer(
-        self, fd: int, span: Span, reader: TextReader, held: int, *, final: bool, may_mend: bool = True
+        self, fd: int, span: Span, reader: TextReader, buffered_bytes: int, *, final: bool, may_mend: bool = True
     ) -> Iterator[Columns]:
-        """Reads the rows in the first bytes of the buffer."""
+        """Yields the batches of the complete rows in the buffer. Malformed rows are repaired, skipped or raised.
+
+        Args:
+            final: whether no more text follows the buffered bytes.
+            may_mend: whether to try repairing malformed rows. It is False while a repaired row is parsed.
+        """
         while True:
-            while rows := reader.read(held, span.stop - self._base, final):
+            while rows := reader.read(buffered_bytes, span.stop - self._base, final):
                 self._kept = None
                 if self._source.sample is not None:
                     rows = self._take_sample(self._source.sample, span)
@@ -248,25 +267,25 @@ class RowReader:
             self._files.report(reader, self._buffer, span.path)
             if not reader.fault:
                 return
-            end = fault_end(reader, self._buffer, held, final=final)
-            if may_mend and end and (text := mended(self._files, reader, self._buffer[reader.next : end])):
-                yield from self._read_apart(fd, span, reader, text)
+            end = fault_end(reader, self._buffer, buffered_bytes, final=final)
+            if may_mend and end and (repaired := mended(self._files, reader, self._buffer[reader.next : end])):
+                yield from self._read_apart(fd, span, reader, repaired)
                 reader.begin(self._buffer, end)
-            elif not self._skip(fd, span, reader, self._base, held, final=final):
+            elif not self._skip(fd, span, reader, self._base, buffered_bytes, final=final):
                 return
 
-    def _read_to_cut(self, fd: int, span: Span, reader: TextReader, held: int) -> Iterator[Columns]:
-        """Reads the last rows of a text that ends too early, and leaves out the one that is not complete."""
-        text = bytes(self._buffer[:held])
-        whole = reader.next
-        while end := row_end(text, whole, self._counted_quote):
-            whole = end
+    def _read_to_cut(self, fd: int, span: Span, reader: TextReader, buffered_bytes: int) -> Iterator[Columns]:
+        """Yields the last complete rows of a truncated file, and skips the incomplete row after them."""
+        text = bytes(self._buffer[:buffered_bytes])
+        complete_end = reader.next
+        while end := row_end(text, complete_end, self._counted_quote):
+            complete_end = end
         reader.begin(self._buffer, reader.next)
-        yield from self._read_buffer(fd, span, reader, whole, final=True)
-        self._skip_cut(span, whole, held)
+        yield from self._read_buffer(fd, span, reader, complete_end, final=True)
+        self._skip_cut(span, complete_end, buffered_bytes)
 
     def _skip_stump(self, fd: int, span: Span) -> None:
-        """Leaves out a file that ends too early in its first line, which may be half a header."""
+        """Skips a file that is truncated within its first line, which may be an incomplete header."""
         self._open = (fd, span)
         self._base = 0
         self._passed = self.rows + self._others + self.skipped if isinstance(self._files, CsvRows) else 0
@@ -278,51 +297,58 @@ class RowReader:
             self._log.end(self._rows_before(0))
 
     def _skip_cut(self, span: Span, start: int, end: int) -> None:
-        """Counts what a text lacks as one row that was left out; the buffer has its beginning."""
+        """Counts the lost tail of a truncated file as one skipped row. Raises InputError at the skip limit.
+
+        ``start`` and ``end`` are the buffer offsets of the incomplete row.
+        """
         if self.skipped >= self._source.skips:
             raise InputError(span.cut)
         self._note(start, end, start, "", span.cut.partition(":")[0])
         self.skipped += 1
 
     def _read_apart(self, fd: int, span: Span, reader: TextReader, text: bytes) -> Iterator[Columns]:
-        """Reads a text in place of the faulty row at which the reader stopped."""
-        kept = self._buffer, self._base, self._passed
+        """Parses the repaired ``text`` in a temporary buffer, in place of the row at which the parser stopped."""
+        saved_state = self._buffer, self._base, self._passed
         if not isinstance(self._files, CsvRows):
             self._passed = self._rows_before(reader.next)
         self._buffer = bytearray(text)
         self._base = self._base + reader.next
         reader.begin(self._buffer)
         yield from self._read_buffer(fd, span, reader, len(text), final=True, may_mend=False)
-        self._buffer, self._base, self._passed = kept
+        self._buffer, self._base, self._passed = saved_state
 
     def _take_sample(self, sample: Sampling, span: Span) -> int:
-        """Leaves only those rows of a batch in the columns that are in the sample; returns how many."""
+        """Drops the rows of the current batch that are not in the sample, and returns the number that remain."""
         starts = self._reader.starts(self._base)
-        kept = drawn(starts, sample.salt(span.path), sample.fraction)
-        self.columns.keep(kept)
-        self._kept = [starts[row] for row in kept]
-        self._others += len(starts) - len(kept)
-        return len(kept)
+        sampled_rows = drawn(starts, sample.salt(span.path), sample.fraction)
+        self.columns.keep(sampled_rows)
+        self._kept = [starts[row] for row in sampled_rows]
+        self._others += len(starts) - len(sampled_rows)
+        return len(sampled_rows)
 
-    def _grow(self, span: Span, at: int) -> None:
+    def _grow(self, span: Span, offset: int) -> None:
+        """Doubles the buffer for the long row at ``offset``, or raises if that exceeds the row size limit."""
         if len(self._buffer) > self._memory // ROW_SHARE:
-            raise Doubt if self._is_guess else row_too_long(span.path, at, len(self._buffer), self._memory)
+            raise Doubt if self._is_guess else row_too_long(span.path, offset, len(self._buffer), self._memory)
         self._buffer += bytes(len(self._buffer))
 
-    def _skip(self, fd: int, span: Span, reader: TextReader, base: int, held: int, *, final: bool) -> bool:
-        """Goes on behind a faulty row if it may be left out; returns False if its end is not in the buffer yet."""
+    def _skip(self, fd: int, span: Span, reader: TextReader, base: int, buffered_bytes: int, *, final: bool) -> bool:
+        """Skips the malformed row at which the parser stopped, or raises its error if the skip limit is reached.
+
+        Returns False if the end of the row is not in the buffer yet.
+        """
         if self.skipped >= self._source.skips:
             raise Doubt if self._is_guess else self._files.error(fd, span, reader, base)
-        behind = fault_end(reader, self._buffer, held, final=final)
-        if behind:
+        resume_offset = fault_end(reader, self._buffer, buffered_bytes, final=final)
+        if resume_offset:
             column, reason = self._files.fault_of(reader)
-            self._note(reader.next, behind, reader.fault_at, column, reason)
+            self._note(reader.next, resume_offset, reader.fault_at, column, reason)
             self.skipped += 1
-            reader.begin(self._buffer, behind)
-        return behind > 0
+            reader.begin(self._buffer, resume_offset)
+        return resume_offset > 0
 
     def _note(self, start: int, end: int, fault: int, column: str, reason: str) -> None:
-        """Tells the log of a row that is left out, by its place in the buffer."""
+        """Logs a skipped row. ``start``, ``end`` and the error position ``fault`` are offsets in the buffer."""
         if self._log is None or self._log.is_full:
             return
         text = bytes(self._buffer[start : min(end, start + TEXT_BYTES)]).rstrip(b"\r\n")
@@ -336,15 +362,15 @@ class RowReader:
         )
         self._log.add(row)
 
-    def _rows_before(self, at: int) -> int:
-        """Returns how many rows of CSV, or lines, begin in the span before an offset of the buffer."""
+    def _rows_before(self, offset: int) -> int:
+        """Returns the number of the span's lines before a buffer offset, or for CSV the span's rows read so far."""
         if not isinstance(self._files, CsvRows):
-            return self._passed + self._buffer.count(b"\n", 0, at)
+            return self._passed + self._buffer.count(b"\n", 0, offset)
         return self.rows + self._others + self.skipped - self._passed
 
 
 def files_of(source: RowSource, memory: int) -> CsvRows | JsonRows | LineRows:
-    """Returns what opens the files of a source whose rows are text."""
+    """Returns the format-specific helper that creates the parsers for a CSV, JSON Lines or text source."""
     if isinstance(source.form, TextLines):
         from mrcore.engine.scan.line_rows import LineRows
 
@@ -356,13 +382,13 @@ def files_of(source: RowSource, memory: int) -> CsvRows | JsonRows | LineRows:
 
 
 def mended(files: CsvRows | JsonRows | LineRows, reader: TextReader, row: bytearray) -> bytes:
-    """Returns what the faulty row at which a kernel stopped stands for; no bytes if it is a fault."""
+    """Returns a repaired version of the row at which the parser stopped, or empty bytes if no option repairs it."""
     return files.mended(reader, row) if isinstance(files, CsvRows) else files.mended(reader.fault, row)
 
 
-def row_too_long(path: bytes, at: int, size: int, memory: int) -> BudgetError:
-    """Returns the error for a row of at least ``size`` bytes at an offset, in a task with so many bytes of memory."""
+def row_too_long(path: bytes, offset: int, size: int, memory: int) -> BudgetError:
+    """Returns the error for a row of at least ``size`` bytes that is too long for a task's ``memory`` budget."""
     return BudgetError(
-        f"a row of {size:,} bytes or more: {shown(path)}, byte {at}: a task has {memory:,} bytes of memory, and rows "
-        f"are only guaranteed to fit up to 1/{ROW_SHARE} of it: raise --memory, or lower -j"
+        f"a row of {size:,} bytes or more: {shown(path)}, byte {offset}: a task has {memory:,} bytes of memory, and "
+        f"rows are only guaranteed to fit up to 1/{ROW_SHARE} of it: raise --memory, or lower -j"
     )

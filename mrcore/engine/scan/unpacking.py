@@ -1,13 +1,16 @@
-"""Gives tasks the text of compressed input as plain files, so that nothing else needs to know of compression.
+"""Presents compressed input to tasks as uncompressed files, so that readers need not handle compression.
 
-A task that reads a whole file from start to end decompresses it as it goes
-(:mod:`mrcore.engine.scan.decompressed_text`). A part of a large file that can be read from the middle on
-(:mod:`mrcore.formats.codecs.packed_blocks`) goes to a temporary file. The text of any other large file is cut into
-pieces (:mod:`mrcore.engine.scan.pieces`). The job's driver writes them into the job's folder while tasks read them
-(:mod:`mrcore.runtime.stages.unpacker`). A piece is removed when its task is done, so if it is needed once more, the
-task makes it again, as it does when the driver could not. Then the task also meets the driver's error, and reports it.
+There are three cases:
 
-Every task loads this module, so what only text or compressed input needs is imported where it is used.
+- A task that reads a whole file sequentially decompresses it on the fly (:mod:`mrcore.engine.scan.decompressed_text`).
+- A task that reads part of a large seekable file (:mod:`mrcore.formats.codecs.packed_blocks`) decompresses that part
+  into a temporary file.
+- Any other large file is split into pieces (:mod:`mrcore.engine.scan.pieces`), which the driver writes into the job's
+  directory while tasks read them (:mod:`mrcore.runtime.stages.unpacker`). A piece is removed when its task finishes. If
+  it is needed again, or the driver failed to write it, the task recreates it. In the latter case the task hits the same
+  error as the driver, and reports it.
+
+Every task loads this module, so modules needed only for text or compressed input are imported where they are used.
 """
 
 from __future__ import annotations
@@ -41,39 +44,40 @@ if TYPE_CHECKING:
     from mrcore.kernels.values.columns import Columns
 
 PREFIX = b"text-"
-TEXT = b".text"  # behind the name of the file that says where a piece is
-ASKED = b".asked"  # behind the same name: an empty file says that a task waits for the piece
+TEXT = b".text"  # appended to the name of a piece's metadata file to name the file with its text
+ASKED = b".asked"  # appended to that name for an empty file that signals that a task is waiting for the piece
 LOCK = PREFIX + b"lock"  # locked by the driver as long as it writes pieces
-_BUFFERS = 2 << 20  # bytes of memory beside those of the library that decompresses
-COLUMN_BYTES = 256 << 10  # of a column's text, fed at a time: it stays in the L2 cache
-_SKIP_BYTES = 64 << 20  # text before a piece that is made again, written at a time
-_PAUSES_S = (0.001, 0.05)  # the first and the longest pause between two looks for a piece
+_BUFFERS = 2 << 20  # bytes of buffers in addition to the decompression library's memory
+COLUMN_BYTES = 256 << 10  # bytes of a column's text fed at a time, which stay in the L2 cache
+_SKIP_BYTES = 64 << 20  # when a piece is recreated, the text before it is written and discarded in steps of this size
+_PAUSES_S = (0.001, 0.05)  # the initial and the maximum interval between polls for a piece
 
 
 def sequential(
     span: Span, source: TextSource | RowSource, env: TaskEnv, on_estimate: Callable[[int], None] = lambda size: None
 ) -> contextlib.AbstractContextManager[Span]:
-    """Does what :func:`plain` does, for a single reader that reads forward. A whole file then needs no disk space.
+    """Returns a context that yields a span of uncompressed text, for a single reader that only reads forward.
 
-    Its span has a huge ``stop`` and ``size``, and no ``cut``, until a read reaches the end of the text or the body
-    ends. So look at these after reading, and not in a copy of the span.
+    Unlike :func:`plain`, it decompresses a whole file on the fly, without disk space. The span then has a huge ``stop``
+    and ``size``, and no ``cut``, until a read reaches the end of the text or the ``with`` block ends. Read these fields
+    afterwards, and not from a copy of the span.
 
     Args:
-        on_estimate: is told after each read of such a file about how many bytes its text has.
+        on_estimate: called after each read of such a file, with the estimated size of its text.
     """
 
     def on_read(size: int) -> None:
-        env.progress(0)  # which raises if the task is to stop
+        env.progress(0)  # raises if the task has been cancelled
         on_estimate(size)
 
     return _opened(span, source, env, on_read)
 
 
 def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> contextlib.AbstractContextManager[Span]:
-    """Yields a span whose text is in a plain file: the span itself, unless its file is compressed.
+    """Returns a context that yields the span itself, or if it is compressed, a span in a decompressed file.
 
     Raises:
-        InputError: the compressed data is damaged.
+        InputError: the compressed data is corrupt.
         BudgetError: its text does not fit into the disk budget.
     """
     return _opened(span, source, env, None)
@@ -83,6 +87,11 @@ def plain(span: Span, source: TextSource | RowSource, env: TaskEnv) -> contextli
 def _opened(
     span: Span, source: TextSource | RowSource, env: TaskEnv, on_sequential_read: Callable[[int], None] | None
 ) -> Iterator[Span]:
+    """Yields a span with the uncompressed text of ``span``.
+
+    A small file of rows is decompressed into memory. A whole file is decompressed on the fly if ``on_sequential_read``
+    is given. Otherwise the text is in a temporary file, which either the driver or this task writes.
+    """
     rows = source.rows if isinstance(source, TextSource) else source
     is_columnar = rows is not None and isinstance(rows.form, Columnar)
     if is_object(span.copy) and not (span.start or span.raw or is_columnar):
@@ -99,28 +108,31 @@ def _opened(
     if on_sequential_read is not None and span.piece is None and span.packing != STREAM and not is_columnar:
         from mrcore.engine.scan.decompressed_text import decompressed
 
-        with decompressed(span, rows, stated_encoding(source), on_sequential_read) as whole:
-            yield whole
+        with decompressed(span, rows, stated_encoding(source), on_sequential_read) as text_span:
+            yield text_span
         return
     with contextlib.ExitStack() as stack:
-        found = None
+        driver_piece = None
         if span.needs_unpacker:
-            found = _wait(env, env.file(name_of(span, source)), span.path)
-        if found is not None:
-            stack.callback(os.close, found[0])
-        fd, piece = found or _unpack(stack, span, source, env)
+            driver_piece = _wait(env, env.file(name_of(span, source)), span.path)
+        if driver_piece is not None:
+            stack.callback(os.close, driver_piece[0])
+        fd, piece = driver_piece or _unpack(stack, span, source, env)
         yield _span_in(fd, span, *piece)
 
 
 def stated_encoding(source: TextSource | RowSource) -> str:
-    """Returns the encoding in which each file of a source is decoded from its start; empty if there is none."""
+    """Returns the encoding from which the source's files are transcoded, or an empty string if they are not."""
     if isinstance(source, RowSource):
         return source.form.encoding
     return source.keys.recoding or "" if source.rows is None else source.rows.form.encoding
 
 
 def _with_packing(span: Span, rows: RowSource | None, encoding: str) -> Span:
-    """Returns the span of an object with the packing that its first bytes show. The planner may know only its name."""
+    """Returns the span with the compression format detected from the first bytes of its object.
+
+    For an object in a store, the planner may have guessed the format from the name alone.
+    """
     head = sample(span.copy, 0, HEAD_BYTES)
     if rows is not None and (content := content_of(span.path, head)):
         raise not_rows(span.path, content)
@@ -132,6 +144,7 @@ def _with_packing(span: Span, rows: RowSource | None, encoding: str) -> Span:
 
 
 def _span_in(fd: int, span: Span, start: int, stop: int, rows: int, cut: str) -> Span:
+    """Returns a copy of ``span`` that reads bytes ``start`` to ``stop`` of the decompressed file ``fd``."""
     return msgspec.structs.replace(
         span,
         start=start,
@@ -147,10 +160,10 @@ def _span_in(fd: int, span: Span, start: int, stop: int, rows: int, cut: str) ->
 
 
 def _small_text(span: Span) -> bytes | None:
-    """Returns the text of a span that is a whole small file; None: it has to be read in the general way.
+    """Returns the uncompressed text of a span that covers a whole small file, or None if that fast path does not apply.
 
     Raises:
-        CompressedError: the file is compressed, which the plan did not know.
+        CompressedError: the file is compressed, but was planned as plain text.
     """
     if span.packing:
         from mrcore.formats.codecs.decompression import small_text
@@ -165,13 +178,18 @@ def _small_text(span: Span) -> bytes | None:
 
 
 def _unpack(stack: contextlib.ExitStack, span: Span, source: TextSource | RowSource, env: TaskEnv) -> tuple[int, Piece]:
-    """Unpacks a span. If rows end too early, their reader says so when it gets there: a job may want only the first."""
+    """Decompresses a span into a temporary file that ``stack`` owns. Returns its descriptor and the piece.
+
+    A truncated file of rows is not an error yet. The row reader reports it on reaching the end, because a job may need
+    only the first rows.
+    """
     rows = source.rows if isinstance(source, TextSource) else source
     may_be_cut = rows is not None and not rows.form.encoding
     if rows is not None and may_be_cut and not rows.skips:
         try:
             return stack.enter_context(_unpacked(span, source, env, may_be_cut=False))
-        except InputError as error:  # the quicker reader of gzip loses the last text before a cut
+        # On truncation, retry below, because the faster gzip reader loses the last text before that point.
+        except InputError as error:
             if not isinstance(error.__cause__, EOFError):
                 raise
     return stack.enter_context(_unpacked(span, source, env, may_be_cut=may_be_cut))
@@ -186,39 +204,46 @@ def feed_text(
     copied: bool,
     on_open: Callable[[int, int], None] = lambda start, stop: None,
 ) -> int:
-    """Feeds the keys of a span, compressed or not; see :func:`mrcore.engine.scan.text_feed.feed_span`.
+    """Feeds the keys of a span, decompressing it if necessary, and returns the size of its text in bytes.
+
+    See :func:`mrcore.engine.scan.text_feed.feed_span`.
 
     Args:
-        on_open: is told the offsets at which the plain text begins and ends, before any of it is fed. Where the end is
-            an estimate, it is told each better one.
+        on_open: called with the start and end offsets of the uncompressed text before any of it is fed. If the end is
+            an estimate, it is called again with each better estimate.
     """
     from mrcore.engine.scan.text_feed import check_window, feed_bytes, feed_forward, feed_rest, feed_span
 
     try:
-        if source.rows is None and not source.keys.recoding and (small := _small_text(span)) is not None:
-            on_open(0, len(small))
-            return feed_bytes(feed, span.path, small, env.progress, copied=copied)
+        if source.rows is None and not source.keys.recoding and (whole_text := _small_text(span)) is not None:
+            on_open(0, len(whole_text))
+            return feed_bytes(feed, span.path, whole_text, env.progress, copied=copied)
         with sequential(span, source, env, lambda size: on_open(0, size)) as text:
             on_open(text.start, text.stop)
             if source.rows is not None:
                 return _feed_column(feed, text, source.rows, env, crosses=source.keys.cross_lines)
             if not text.file.startswith(VIRTUAL):
                 return feed_span(feed, text, env.progress, copied=copied)
-            fed = feed_forward(feed, text, env.progress, copied=copied)
-        if fed < text.stop:  # at a very long token, which costs no memory in a mapped file
+            bytes_fed = feed_forward(feed, text, env.progress, copied=copied)
+        # Feeding stopped at a very long token: continue in a mapped file, where it needs no memory.
+        if bytes_fed < text.stop:
             with plain(span, source, env) as text:
-                feed_rest(feed, text, fed, env.progress)
+                feed_rest(feed, text, bytes_fed, env.progress)
         return text.stop
-    except CompressedError as found:  # a small file, at which nobody has looked yet
+    except CompressedError as error:  # the planner did not inspect this small file
         if span.packing or span.stop - span.start < span.size:
             raise
-        check_window(span.path, found.packing, feed)
-        packed = msgspec.structs.replace(span, packing=found.packing)
-    return feed_text(feed, packed, source, env, copied=copied, on_open=on_open)
+        check_window(span.path, error.packing, feed)
+        compressed_span = msgspec.structs.replace(span, packing=error.packing)
+    return feed_text(feed, compressed_span, source, env, copied=copied, on_open=on_open)
 
 
 def _feed_column(feed: KeyFeed, span: Span, source: RowSource, env: TaskEnv, *, crosses: bool) -> int:
-    """Feeds the keys that the values of a column have, in the rows of a plain file."""
+    """Feeds the keys in the values of a source's only column, and returns the span's size in bytes.
+
+    Args:
+        crosses: whether n-grams may cross line breaks.
+    """
     from mrcore.engine.scan.row_reader import reader_of
     from mrcore.engine.scan.text_feed import too_long
     from mrcore.engine.text.combiner import TokenTooLong
@@ -227,7 +252,7 @@ def _feed_column(feed: KeyFeed, span: Span, source: RowSource, env: TaskEnv, *, 
     reader = reader_of(source, feed.sink.memory, env.progress, env.left_out, env.folder)
     buffer = bytearray(COLUMN_BYTES)
     for columns in reader.batches(span):
-        if crosses:  # n-grams go on over the ends of lines, but not of values
+        if crosses:  # feed each value separately, because n-grams may cross lines but not values
             for row in range(columns.rows):
                 with columns.view(0, row) as value:
                     _feed_all(feed, value, len(value))
@@ -251,29 +276,29 @@ def _feed_lines(feed: KeyFeed, columns: Columns, buffer: bytearray) -> None:
         if row == start:
             with columns.view(0, row) as value:
                 _feed_all(feed, value, len(value))
-                if value[-1] == ord("\n"):  # the line's own end follows
+                if value[-1] == ord("\n"):  # add the terminator that a buffered value gets after its own final LF
                     _feed_all(feed, b"\n", 1)
             row += 1
 
 
 def _feed_all(feed: KeyFeed, text: bytes | bytearray | memoryview, size: int) -> None:
-    at = 0
-    while at < size:
-        at = feed.feed(text, at, size, True)
+    offset = 0
+    while offset < size:
+        offset = feed.feed(text, offset, size, True)
 
 
 def held_by_unpacking(source: TextSource | RowSource, memory: int) -> int:
-    """Returns how many of a task's bytes of memory it may need to make plain text of what it reads."""
-    most = max([held(span.packing) for span in source.spans], default=0)
+    """Returns how many bytes of a task's ``memory`` are reserved for decompression and for reading a text column."""
+    reserved_bytes = max([held(span.packing) for span in source.spans], default=0)
     if isinstance(source, TextSource) and source.rows is not None:
         from mrcore.engine.scan.row_reader import held_by_reader
 
-        most += held_by_reader(source.rows.form, source.spans, memory)
-    return most
+        reserved_bytes += held_by_reader(source.rows.form, source.spans, memory)
+    return reserved_bytes
 
 
 def held(packing: str) -> int:
-    """Returns the bytes of memory that it takes to decompress input of a format; 0 if that is none."""
+    """Returns the bytes of memory needed to decompress the format ``packing``, or 0 for uncompressed input."""
     if not packing:
         return 0
     from mrcore.formats.codecs.decompression import memory_of
@@ -282,28 +307,29 @@ def held(packing: str) -> int:
 
 
 def name_of(span: Span, source: TextSource | RowSource) -> bytes:
-    """Returns the name of the file, in the job's folder, that has a piece."""
+    """Returns the name, in the job's directory, of the metadata file of a span's decompressed piece."""
     import xxhash
 
     rows = source.rows if isinstance(source, TextSource) else source
-    how: Any = source.keys if isinstance(source, TextSource) and rows is None else rows and rows.form
-    return PREFIX + xxhash.xxh3_128_hexdigest(msgspec.msgpack.encode((span.path, span.piece, how))).encode()
+    record_format: Any = source.keys if isinstance(source, TextSource) and rows is None else rows and rows.form
+    return PREFIX + xxhash.xxh3_128_hexdigest(msgspec.msgpack.encode((span.path, span.piece, record_format))).encode()
 
 
 def _wait(env: TaskEnv, path: bytes, source: bytes) -> tuple[int, Piece] | None:
-    """Returns a descriptor of a piece as soon as the driver has written it, or None if the driver will not."""
+    """Polls until the driver has written a piece. Returns its descriptor and location, or None if it never will."""
     from mrcore.engine.scan.pieces import Piece
 
     pause = _PAUSES_S[0]
     while True:
-        is_written = is_file_locked(env.file(LOCK))  # asked first, because the last piece may come in between
+        # Check this first, because the driver may write its last piece and unlock between the two checks.
+        is_driver_writing = is_file_locked(env.file(LOCK))
         try:
-            numbers = _read(path)
-            if not numbers:
-                return None  # the task was done before, but its output is lost
-            return open_apart(path + TEXT, os.O_RDONLY), Piece.decode(numbers, source)
+            metadata = _read(path)
+            if not metadata:
+                return None  # the piece was removed when an earlier attempt finished, but that attempt's output is lost
+            return open_apart(path + TEXT, os.O_RDONLY), Piece.decode(metadata, source)
         except FileNotFoundError:
-            if not is_written:
+            if not is_driver_writing:
                 return None
             if pause == _PAUSES_S[0]:
                 os.close(open_apart(path + ASKED, os.O_WRONLY | os.O_CREAT))
@@ -324,25 +350,29 @@ def _read(path: bytes) -> bytes:
 def _unpacked(
     span: Span, source: TextSource | RowSource, env: TaskEnv, *, may_be_cut: bool
 ) -> Iterator[tuple[int, Piece]]:
-    """Yields a descriptor of a file with the text of a span, and where that is. The file has no name."""
+    """Decompresses a span's text into an unlinked temporary file. Yields its descriptor and the piece's location.
+
+    Args:
+        may_be_cut: whether to record a truncation in the piece instead of raising an error.
+    """
     from mrcore.engine.scan.pieces import PieceCutter, borders_of
     from mrcore.formats.codecs.decompression import planned_decompressor
 
     if span.packing == STREAM:
         raise read_before(span.path)
-    taken = 0  # bytes of the disk budget
+    reserved_bytes = 0  # charged to the disk budget
 
     def take(size: int) -> None:
-        nonlocal taken
+        nonlocal reserved_bytes
         env.progress(0)
         if env.disk is not None and size:
-            taken += env.disk.take(size, env.output)
+            reserved_bytes += env.disk.take(size, env.output)
 
     def give() -> None:
-        nonlocal taken
-        if env.disk is not None and taken:
-            env.disk.give(taken)
-        taken = 0
+        nonlocal reserved_bytes
+        if env.disk is not None and reserved_bytes:
+            env.disk.give(reserved_bytes)
+        reserved_bytes = 0
 
     first, until = span.piece or (0, -1)
     entry = span.entry or (0, 0)
@@ -353,21 +383,21 @@ def _unpacked(
         try:
             with contextlib.suppress(FileNotFoundError):  # the driver removes all such files when the step ends
                 os.unlink(path)
-            with open_input(span.original, span.state) as packed, reading(span.path):
+            with open_input(span.original, span.state) as compressed_fd, reading(span.path):
                 if entry[0]:
-                    os.lseek(packed, entry[0], os.SEEK_SET)
-                text, unpacker = planned_decompressor(
-                    packed, span, stated_encoding(source), may_be_cut=may_be_cut, is_start=not entry[0]
+                    os.lseek(compressed_fd, entry[0], os.SEEK_SET)
+                read_text, decompressor = planned_decompressor(
+                    compressed_fd, span, stated_encoding(source), may_be_cut=may_be_cut, is_start=not entry[0]
                 )
-                cutter = PieceCutter(text, borders_of(source, span.path), take, entry[1])
+                cutter = PieceCutter(read_text, borders_of(source, span.path), take, entry[1])
                 for skipped in (*range(entry[1] + _SKIP_BYTES, first, _SKIP_BYTES), *([first] if first else [])):
                     cutter.write(fd, skipped)
                     os.ftruncate(fd, 0)
                     give()
                 was_done = cutter.is_done
                 piece = cutter.write(fd, until)
-                if unpacker is not None and unpacker.is_cut and cutter.is_done and not was_done:
-                    piece = piece._replace(cut=str(unpacker.damaged(EOFError())))
+                if decompressor is not None and decompressor.is_cut and cutter.is_done and not was_done:
+                    piece = piece._replace(cut=str(decompressor.damaged(EOFError())))
             yield fd, piece
         finally:
             os.close(fd)

@@ -1,6 +1,6 @@
-"""Thompson's automaton of a pattern, and the steps of the subset construction on it.
+"""Builds the Thompson NFA of a pattern, and provides the steps of the subset construction on it.
 
-That construction can take exponential time, so all steps count against a limit.
+The subset construction can take exponential time, so all work counts against a step limit.
 """
 
 from __future__ import annotations
@@ -20,15 +20,18 @@ MATCH = 0
 
 
 class TooComplex(Exception):
-    """The limit of steps is reached."""
+    """The construction has exceeded its step limit."""
 
 
 class Automaton:
-    """Each state has a test, or None, and its successors in order of preference. All methods may raise TooComplex.
+    """A Thompson NFA over bytes. All methods may raise TooComplex.
+
+    Each state has a test and a list of successors in order of preference. The test is a set of bytes (a 256-bit mask),
+    an anchor, or None for an epsilon transition.
 
     Attributes:
-        kinds: the sets of bytes that no anchor of the pattern tells apart. LF stands for the ends of the line.
-        classes: the sets of bytes that no test tells apart. The first is LF.
+        kinds: the sets of bytes that the pattern's anchors treat alike. LF represents the start and end of the line.
+        classes: the sets of bytes that all tests treat alike. The first contains only LF.
     """
 
     def __init__(self, node: Node, steps_max: int) -> None:
@@ -41,30 +44,35 @@ class Automaton:
         leaves = [test for test in tests if isinstance(test, int)]
         self.classes = divided([LINE_FEED, ALL & ~LINE_FEED], [*self.kinds, *leaves])
 
-    def closure(self, states: States, before: int, behind: int, visited: set[int]) -> list[int]:
-        """Returns, in order of preference, the new states that take a byte or accept, between bytes of two kinds."""
+    def closure(self, states: States, before: int, after: int, visited: set[int]) -> list[int]:
+        """Returns the states in the epsilon closure of ``states`` that consume a byte or accept, by preference.
+
+        Args:
+            before, after: the byte sets of the previous and the next byte, which decide whether anchors match.
+            visited: the states to exclude. The states visited by this call are added to it.
+        """
         reached = []
-        waiting = list(reversed(states))
-        while waiting:
-            if (state := waiting.pop()) in visited:
+        stack = list(reversed(states))
+        while stack:
+            if (state := stack.pop()) in visited:
                 continue
             visited.add(state)
             test, successors = self._states[state]
             if isinstance(test, int):
                 reached.append(state)
-            elif test is None or any(first & before and second & behind for first, second in test.contexts):
-                waiting += reversed(successors)
+            elif test is None or any(first & before and second & after for first, second in test.contexts):
+                stack += reversed(successors)
         self._count_steps(len(visited))
         return reached
 
     def advanced(self, states: list[int], members: int) -> States:
-        """Returns the states to which those of a closure lead by a byte of a class."""
+        """Returns the successors of the states in a closure after consuming a byte of the class ``members``."""
         self._count_steps(4 + len(states))
-        tested = map(self._states.__getitem__, states)
-        return tuple([successors[0] for test, successors in tested if isinstance(test, int) and test & members])
+        transitions = map(self._states.__getitem__, states)
+        return tuple([successors[0] for test, successors in transitions if isinstance(test, int) and test & members])
 
     def _add(self, node: Node, successor: int) -> int:
-        """Adds the states of a node, and returns the first."""
+        """Adds the states that match ``node`` and then continue at ``successor``. Returns the entry state."""
         self._count_steps(4)
         if isinstance(node, Concat):
             for item in reversed(node.items):
@@ -74,6 +82,7 @@ class Automaton:
             return self._new_state(None, [self._add(branch, successor) for branch in node.branches])
         if not isinstance(node, Repeat):
             return self._new_state(node, [successor])
+        # A repetition is built back to front: the loop or the optional copies, and then the required copies.
         first = successor
         if node.most is None:
             first = self._new_state(None, [])
@@ -96,7 +105,7 @@ class Automaton:
 
 
 def divided(parts: list[int], sets: Iterable[int]) -> list[int]:
-    """Divides sets of bytes until each is inside or outside of each of some others."""
+    """Splits the byte sets in ``parts`` until each is entirely inside or outside every set in ``sets``."""
     for members in sets:
         parts = [half for part in parts for half in (part & members, part & ~members) if half]
     return parts
