@@ -71,7 +71,8 @@ def plan_equal_splits(
             standalone_spans = equal_pieces_of(source, document, round(size / work_per_task), entries_of)
             standalone_spans = standalone_spans or pieces_of(source, document, piece_bytes, total, entries_of)
         elif can_cut and not source.packing and size > work_per_task and find_remote(source.path) is not None:
-            step = -(-size // -(-size // work_per_task))
+            piece_count = -(-size // work_per_task)
+            step = -(-size // piece_count)
             standalone_spans = [
                 replace(span, start=start, stop=min(size, start + step)) for start in range(0, size, step)
             ]

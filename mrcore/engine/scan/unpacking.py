@@ -125,7 +125,9 @@ def stated_encoding(source: TextSource | RowSource) -> str:
     """Returns the encoding from which the source's files are transcoded, or an empty string if they are not."""
     if isinstance(source, RowSource):
         return source.form.encoding
-    return source.keys.recoding or "" if source.rows is None else source.rows.form.encoding
+    if source.rows is not None:
+        return source.rows.form.encoding
+    return source.keys.recoding or ""
 
 
 def _with_packing(span: Span, rows: RowSource | None, encoding: str) -> Span:
@@ -390,8 +392,12 @@ def _unpacked(
                     compressed_fd, span, stated_encoding(source), may_be_cut=may_be_cut, is_start=not entry[0]
                 )
                 cutter = PieceCutter(read_text, borders_of(source, span.path), take, entry[1])
-                for skipped in (*range(entry[1] + _SKIP_BYTES, first, _SKIP_BYTES), *([first] if first else [])):
-                    cutter.write(fd, skipped)
+                # Discard the text before the piece, in steps that bound the disk usage.
+                skip_ends = list(range(entry[1] + _SKIP_BYTES, first, _SKIP_BYTES))
+                if first:
+                    skip_ends.append(first)
+                for skip_end in skip_ends:
+                    cutter.write(fd, skip_end)
                     os.ftruncate(fd, 0)
                     give()
                 was_done = cutter.is_done
