@@ -1,21 +1,21 @@
-"""Fingerprints of users' functions: equal as long as the functions do the same, in whatever process.
+"""Fingerprints of user functions, which are equal in any process as long as the functions are unchanged.
 
-The hash of a pickle would not serve, because a pickle holds sets in the order of the process's hash seed, line numbers,
-file names, and names that were drawn at random. Instead a walk (:mod:`mrcore.engine.udf.canonical`) hashes everything
-that the functions reach:
+Hashing a pickle would not work: a pickle contains sets in an order that depends on the hash seed, line numbers, file
+names and randomly generated names. Instead, a canonical traversal (:mod:`mrcore.engine.udf.canonical`) hashes
+everything reachable from the functions:
 
-- functions: bytecode, constants, names, defaults, closure, attributes, and the globals that the code, or code nested in
-  it, names. If the code names a module of the user's, the hash covers what it may take from the module, because the
-  names of attributes are in the code as well. It does not cover file names, line numbers and annotations.
-- classes: name, bases, and attributes sorted by name; annotations too, because dataclasses depend on them. Of an enum
-  also the values and attributes of its members.
-- members of an installed library: module, name and version (:mod:`mrcore.engine.udf.installed`).
-- other objects: what a pickle would hold of them. Objects that cannot be pickled, such as a ``struct.Struct``, count by
-  their type, and by the bytes of all files with modules of the user's. Locks count by their type alone.
+- Functions: bytecode, constants, names, defaults, closure, attributes, and the globals that the code or its nested code
+  refers to. For a referenced user module, it hashes the attributes whose names occur in the code. File names, line
+  numbers and annotations are excluded.
+- Classes: name, bases, and attributes sorted by name; also annotations, because dataclasses depend on them. For an
+  enum, also the values and attributes of its members.
+- Members of an installed library: module, name and version (:mod:`mrcore.engine.udf.installed`).
+- Other objects: the data that a pickle would contain. An unpicklable object, such as a ``struct.Struct``, is
+  represented by its type and by the contents of all user module files. A lock is represented by its type alone.
 
-The hash does not cover modules of the user's that are first imported when a function runs, nor what is reached by names
-that are made up at run time. If a program puts the members of a set into a list or a dict, the hash depends on their
-order there, as the program's results may.
+The hash does not cover user modules that are first imported when a function runs, or objects reached through names
+computed at run time. If a program copies a set into a list or a dict, the hash depends on the resulting order, as the
+program's results may.
 """
 
 from __future__ import annotations
@@ -54,39 +54,39 @@ if TYPE_CHECKING:
 
     from mrcore.engine.operators.program import Program
 
-OBJECTS_MAX = 20_000_000  # objects that are examined at most, because the pickle of one may have ever new ones
+OBJECTS_MAX = 20_000_000  # limit on visited objects, because reducing an object may create new ones without end
 
-_MODULE_NAMES = {  # where a module is and what it is called
+_MODULE_NAMES = {  # not hashed: a module's location and name
     "__builtins__", "__cached__", "__doc__", "__file__", "__loader__", "__name__", "__package__", "__path__",
     "__spec__",
 }  # fmt: skip
-_CLASS_NAMES = {  # line numbers, names of modules, and what classes keep of earlier calls
+_CLASS_NAMES = {  # not hashed: line numbers, module names and per-class caches
     "__annotate__", "__annotate_func__", "__annotations__", "__annotations_cache__", "__classdictcell__", "__dict__",
     "__doc__", "__firstlineno__", "__module__", "__msgspec_cache__", "__slotnames__", "__static_attributes__",
     "__weakref__", "_hashable_values_", "_unhashable_values_", "_unhashable_values_map_", "_value2member_map_",
 }  # fmt: skip
-_CACHES = {"cache_token", "dispatch_cache"}  # the variables in which functools.singledispatch keeps earlier calls
+_CACHES = {"cache_token", "dispatch_cache"}  # the cache variables of functools.singledispatch
 _BY_ADDRESS = ("_weakrefset", "weakref")  # modules of containers whose order and content depend on the process
 
 
 def fingerprint(program: Program) -> str:
-    """Returns the XXH3-128 of all that makes up the functions of a stage, as 32 hexadecimal digits.
+    """Returns the XXH3-128 hash of a stage's functions and all that they reference, as 32 hexadecimal digits.
 
-    The decimal context counts. ``verify`` does not, because it does not change the output. An ordinary job takes a few
-    milliseconds; arrays and long byte strings that the functions hold are hashed at the speed of memory.
+    The decimal context is included. ``verify`` is not, because it does not change the output. An ordinary job takes a
+    few milliseconds; arrays and long byte strings that the functions hold are hashed at memory speed.
     """
-    # The further parts count only where they apply, so that the fingerprints of earlier releases stay valid.
-    further: list[object] = []
+    # Extras are included only where they apply, so that the fingerprints of earlier releases stay valid.
+    extras: list[object] = []
     if (decimal := decimal_settings()) != DecimalSettings():
-        further.append(tuple(decimal))
+        extras.append(tuple(decimal))
     if _may_return_pair(program):
-        further.append("a returned pair is one element")  # mrcore 0.10.0 made two of it
+        extras.append("a returned pair is one element")  # mrcore 0.10.0 treated it as two
     program = program._replace(verify=False)
-    return fingerprint_of((program, *further) if further else program)
+    return fingerprint_of((program, *extras) if extras else program)
 
 
 def _may_return_pair(program: Program) -> bool:
-    """Whether a function whose elements need not be pairs returns them, instead of yielding them."""
+    """Whether the program has a reduce, teardown or batch function that returns rather than yields its elements."""
     functions = [getattr(program.shuffle, "reduce", None), program.teardown, program.batches]
     return any(callable(function) and _returns_value(function) for function in functions)
 
@@ -98,21 +98,21 @@ def _returns_value(function: object) -> bool:
 
 def fingerprint_of(value: object, *, counts_files: bool = True) -> str:
     """Returns the XXH3-128 of a value, as 32 hexadecimal digits. Raises nothing but MemoryError."""
-    found, walk = _walk(value)
-    if walk.opaque and counts_files:  # a part of it cannot be compared, so the users' files count instead
-        checks = sorted(checks_of_modules().values())
-        found = xxh3_128_hexdigest("".join([found, *checks, _check_of_main()]).encode())
-    return found
+    digest, walk = _walk(value)
+    if walk.opaque and counts_files:  # part of the value cannot be hashed, so hash the user's files instead
+        checksums = sorted(checks_of_modules().values())
+        digest = xxh3_128_hexdigest("".join([digest, *checksums, _check_of_main()]).encode())
+    return digest
 
 
 def opaque_type(program: Program) -> str:
-    """Returns the type of an object for which the bytes of files count, or an empty text if all can be compared."""
+    """Returns the name of an unpicklable type that makes the fingerprint depend on source files, or "" if none."""
     return _walk(program._replace(verify=False))[1].opaque
 
 
 def definitions_in(value: object) -> list[Any]:
     """Returns the user's classes and functions that a value reaches, even if it cannot be pickled."""
-    # The __main__ of a worker has a file of mrcore, but the definitions of the user's script.
+    # In a worker, __main__ points to a file of mrcore but holds the definitions of the user's script.
     return list(_walk(value, ("__main__",))[1].definitions.values())
 
 
@@ -137,20 +137,26 @@ def _check_of_main() -> str:
 
 
 class _ModuleUse(NamedTuple):
-    """A module of the user's, and the names that some code may take from it."""
+    """A user module, and the attribute names that some code may read from it."""
 
     module: types.ModuleType
     names: tuple[str, ...]
 
 
 class _ObjectWalk(CanonicalHasher):
+    """Extends the canonical hash to functions, classes, modules and arbitrary objects.
+
+    Each handler hashes a header with ``head``, and queues the value's children with ``push``.
+    """
+
     def __init__(self, own_modules: tuple[str, ...] = (), *, members_by_type: bool = False) -> None:
         super().__init__(members_by_type=members_by_type)
         self._installed = LibraryModules(own_modules)
-        self.opaque = ""  # the type of an object that cannot be compared
+        self.opaque = ""  # the name of the first type whose content could not be hashed
         self.definitions: dict[int, object] = {}  # the user's classes and functions, by their addresses
 
     def other(self, value: Any) -> None:
+        """Hashes a value whose exact type has no entry in ``handlers``."""
         kind = type(value)
         if issubclass(kind, type):
             self._class(value)
@@ -167,68 +173,82 @@ class _ObjectWalk(CanonicalHasher):
             self._object(value)
 
     def _is_library(self, value: Any) -> bool:
-        """Whether a value belongs to a library, or was written before; if so, writes it by its name."""
+        """Hashes a library member by name, or reuses an earlier result, and returns True.
+
+        Otherwise it records the value as a user definition and returns False.
+        """
         if self.is_written(value):
             return True
-        place = self._installed.place(value)
-        if place is not None:
-            self.keep_head(value, "library", *place)
+        location = self._installed.place(value)
+        if location is not None:
+            self.keep_head(value, "library", *location)
         else:
             self.definitions[address_of(value)] = value
-        return place is not None
+        return location is not None
 
     # ---- functions -----------------------------------------------------------------------------
 
     def _function(self, function: types.FunctionType) -> None:
+        """Hashes a function by its code, defaults, closure, referenced globals and attributes."""
         if self._is_library(function) or self.is_apart(function) or self.is_met(function):
             return
         code = function.__code__
-        known = function.__globals__
+        namespace = function.__globals__
         names = _names(code)
-        is_dispatch = known.get("__name__") == "functools"
+        is_dispatch = namespace.get("__name__") == "functools"
         cells = {
             name: cell
             for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True)
             if not (is_dispatch and name in _CACHES)
         }
-        found = {name: known[name] for name in names if name in known and name not in _MODULE_NAMES}
-        found |= {name: sys.modules[name] for name in names if name not in known and self._is_own_module(name)}
+        used_globals = {name: namespace[name] for name in names if name in namespace and name not in _MODULE_NAMES}
+        used_globals |= {
+            name: sys.modules[name] for name in names if name not in namespace and self._is_own_module(name)
+        }
         attributes = _by_name(vars(function))
-        self.head("function", function.__qualname__, len(cells), len(found), len(attributes))
+        self.head("function", function.__qualname__, len(cells), len(used_globals), len(attributes))
         self.push(
             [
                 code,
                 function.__defaults__,
                 function.__kwdefaults__,
                 *(self._used(_content(cell), names) for cell in cells.values()),
-                *_flattened({name: self._used(value, names) for name, value in found.items()}),
+                *_flattened({name: self._used(value, names) for name, value in used_globals.items()}),
                 *_flattened(attributes),
             ]
         )
 
     def _is_own_module(self, name: str) -> bool:
-        """Whether this is the name of a user's module that was imported before, which the code may import by itself."""
+        """Whether ``name`` is an already imported user module, which a function may import in its body."""
         return name in sys.modules and self._installed.version(name) is None
 
     def _used(self, value: Any, names: tuple[str, ...]) -> Any:
+        """Returns the object to hash for a referenced value.
+
+        A user module is reduced to the attributes in ``names``.
+        """
         if type(value) is getattr(types, "LazyImportType", None):  # Python 3.15
             value = _imported(value)
-        is_own = type(value) is types.ModuleType and self._installed.version(vars(value).get("__name__")) is None
-        return _ModuleUse(value, names) if is_own else value
+        is_user_module = (
+            type(value) is types.ModuleType and self._installed.version(vars(value).get("__name__")) is None
+        )
+        return _ModuleUse(value, names) if is_user_module else value
 
     def _module_use(self, use: _ModuleUse) -> None:
-        known = vars(use.module)
-        if self.is_met(use, (known.get("__name__"), use.names)):
+        """Hashes the attributes of a user module that some code may read."""
+        namespace = vars(use.module)
+        if self.is_met(use, (namespace.get("__name__"), use.names)):
             return
-        found = {name: self._used(known[name], use.names) for name in use.names if name in known}
-        found = {name: value for name, value in found.items() if name not in _MODULE_NAMES}
-        self.head("module of the user's", len(found))
-        self.push(_flattened(found))
+        attributes = {name: self._used(namespace[name], use.names) for name in use.names if name in namespace}
+        attributes = {name: value for name, value in attributes.items() if name not in _MODULE_NAMES}
+        self.head("module of the user's", len(attributes))
+        self.push(_flattened(attributes))
 
     def _code(self, code: types.CodeType) -> None:
+        """Hashes a code object, without its file name and line numbers."""
         if self.is_written(code):
             return
-        steps, constants = _without_lines(code)
+        bytecode, constants = _without_lines(code)
         self.begin(code)
         self.head(
             "code",
@@ -237,7 +257,7 @@ class _ObjectWalk(CanonicalHasher):
             code.co_posonlyargcount,
             code.co_kwonlyargcount,
             code.co_flags,
-            steps,
+            bytecode,
             code.co_exceptiontable,
             code.co_names,
             code.co_varnames,
@@ -261,6 +281,7 @@ class _ObjectWalk(CanonicalHasher):
             self.push([_content(cell)])
 
     def _cached(self, wrapper: Any) -> None:
+        """Hashes an ``lru_cache`` wrapper by its function and parameters, ignoring its cached results."""
         if not self.is_met(wrapper):
             parts = {name: getattr(wrapper, name, None) for name in ("__wrapped__", "cache_parameters")}
             self.head("cached")
@@ -269,51 +290,55 @@ class _ObjectWalk(CanonicalHasher):
     # ---- classes and objects ---------------------------------------------------------------------
 
     def _class(self, kind: Any) -> None:
+        """Hashes a class by its name, metaclass, bases and attributes."""
         if self._is_library(kind) or self.is_apart(kind) or self.is_met(kind):
             return
-        inside = {name: value for name, value in vars(kind).items() if name not in _CLASS_NAMES}
+        attributes = {name: value for name, value in vars(kind).items() if name not in _CLASS_NAMES}
         if annotations := annotations_of(kind):
-            inside["__annotations__"] = annotations
+            attributes["__annotations__"] = annotations
         if isinstance(kind, enum.EnumType) and (member_state := unpickled_member_state(kind)):
-            inside["state of members"] = member_state  # only if there is any, so that stored fingerprints stay valid
-        inside = _by_name(inside)
-        self.head("class", kind.__qualname__, len(inside))
-        self.push([type(kind), kind.__bases__, *_flattened(inside)])
+            # Only if there is any, so that stored fingerprints stay valid.
+            attributes["state of members"] = member_state
+        attributes = _by_name(attributes)
+        self.head("class", kind.__qualname__, len(attributes))
+        self.push([type(kind), kind.__bases__, *_flattened(attributes)])
 
     def _object(self, value: Any) -> None:
-        """Writes what a pickle would hold; if there can be no pickle, the type and the attributes."""
+        """Hashes the data that an object's pickle would contain or, if it is unpicklable, its type and attributes."""
         kind = type(value)
-        is_open = self.met < OBJECTS_MAX and kind.__module__ not in _BY_ADDRESS
-        made = _reduced(value) if is_open else None
-        if isinstance(made, str):
+        can_inspect = self.met < OBJECTS_MAX and kind.__module__ not in _BY_ADDRESS
+        reduced = _reduced(value) if can_inspect else None
+        if isinstance(reduced, str):
             module = str(getattr(value, "__module__", ""))
-            self.head("named", module, made)
+            self.head("named", module, reduced)
             self.push([kind])
-            # A library's class brings its version, unless the library has it under no name. A class from elsewhere,
-            # such as that of Cython's functions, stays without it, because states of streams hold such fingerprints.
+            # Hashing a library's class includes the library's version, unless the class has no importable name. Then
+            # the version is added here, except for a class from another package, such as that of Cython functions:
+            # stream state holds fingerprints without it.
             is_of_same_library = module.partition(".")[0] == str(kind.__module__).partition(".")[0]
             if is_of_same_library and not self._installed.place(kind) and (version := self._installed.version(module)):
                 self.push([version])
-        elif made is None:
-            attributes = _attributes(value) if is_open else {}
+        elif reduced is None:
+            attributes = _attributes(value) if can_inspect else {}
             if kind not in _PLAIN and kind.__module__ not in _BY_ADDRESS:
                 self.opaque = self.opaque or kind.__qualname__
             self.head("object", len(attributes))
             self.push([kind, *_flattened(attributes)])
         else:
-            function, arguments, state, items, pairs, setter = made
-            if issubclass(kind, set | frozenset):  # a pickle has its members in the order of the hash seed
+            function, arguments, state, items, pairs, setter = reduced
+            # A pickle lists the members in an order that depends on the hash seed.
+            if issubclass(kind, set | frozenset):
                 arguments = (frozenset(value),)
                 function = kind
             self.head("made", len(arguments), len(items), len(pairs))
             self.push([function, *arguments, _State(state), *items, *pairs, setter])
 
     def _state(self, state: _State) -> None:
-        """Writes attributes sorted by name, not in the order in which they were set. With slots there are two dicts."""
+        """Hashes pickle state with attributes sorted by name, not by assignment order. Slots add a second dict."""
         parts = state.value if isinstance(state.value, tuple) and len(state.value) == 2 else (state.value,)
         if all(_is_attributes(part) for part in parts):
             self.head("attributes", *(len(part or ()) for part in parts))
-            self.push([one for part in parts for one in _flattened(_by_name(part or {}))])
+            self.push([item for part in parts for item in _flattened(_by_name(part or {}))])
         else:
             self.head("state")
             self.push([state.value])
@@ -335,6 +360,7 @@ class _ObjectWalk(CanonicalHasher):
             self.raw(data)
 
     def _array(self, array: Any) -> None:
+        """Hashes a NumPy array by its dtype, shape and content."""
         if self.is_met(array):
             return
         dtype = array.dtype
@@ -360,7 +386,7 @@ _PLAIN = (
     types.GetSetDescriptorType,
     type(vars(abc.ABC)["_abc_impl"]),
 )
-"""Types that cannot be pickled, and whose objects hold no values: locks, weak references, parts of classes."""
+"""Unpicklable types whose instances hold no data: locks, weak references and class internals."""
 
 
 class _State(NamedTuple):
@@ -389,18 +415,20 @@ _ObjectWalk.handlers = {
 
 
 def _flattened(parts: dict[str, Any]) -> list[Any]:
-    return [one for pair in parts.items() for one in pair]
+    """Returns the keys and values of a dict, alternating in one list."""
+    return [item for pair in parts.items() for item in pair]
 
 
 def _by_name(parts: Mapping[str, Any]) -> dict[str, Any]:
+    """Returns the entries with string keys, sorted by key."""
     return {name: parts[name] for name in sorted(name for name in parts if type(name) is str)}
 
 
 def _imported(lazy: Any) -> Any:
-    """Returns what a ``lazy import`` stands for, so that it does not matter whether the program has used it yet."""
+    """Resolves a ``lazy import``, so that the hash does not depend on whether the program has used it yet."""
     try:
         return lazy.resolve()
-    except Exception:  # the import is the user's code; pickling reports it
+    except Exception:  # the import runs user code; pickling reports the error
         return None
 
 
@@ -412,68 +440,70 @@ def _content(cell: types.CellType) -> Any:
 
 
 class _Empty:
-    """Stands for the content of a cell that is not filled yet."""
+    """A marker for the content of an empty closure cell."""
 
 
 def _names(code: types.CodeType) -> tuple[str, ...]:
     """Returns the names of globals, attributes and modules in some code and in the code nested in it, sorted."""
     all_names = set(code.co_names)
-    left = [code]
-    while left:
-        inner = [constant for constant in left.pop().co_consts if isinstance(constant, types.CodeType)]
-        all_names.update(*(one.co_names for one in inner))
-        left += inner
+    stack = [code]
+    while stack:
+        inner = [constant for constant in stack.pop().co_consts if isinstance(constant, types.CodeType)]
+        all_names.update(*(nested.co_names for nested in inner))
+        stack += inner
     return tuple(sorted(all_names))
 
 
 def _without_lines(code: types.CodeType) -> tuple[bytes, tuple[Any, ...]]:
-    """Returns bytecode and constants, without what may differ for equal classes.
+    """Returns the bytecode and constants of a code object, without the parts that vary between equal classes.
 
-    Since Python 3.13 the body of a class sets its line number, and a tuple in the order of a set.
+    Since Python 3.13, a class body stores its first line number, and a tuple of names in set iteration order.
     """
     if "__firstlineno__" not in code.co_names:
         return code.co_code, code.co_consts
-    steps = [one for one in dis.get_instructions(code) if one.opname != "EXTENDED_ARG"]
+    instructions = [op for op in dis.get_instructions(code) if op.opname != "EXTENDED_ARG"]
     varying = [
-        one
-        for one, then in itertools.pairwise(steps)
-        if then.opname == "STORE_NAME" and then.argval in ("__firstlineno__", "__static_attributes__")
+        op
+        for op, following in itertools.pairwise(instructions)
+        if following.opname == "STORE_NAME" and following.argval in ("__firstlineno__", "__static_attributes__")
     ]
     if "LOAD_SMALL_INT" not in dis.opmap:  # Python 3.13
-        blanked = {one.arg for one in varying}
-        return code.co_code, tuple(None if at in blanked else one for at, one in enumerate(code.co_consts))
-    # Only a line number above 255 is a constant, and it moves all others. So they count in the order of their use.
-    steps = [one for one in steps if one not in varying]
-    text = repr([(one.opname, None if one.opcode in dis.hasconst else one.arg) for one in steps])
-    return text.encode(), tuple(one.argval for one in steps if one.opcode in dis.hasconst)
+        blanked = {op.arg for op in varying}
+        return code.co_code, tuple(
+            None if index in blanked else constant for index, constant in enumerate(code.co_consts)
+        )
+    # Only a line number above 255 becomes a constant, which shifts the others. So list constants in order of use.
+    instructions = [op for op in instructions if op not in varying]
+    text = repr([(op.opname, None if op.opcode in dis.hasconst else op.arg) for op in instructions])
+    return text.encode(), tuple(op.argval for op in instructions if op.opcode in dis.hasconst)
 
 
 def _reduced(value: Any) -> Any:
-    """Returns how a value is pickled: a name or a tuple; None if it cannot be pickled.
+    """Returns a value's pickle reduction: a global name, a tuple, or None if it cannot be pickled.
 
-    The tuple has function, arguments, state, items, keys and values, and setter.
+    The tuple has the function, arguments, state, list items, flattened dict items and state setter.
     """
     kind: Any = type(value)
     try:
         reducer = copyreg.dispatch_table.get(kind)
-        made: Any = reducer(value) if reducer is not None else kind.__reduce_ex__(value, 4)
-        if isinstance(made, str):
-            return made
-        parts: tuple[Any, ...] = (*made, None, None, None, None)
+        reduced: Any = reducer(value) if reducer is not None else kind.__reduce_ex__(value, 4)
+        if isinstance(reduced, str):
+            return reduced
+        parts: tuple[Any, ...] = (*reduced, None, None, None, None)
         function, arguments, state, items, pairs, setter = parts[:6]
-        flattened = [one for key, part in pairs or () for one in (key, part)]
+        flattened = [item for key, part in pairs or () for item in (key, part)]
         return function, tuple(arguments), state, list(items or ()), flattened, setter
-    except Exception:  # an error in the user's own methods, or it cannot be pickled, which is reported elsewhere
+    except Exception:  # a user's method failed or the value is unpicklable; that is reported elsewhere
         return None
 
 
 def _attributes(value: Any) -> dict[str, Any]:
     """Returns the attributes, sorted by name, of an object that cannot be pickled."""
     try:
-        found = object.__getattribute__(value, "__dict__")  # a proxy would return another object's
-    except Exception:  # it has none, or a property of the user's in its place
+        attributes = object.__getattribute__(value, "__dict__")  # bypass proxies, which return another object's dict
+    except Exception:  # there is no __dict__, or a user's property replaces it
         return {}
-    return _by_name(found) if _is_attributes(found) else {}
+    return _by_name(attributes) if _is_attributes(attributes) else {}
 
 
 def _is_attributes(state: Any) -> bool:

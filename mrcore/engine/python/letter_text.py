@@ -6,7 +6,7 @@ from mrcore.engine.column_names import HIDDEN
 
 
 def text_of(row: object) -> bytes:
-    """Returns the text for the letter of a row that has none in a file: JSON, if it can be that."""
+    """Returns the dead-letter text of a skipped row that has no source text: JSON if possible, else its repr."""
     from mrcore.engine.python.user_code import shown_value
 
     if isinstance(row, dict):

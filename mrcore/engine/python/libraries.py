@@ -1,7 +1,7 @@
 """Compares the versions of the libraries that a user's code imports between two machines.
 
-The sender of a job lists them with :func:`imported_libraries`, without importing any. Whoever runs the code asks
-:func:`differences` about those that it has loaded, so a library that only the sender's program uses is not compared.
+The submitter of a job lists them with :func:`imported_libraries`, without importing any. The process that runs the code
+calls :func:`differences` on those that it has loaded, so a library that only the submitter uses is not compared.
 """
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ if TYPE_CHECKING:
 WARNING = "mrcore: warning: "
 LIBRARIES_MAX = 200
 LIBRARIES_FILE = "imported-libraries.json"
-"""Has the libraries of the submitter, beside the job's file in a bundle for the service."""
+"""The file that lists the submitter's libraries, next to the job's file in a bundle for the service."""
 
 
 def imported_libraries(files: Sequence[str], places: Sequence[str], *, of_main: bool) -> tuple[Library, ...]:
-    """Returns the installed libraries that Python files import anywhere, also through other files of the user's.
+    """Returns the installed libraries that Python files import, directly or through other user modules.
 
     Args:
-        places: the folders from which the user's modules are imported.
-        of_main: also those of this program's ``__main__``.
+        places: the directories from which user modules are imported.
+        of_main: whether to include the imports of this program's ``__main__``.
     """
     main = vars(sys.modules["__main__"]) if of_main else {}
     files = [*files, *[path for path in [main.get("__file__")] if path and not is_installed(path)]]
@@ -43,42 +43,42 @@ def imported_libraries(files: Sequence[str], places: Sequence[str], *, of_main: 
             names.add(value.__name__)
         elif callable(value) and isinstance(module := getattr(value, "__module__", None), str):
             names.add(module)
-    tops = {name.partition(".")[0] for name in sorted(names)} - {*sys.stdlib_module_names, "mrcore", "__main__"}
-    return tuple([library for top in sorted(tops) for library in _libraries_of(top)][:LIBRARIES_MAX])
+    packages = {name.partition(".")[0] for name in sorted(names)} - {*sys.stdlib_module_names, "mrcore", "__main__"}
+    return tuple([library for package in sorted(packages) for library in _libraries_of(package)][:LIBRARIES_MAX])
 
 
 def differences(libraries: Iterable[Library]) -> Iterator[tuple[str, str, str]]:
-    """Yields name, the sender's version and the version here of each library that differs."""
+    """Yields ``(name, submitter's version, local version)`` for each library whose versions differ."""
     for module, distribution, version in libraries:
-        here = _version(module, distribution)
-        if here and here != version:
-            yield distribution or module, version, here
+        local_version = _version(module, distribution)
+        if local_version and local_version != version:
+            yield distribution or module, version, local_version
 
 
-def warning(name: str, sent: str, found: str, where: str) -> str:
-    """Returns the line that tells the user of a difference."""
-    what = f"{name} is version {found} on {where}, but {sent} where the job was submitted"
-    return f"{WARNING}{shown(what)}: results may differ: install the same version"
+def warning(name: str, submitted_version: str, local_version: str, where: str) -> str:
+    """Returns the warning about a library whose version differs from the submitter's."""
+    problem = f"{name} is version {local_version} on {where}, but {submitted_version} where the job was submitted"
+    return f"{WARNING}{shown(problem)}: results may differ: install the same version"
 
 
 def _libraries_of(module: str) -> list[Library]:
     """Returns the distributions that a top-level module belongs to; none if it is the user's own, or missing."""
     spec = getattr(sys.modules.get(module), "__spec__", None) or PathFinder.find_spec(module)
-    places = [] if spec is None else [spec.origin] if spec.origin else list(spec.submodule_search_locations or ())
-    if not any(map(is_installed, places)):
+    paths = [] if spec is None else [spec.origin] if spec.origin else list(spec.submodule_search_locations or ())
+    if not any(map(is_installed, paths)):
         return []
-    found = [module] if _version(module, module) else sorted(set(_distributions().get(module, [""])))
-    return [(module, name, version) for name in found if (version := _version(module, name))]
+    distributions = [module] if _version(module, module) else sorted(set(_distributions().get(module, [""])))
+    return [(module, name, version) for name in distributions if (version := _version(module, name))]
 
 
 @functools.cache
 def _distributions() -> dict[str, list[str]]:
-    """Returns the names of distributions by module, as ``scikit-learn`` for ``sklearn``. It reads all their lists."""
-    return {module: list(filter(None, found)) for module, found in metadata.packages_distributions().items()}
+    """Maps modules to distributions, such as ``sklearn`` to ``scikit-learn``, by reading all package metadata."""
+    return {module: list(filter(None, names)) for module, names in metadata.packages_distributions().items()}
 
 
 def _version(module: str, distribution: str) -> str:
-    """Returns the version of a distribution, or without one what the loaded module says; empty if it is unknown."""
+    """Returns a distribution's version or, if none is given, the loaded module's ``__version__``; "" if unknown."""
     try:
         version = metadata.version(distribution) if distribution else None
     except metadata.PackageNotFoundError:

@@ -1,4 +1,4 @@
-"""The text of values that have no column type in the lines of a Python job."""
+"""Formats values that have no column type for the text output of a Python job, as literals or pickles."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from mrcore.formats.typed_text import find_named
 from mrcore.kernels.python.output import escape
 
 DIGITS_MAX = 4000  # digits of an int in a literal: by default Python converts no more than 4,300
-SETTLED_DEPTH = 20  # levels of nested containers whose sets are filled anew
+SETTLED_DEPTH = 20  # nesting depth down to which sets are rebuilt in canonical order
 _PLAIN = (bool, int, float, str, bytes, type(None))
 
 
 def literal(value: Any, marked: bool) -> bytes:
-    """Returns a value's text: a Python literal, behind ``\\:`` if ``marked``; or ``\\!`` and base64 of its pickle."""
+    """Returns a value's text: a Python literal, after ``\\:`` if ``marked``; or ``\\!`` and base64 of its pickle."""
     if is_literal(value):
         return (rb"\:" if marked else b"") + escape(repr(value).encode("utf-8", "backslashreplace"))
     return rb"\!" + binascii.b2a_base64(dump_by_name(value), newline=False)
@@ -44,12 +44,12 @@ def is_literal(value: Any, depth: int = 0) -> bool:
 
 
 def dump_by_name(value: object) -> bytes:
-    """Returns the pickle of a value for an output file: the same bytes in whatever process it is made.
+    """Returns a deterministic pickle for an output file: the bytes are the same in every process.
 
-    The pickle refers to classes and functions by name. If one has no name, because it is a lambda or was defined in a
-    function, the result is that of :func:`dumps`, with all of the code and with names drawn at random. Sets are filled
-    anew, in lists, tuples and dicts too, because the order inside a set depends on how it was built, and that on how
-    the input was split.
+    The pickle refers to classes and functions by name. If one has no importable name, because it is a lambda or a local
+    definition, this falls back to :func:`dumps`, which includes the code and random names. Sets are rebuilt in a fixed
+    order, also inside lists, tuples and dicts, because a set's order depends on how it was built, and so on how the
+    input was split.
 
     Raises:
         SerializationError: see :func:`dumps`.
@@ -62,25 +62,26 @@ def dump_by_name(value: object) -> bytes:
     return out.getvalue()
 
 
-def _settled(value: Any, above: tuple[Any, ...] = ()) -> Any:
+def _settled(value: Any, ancestors: tuple[Any, ...] = ()) -> Any:
     """Returns an equal value whose sets were filled in a fixed order; the value itself if it has no sets."""
     kind = type(value)
     if kind not in (set, frozenset, tuple, list, dict):
         return value
-    if len(above) == SETTLED_DEPTH or any(value is one for one in above):  # a value that contains itself stays as it is
+    # A value that contains itself stays as it is.
+    if len(ancestors) == SETTLED_DEPTH or any(value is ancestor for ancestor in ancestors):
         return value
-    above = (*above, value)
+    ancestors = (*ancestors, value)
     if kind is dict:
-        parts = {key: _settled(part, above) for key, part in value.items()}
+        parts = {key: _settled(part, ancestors) for key, part in value.items()}
         return parts if any(parts[key] is not part for key, part in value.items()) else value
     if kind in (set, frozenset):
-        return kind(sorted((_settled(part, above) for part in value), key=dump_by_name))
-    several = [_settled(part, above) for part in value]
-    return kind(several) if any(new is not old for new, old in zip(several, value, strict=True)) else value
+        return kind(sorted((_settled(part, ancestors) for part in value), key=dump_by_name))
+    items = [_settled(part, ancestors) for part in value]
+    return kind(items) if any(new is not old for new, old in zip(items, value, strict=True)) else value
 
 
 class _NamingPickler(pickle.Pickler):
-    """Writes classes and functions as calls of find_named(), whether this process finds them or not."""
+    """Pickles classes and functions as calls of ``find_named()``, even if this process cannot import them."""
 
     def reducer_override(self, value: Any) -> Any:
         if not isinstance(value, type | types.FunctionType) or value is find_named:

@@ -1,4 +1,4 @@
-"""Finds the classes and functions that some code reaches by their names; see :mod:`mrcore.engine.running_code`."""
+"""Looks up, by name, the classes and functions reachable from some code; see :mod:`mrcore.engine.running_code`."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ if TYPE_CHECKING:
 
 
 class RunningCode:
-    """The functions of a stream or of one operator. They are only examined if a state has a local definition.
+    """The user functions of a stream or an operator, traversed only if stored state refers to a local definition.
 
     Attributes:
-        pickles: of the local definitions that states have held so far.
+        pickles: a cache of the pickles of the local definitions seen in state so far.
     """
 
     def __init__(self, functions: object) -> None:
@@ -26,7 +26,7 @@ class RunningCode:
 
     @contextlib.contextmanager
     def running(self) -> Iterator[None]:
-        """Makes this the code of the thread."""
+        """Makes this the current thread's running code for the duration of the ``with`` block."""
         outer = RUNNING.code
         RUNNING.code = self
         try:
@@ -35,12 +35,12 @@ class RunningCode:
             RUNNING.code = outer
 
     def find(self, module: str, qualname: str) -> Any:
-        """Returns the definition of a name; None if the code reaches none, or several."""
-        namesakes = self._by_last_name.get(qualname.rpartition(".")[2], ())
-        return _only([value for value in namesakes if (value.__module__, value.__qualname__) == (module, qualname)])
+        """Returns the reachable definition with this name, or None if there is none or it is ambiguous."""
+        candidates = self._by_last_name.get(qualname.rpartition(".")[2], ())
+        return _only([value for value in candidates if (value.__module__, value.__qualname__) == (module, qualname)])
 
     def find_class(self, name: str) -> Any:
-        """Does the same for a class in a state of mrcore 0.11.0, which has only the last part of its name."""
+        """Returns the only local or ``__main__`` class with this bare name, as mrcore 0.11.0 stored it, or None."""
         classes = [value for value in self._by_last_name.get(name, ()) if isinstance(value, type)]
         return _only([kind for kind in classes if kind.__module__ == "__main__" or "<" in kind.__qualname__])
 
@@ -55,6 +55,7 @@ class RunningCode:
 
 
 def _only(definitions: list[Any]) -> Any:
-    # dataclass(slots=True) makes a second class, whose methods may still refer to the first.
+    """Returns the only definition in the list, preferring classes with slots, or None if it is not unique."""
+    # dataclass(slots=True) creates a second class, whose methods may still refer to the first.
     definitions = [value for value in definitions if "__slots__" in vars(value)] or definitions
     return definitions[0] if len(definitions) == 1 else None

@@ -1,7 +1,7 @@
-"""Runs the steps of a task if functions of ``map_partitions()`` are among them.
+"""Runs the steps of a task when they include ``map_partitions()`` functions.
 
-Up to the last such function, elements are pulled: each of them gets an iterator over the steps before it. What the last
-one returns is pushed through the remaining steps, as in any other task.
+Up to the last such function, elements are pulled: each function gets an iterator over the output of the steps before
+it. The output of the last one is pushed through the remaining steps, as in any other task.
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ def run_partition(
     cell: memoryview,
     calls: Calls | None = None,
 ) -> None:
-    """Runs the elements of a task through its steps. The generators of the functions are closed when it ends, anyhow.
+    """Runs a task's elements through its steps. The functions' generators are closed at the end, even on error.
 
     Args:
-        cell: names the record at work; see :class:`mrcore.kernels.python.pull.Partition`.
-        calls: is told of each call, if elements may have the values of groups.
+        cell: receives the offset of the current record; see :class:`mrcore.kernels.python.pull.Partition`.
+        calls: notified of each function call, if elements may contain the value iterators of groups.
     """
     with contextlib.ExitStack() as stack:
         start = 0
@@ -45,7 +45,7 @@ def run_partition(
             partition = Partition(elements, steps[start:index], ctx, cell, calls, start)
             stack.callback(partition.close)
             elements = elements_returned(function(partition), MAP_PARTITIONS, ctx)
-            if isinstance(elements, Generator):  # a traceback would keep it open, and with it what it has opened
+            if isinstance(elements, Generator):  # a traceback would keep it and its resources open
                 stack.callback(elements.close)
             start = index + 1
         Chain(steps[start:], sink, ctx, calls, start).push_all(elements, MAP_PARTITIONS)

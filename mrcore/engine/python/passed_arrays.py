@@ -1,7 +1,8 @@
-"""Takes nested columns through filters and projections into a frame as Arrow arrays, without cells.
+"""Passes nested columns through filters and projections into a data frame as Arrow arrays, without encoding them.
 
-The steps carry each row's index in place of its cell, and the writer takes these rows from the array. Files still get
-cells, because their bytes would show where the input's batches end, and what these have behind nulls.
+The steps carry each row's index instead of its binary-encoded value, and the writer gathers those rows from the array.
+File output still encodes the values, because otherwise its bytes would depend on the input's batch boundaries and on
+the data hidden under nulls.
 """
 
 from __future__ import annotations
@@ -22,10 +23,10 @@ from mrcore.formats.row_form import FOR_FRAME
 
 
 def pass_arrays(writing: RowWriting, output: PythonOutput, arrays: dict[str, Any]) -> dict[str, Any]:
-    """Hands the arrays of the next rows to the writer. Returns the indices that replace those it takes, by name."""
+    """Gives the writer the eligible nested arrays of the next batch. Returns the row indices that replace them."""
     part = cast(TablePart, output.part)  # or a MemoryPart
     assert part.target.table is not None
-    sources = {name: name for name in arrays}  # of the columns that the steps only rename
+    sources = {name: name for name in arrays}  # the input column behind each renamed column; "" if computed
     for step in writing.steps:
         if isinstance(step, Select):
             sources |= {new: sources.get(old.name, "") if isinstance(old, Col) else "" for new, old in step.columns}
@@ -39,14 +40,14 @@ def pass_arrays(writing: RowWriting, output: PythonOutput, arrays: dict[str, Any
         can_take = values.type == without_views(values.type) and "extension<" not in str(values.type)
         if can_take and layout_of(values.type) and _hides_no_nulls(values):
             passed[column.name] = values
-    output.finish()  # rows that fell back to Python have indices of the last arrays
+    output.finish()  # rows that fell back to Python still index the previous arrays
     part.flush_text()
     part.pass_arrays(passed)
     return {sources[name]: _indices(len(values).bit_length())[: len(values)] for name, values in passed.items()}
 
 
 def _hides_no_nulls(values: Any) -> bool:
-    """Whether no null struct or list hides other nulls, because of which pandas would make floats of ints."""
+    """Whether no array has nulls both in itself and in a child. Hidden nulls make pandas convert ints to floats."""
     fields = range(values.type.num_fields)
     children = [values.values if hasattr(values, "values") else values.field(index) for index in fields]
     return all(_hides_no_nulls(child) and not (values.null_count and child.null_count) for child in children)
@@ -54,6 +55,7 @@ def _hides_no_nulls(values: Any) -> bool:
 
 @functools.cache
 def _indices(bits: int) -> Any:
+    """Returns an Arrow binary array with the 4-byte indices from 0 up to ``2**bits``."""
     arrow = import_pyarrow()
     numbers = arrow.py_buffer(array.array("i", range(1 << bits)))
     return arrow.Array.from_buffers(arrow.binary(4), 1 << bits, [None, numbers]).cast(arrow.binary())

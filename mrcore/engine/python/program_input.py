@@ -19,8 +19,9 @@ if TYPE_CHECKING:
     from mrcore.engine.shuffle.merging import Merging
     from mrcore.engine.spec import TaskSpec
 
-GROUP_SHARE = 6  # of a task's memory, that the merge of pairs leaves for the values of one key
-# A lone function can only pass its group on to the output. Copying more for that would slow down its single pass.
+GROUP_SHARE = 6  # the merge leaves 1/6 of the task's memory for the values of one key
+# The group buffer limit if only one function reads a group. That function can only pass the group on to the output, and
+# copying more would slow down its single pass.
 PASSED_GROUP_BYTES = 16 << 20
 
 
@@ -28,20 +29,22 @@ class ProgramInput:
     """The sorted records of a reduce task, which are read once: as rows by native code, or as pairs by functions.
 
     Args:
-        rereads_groups: several functions may read the values of a group, so the merge leaves memory for them.
+        rereads_groups: whether several functions may read a group's values, so that the merge must leave memory for
+            them.
 
     Attributes:
-        merging: has the figures of the runs.
-        spill, held_max: for the right rows of a join's key, beyond so many bytes.
-        group_bytes_max: the memory that is left for the records of a group, which a second function may read.
+        merging: the merge, with the statistics of its runs.
+        spill, held_max: the right rows of one join key spill to ``spill`` beyond ``held_max`` bytes.
+        group_bytes_max: the memory left to buffer a group for a second function.
     """
 
     def __init__(self, merging: Merging, shuffle: RowShuffle | None, held_max: int, rereads_groups: bool) -> None:
         memory = merging.limits.memory
-        has_large_records = any(run.segment.block_max > memory // 16 for run in merging.runs)  # which need it all
+        # Merging these needs the whole budget.
+        has_large_records = any(run.segment.block_max > memory // 16 for run in merging.runs)
         if rereads_groups and not has_large_records:
             merging.limits = merging.limits._replace(memory=memory - memory // GROUP_SHARE)
-        self._layouts = [RowLayout(*one) for one in shuffle.layouts] if shuffle is not None else []
+        self._layouts = [RowLayout(*arguments) for arguments in shuffle.layouts] if shuffle is not None else []
         self._buckets = merging.sorted_buckets() if merging.kind == "buckets" else None
         if self._buckets is not None and shuffle is not None and shuffle.best:
             from mrcore.kernels.groupby.top_rows import TopRecords
@@ -57,7 +60,7 @@ class ProgramInput:
 
     @property
     def records(self) -> int:
-        """How many were read."""
+        """The number of records read so far."""
         return self._records.records_in
 
     def pairs(self) -> Iterable[bytes | memoryview]:
@@ -65,7 +68,7 @@ class ProgramInput:
         return self._records if self._buckets is None else tagged_blocks(self._buckets, self._layouts)
 
     def rows(self, merging: RowMerging) -> ShuffledRows:
-        """Returns the rows that the operator makes."""
+        """Returns the output rows of the native sort, top-N or join."""
         assert self._buckets is not None
         if not merging.how:
             (layout,) = self._layouts
@@ -81,11 +84,9 @@ def open_input(
     spec: TaskSpec, env: TaskEnv, memory: int, shuffle: RowShuffle | None, *, rereads_groups: bool = False
 ) -> Iterator[ProgramInput]:
     """Returns the input of a reduce task that runs a program. It holds at most ``memory`` bytes."""
-    is_of_rows = shuffle is not None
+    has_rows = shuffle is not None
     held_max = memory // HELD_SHARE
-    with open_merge(
-        spec, env, memory - (held_max if is_of_rows else 0), "buckets" if is_of_rows else "values"
-    ) as merging:
-        opened = ProgramInput(merging, shuffle, held_max, rereads_groups)
-        with opened.spill:
-            yield opened
+    with open_merge(spec, env, memory - (held_max if has_rows else 0), "buckets" if has_rows else "values") as merging:
+        program_input = ProgramInput(merging, shuffle, held_max, rereads_groups)
+        with program_input.spill:
+            yield program_input

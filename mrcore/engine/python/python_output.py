@@ -1,4 +1,4 @@
-"""Encodes the elements that a task's functions make, and writes them to the task's part."""
+"""Encodes the elements that a task's functions produce, and writes them to the task's part."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ if TYPE_CHECKING:
 
 
 class PythonOutput:
-    """Takes elements and batches of rows for an open part. :meth:`finish` must be called before that is closed.
+    """Writes elements and row batches to an open part. Call :meth:`finish` before closing the part.
 
     Args:
-        columns: of the lines, as for :class:`mrcore.kernels.python.output.Output`.
-        types: of each column; by default its first value decides.
-        may_fork: user code runs, so each batch needs a system call that checks the process id.
+        columns: the number of columns per line, as for :class:`mrcore.kernels.python.output.Output`.
+        types: the type of each column; by default, its first value decides.
+        may_fork: whether user code runs, in which case each batch costs a system call to check the process id.
 
     Attributes:
-        sink: takes the elements, and raises :class:`Enough` at the limit of the part's target.
+        sink: receives the elements, and raises :class:`Enough` at the limit of the part's target.
     """
 
     def __init__(self, part: Part, columns: int, types: tuple[str | None, ...] = (), *, may_fork: bool = True) -> None:
@@ -33,8 +33,8 @@ class PythonOutput:
         self.part = part
         self._limit = part.target.limit
         self._pid = os.getpid()
-        self._rows = 0  # that came in batches
-        self._records_in_folders = 0  # whose folders have ended
+        self._rows = 0  # rows written in batches
+        self._records_in_folders = 0  # records in completed partition directories
         literal = None
         if part.target.form == "elements":
             columns = 0
@@ -43,7 +43,7 @@ class PythonOutput:
 
             literal = literals.literal
         self.sink = Output(
-            # Not a method, whose cycle would keep the part's rows until the next garbage collection.
+            # A bound method would form a cycle that keeps the part's rows until the next garbage collection.
             functools.partial(_write, part, self._pid),
             ValueCodec(dumps, loads),
             columns=columns,
@@ -60,7 +60,7 @@ class PythonOutput:
         return self.part.rows if self.part.target.last_rows else self.sink.records + self._rows
 
     def write_rows(self, columns: Columns) -> None:
-        """Appends a batch of rows, behind the elements that ``sink`` has taken.
+        """Appends a batch of rows, after the elements that ``sink`` has received.
 
         Raises:
             Enough: the limit is reached.
@@ -75,13 +75,13 @@ class PythonOutput:
             raise Enough
 
     def end_folder(self, folder: str) -> None:
-        """Ends the part file of the rows since the last call, which belongs into a folder."""
+        """Completes the file with the rows written since the last call, which belongs in the directory ``folder``."""
         self._flush()
         self.part.end_folder(folder, self.records - self._records_in_folders)
         self._records_in_folders = self.records
 
     def finish(self) -> None:
-        """Gives the part what is left."""
+        """Flushes the buffered elements to the part, and sets its record count."""
         self._flush()
         self.part.records = self.sink.blocks
 

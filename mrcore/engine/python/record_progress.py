@@ -1,10 +1,10 @@
 """Reports the progress of a Python map task by the records that its functions have processed.
 
-Readers count the bytes that they read, a MiB or a row group at a time. For native code that is close enough, but a slow
-function may need hours for one such read. So the records go to the functions in steps, and each step is reported when
-it is done. The steps follow from the sizes of the task's spans alone, never from the clock.
+Readers count the bytes that they read, a MiB or a row group at a time. That is precise enough for native code, but a
+slow function may need hours for one such read. Records are therefore fed to the functions in steps, and each step is
+reported when it is done. The steps depend only on the sizes of the task's spans, never on the clock.
 
-A *place* is where a record is in its span: the offset of its first byte, or its row number in a columnar file.
+A *place* is the position of a record in its span: its byte offset, or its row number in a columnar file.
 """
 
 from __future__ import annotations
@@ -27,17 +27,19 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import Span, TaskSpec
     from mrcore.kernels.python.chain import Chain
 
-STEPS = 256  # of a task; each costs a few microseconds
-STREAM_STEP_BYTES = 16 << 10  # where the size of the input is unknown
-SLOW_S = 1.0  # in steps, without the two longest, which may have imported a library and loaded a model
-SLOW_BATCH_S = 2.0  # in all calls of a function of batches, which may have only one
+STEPS = 256  # progress steps per task; each costs a few microseconds
+STREAM_STEP_BYTES = 16 << 10  # the step size when the input size is unknown
+# Functions count as slow after this total time. It excludes the two longest steps, which may have imported a library
+# and loaded a model.
+SLOW_S = 1.0
+SLOW_BATCH_S = 2.0  # the threshold for batch functions, over all calls, since there may be only one
 
 
 class RecordProgress:
-    """The progress of one task. It also tells the driver, once, if the user's functions turn out to be slow.
+    """Tracks the progress of one task, and notifies the driver once if the user functions are slow.
 
     Args:
-        has_batches: a function takes many records at a time.
+        has_batches: whether a function takes many records per call.
     """
 
     def __init__(self, env: TaskEnv, spec: TaskSpec, *, has_batches: bool) -> None:
@@ -45,22 +47,25 @@ class RecordProgress:
         self._report = env.progress
         self._has_batches = has_batches
         self._task_bytes = sum([span.planned_bytes or 0 for span in spec.spans])
-        # Of the span at work:
-        self._span_bytes: int | None = None  # as planned
-        self._text_bytes = 0  # as found
-        self._places = range(0)  # empty: they are unknown
+        # State of the current span:
+        self._span_bytes: int | None = None  # its planned size
+        self._text_bytes = 0  # the actual size of its text
+        self._places = range(0)  # the record positions; empty if unknown
         self._is_stream = False
-        self._read_bytes = 0  # of the text
-        self._reported_bytes = 0  # of the planned ones
-        # Of the task:
-        self._is_timed = spec.code is not None and bool(spec.code.places)  # else all functions are mrcore's own
+        self._read_bytes = 0  # out of _text_bytes
+        self._reported_bytes = 0  # out of _span_bytes
+        # State of the whole task:
+        self._is_timed = spec.code is not None and bool(spec.code.places)  # false if there are no user functions
         self._last_step_s = time.monotonic()
         self._total_s = 0.0
         self._longest_steps_s = [0.0, 0.0]
 
     @contextlib.contextmanager
     def reading(self, span: Span, on_read: Callable[[int], None]) -> Iterator[None]:
-        """Surrounds the work on a span. Meanwhile ``env.progress`` is ``on_read``, one of the next two methods."""
+        """Tracks one span, and reports it as complete when the ``with`` block ends.
+
+        Meanwhile ``env.progress`` is ``on_read``, which is :meth:`on_read_ahead` or :meth:`on_processed`.
+        """
         self._span_bytes = span.planned_bytes
         self._text_bytes = 0
         self._places = range(0)
@@ -75,11 +80,11 @@ class RecordProgress:
         self._advance_to(self._span_bytes or 0)
 
     def on_read_ahead(self, count: int) -> None:
-        """Takes a reader's count of bytes that may still wait for the functions. Raises if the task is to stop."""
+        """Ignores bytes that were read but not yet processed. It still raises if the task must stop."""
         self._report(0)
 
     def on_processed(self, count: int) -> None:
-        """Takes a reader's count of bytes whose records are done."""
+        """Reports ``count`` more bytes of text as processed, scaled to the span's planned size."""
         self._read_bytes += count
         if count and self._text_bytes and self._span_bytes:
             self._advance_to(self._span_bytes * min(self._read_bytes, self._text_bytes) // self._text_bytes)
@@ -87,7 +92,7 @@ class RecordProgress:
             self._report(0)
 
     def open(self, start: int, stop: int, places: range | None = None) -> None:
-        """Sets the offsets of the span's plain text, and the places of its records if these are not the offsets."""
+        """Sets the byte range of the span's uncompressed text, and its record positions if they are not bytes."""
         self._text_bytes = stop - start
         self._places = range(start, stop) if places is None else places
         if self._span_bytes is None and not self._is_stream:
@@ -95,26 +100,26 @@ class RecordProgress:
         self._last_step_s = time.monotonic()
 
     def resize(self, text_bytes: int) -> None:
-        """Takes a better estimate of the size of a text that is decompressed while it is read."""
+        """Updates the estimated size of a text that is decompressed while it is read."""
         self._text_bytes = text_bytes
         if self._places:
             self._places = range(text_bytes)
 
     @property
     def has_places(self) -> bool:
-        """Whether :meth:`reach` can tell how much of the span is done."""
+        """Whether record positions are known, so that :meth:`reach` can compute the progress."""
         return self._is_stream or bool(self._places)
 
     @property
     def step_places(self) -> int:
-        """How many places of the span make a step."""
+        """The size of one progress step in record positions (bytes or rows)."""
         if not self._places or not self._span_bytes:
             return STREAM_STEP_BYTES
         step_bytes = max(self._task_bytes, self._span_bytes) / STEPS
         return max(1, int(step_bytes * len(self._places) / self._span_bytes))
 
     def reach(self, place: int) -> None:
-        """Reports that the functions have processed the records before a place."""
+        """Reports that the functions have processed all records before a byte offset or row number."""
         if self._is_stream:
             self._advance_to(place)
         elif self._places and self._span_bytes:
@@ -122,6 +127,7 @@ class RecordProgress:
             self._advance_to(self._span_bytes * done // len(self._places))
 
     def _advance_to(self, span_bytes: int) -> None:
+        """Reports progress up to ``span_bytes``, and notifies the driver the first time that functions are slow."""
         more_bytes = max(0, span_bytes - self._reported_bytes)
         self._reported_bytes += more_bytes
         self._report(more_bytes)
@@ -130,6 +136,7 @@ class RecordProgress:
             self._env.note("log", SLOW_FUNCTION)
 
     def _is_slow(self) -> bool:
+        """Records the duration of the last step, and returns whether the functions now count as slow."""
         now_s = time.monotonic()
         step_s = now_s - self._last_step_s
         self._last_step_s = now_s
@@ -141,9 +148,9 @@ class RecordProgress:
 
 
 def row_places(span: Span, form: object) -> range | None:
-    """Returns about the row numbers in a span of a columnar file, which are empty if unknown; None for text.
+    """Returns the approximate row numbers of a columnar span (empty if unknown), or None for text.
 
-    The places of messages are their offsets.
+    For a span of messages, it returns their offsets.
     """
     if span.messages is not None:
         return span.messages.offsets_in(span.start, span.stop)
@@ -164,14 +171,14 @@ def row_places(span: Span, form: object) -> range | None:
 
 
 class SteppedElementFeed(ElementFeed):
-    """Feeds rows in steps, and reports each one."""
+    """Feeds rows to the functions in slices, and reports progress after each slice."""
 
     def __init__(self, chain: Chain, progress: RecordProgress, *, cell: memoryview) -> None:
         super().__init__(chain, cell=cell)
         self._progress = progress
 
     def feed(self, elements: list[Any], offsets: list[int] | None = None) -> None:
-        """Runs elements. ``offsets`` are their places; without these, nothing is reported."""
+        """Runs elements through the chain. Progress is reported only if their positions, ``offsets``, are given."""
         if not offsets or not self._progress.has_places:
             super().feed(elements, offsets)
             return

@@ -1,7 +1,7 @@
-"""Calls users' functions with record batches of rows, and passes on the rows that they return.
+"""Calls user functions with Arrow record batches, and passes on the rows that they return.
 
-Numbers of Parquet files stay where pyarrow has put them. Rows of other files are copied once, column by column. What
-the function returns goes to native code if that can do all that follows, and else becomes rows for other functions.
+Numeric Parquet columns are passed without a copy. Rows of other files are copied once, column by column. The results go
+to the kernels if those can run all remaining steps, and otherwise become rows for Python functions.
 """
 
 from __future__ import annotations
@@ -45,23 +45,25 @@ if TYPE_CHECKING:
     from mrcore.formats.arrow.kept_columns import KeptColumn
     from mrcore.kernels.python.chain import Chain
 
-BYTES_MAX = 32 << 20  # of rows that wait to become a batch
-NO_RECORD = -1  # in the cell: no record is at work
+BYTES_MAX = 32 << 20  # buffered rows are passed to the function once they reach this size
+NO_RECORD = -1  # the value of the progress cell while no record is being processed
 
 
 class RowBatches:
-    """Takes the rows of a task; used like an :class:`mrcore.kernels.python.pairs.ElementFeed`.
+    """Collects a task's rows into batches for a user function.
 
-    A batch is named after its first row, and is skipped as a whole or not at all.
+    It is used like an :class:`mrcore.kernels.python.pairs.ElementFeed`. A batch is identified by the position of its
+    first row, and can only be skipped as a whole.
 
     Args:
-        code: what to call.
-        chain: takes the rows that the function returns, if native code does not.
-        taker: the native code.
-        source: of the rows; None: functions of an earlier stage made them.
-        cell: see :class:`mrcore.kernels.python.pairs.RecordFeed`; ``skip`` and ``skipped`` are also as there.
-        ctx: is told the first key of JSON that is left out, because no column has it.
-        progress: is told which rows the function has processed.
+        code: the function, with its input and output columns.
+        chain: receives the returned rows that the kernels do not handle.
+        taker: runs the remaining steps natively, if that is possible.
+        source: the source of the rows, or None if Python functions of an earlier stage produced them.
+        cell: receives the position of the current batch. This, ``skip`` and ``skipped`` work as in
+            :class:`mrcore.kernels.python.pairs.RecordFeed`.
+        ctx: notified of the first JSON key that is dropped because it is not in the schema.
+        progress: notified of the rows that the function has processed.
     """
 
     def __init__(
@@ -79,14 +81,15 @@ class RowBatches:
         self._cell = cell
         self._ctx = ctx if source and source.whole and isinstance(source.form, JsonLines) else None
         self._progress = progress
-        self._end_place = 0  # about where the rows that wait end in their file
+        self._end_place = 0  # approximate file position of the end of the buffered rows
         self._feed = ElementFeed(chain)
         self._schema = schema_of(code.given)
         self._builder = ArrowBuilder(len(self._schema), sys.maxsize, sys.maxsize)
         self._pipeline = RowPipeline(source.columns, source.steps) if source and source.steps else None
         self._names = tuple([column.name for column in code.made])
         self._columns = Columns([native_type(column.type) for column in code.made])
-        self._nested = [] if code.as_stored else [kept for kept in code.kept if kept.given.type == "json"]  # as text
+        # Passed as text.
+        self._nested = [] if code.as_stored else [kept for kept in code.kept if kept.given.type == "json"]
         self._made = tuple(map(logical_column, code.made))
         texts = [index for index, column in enumerate(code.made) if column.type == JSON_TEXT]
         self._normalizers = {index: json_normalizer() for index in texts}
@@ -101,43 +104,44 @@ class RowBatches:
         self.skipped = 0
 
     def take(self, reader: Reader, columns: Columns) -> None:
-        """Takes the rows that a reader has read last."""
+        """Buffers the rows that a reader has just read, and calls the function when a batch is ready."""
         if self._progress is not None and self._progress.has_places:
             self._end_place = self._end_place_of(reader, columns)
         if reader.batch is not None:
-            given = self._code.given
-            arrays = [typed_array(reader.batch.column(column.name), column.type) for column in given]
+            input_columns = self._code.given
+            arrays = [typed_array(reader.batch.column(column.name), column.type) for column in input_columns]
             if not self._code.as_stored:
-                pairs = zip(given, arrays, strict=True)
+                pairs = zip(input_columns, arrays, strict=True)
                 arrays = [json_array(array) if column.type == "json" else array for column, array in pairs]
-            batch = import_pyarrow().RecordBatch.from_arrays(arrays, [column.name for column in given])
+            batch = import_pyarrow().RecordBatch.from_arrays(arrays, [column.name for column in input_columns])
             self._add(batch, reader.begin)
-            self.finish()  # so that its numbers need not be copied
+            self.finish()  # call now, so that numeric columns need not be copied
             return
         if self._ctx is not None and not self._ctx.other_key and columns.text(columns.count - 1):
-            self._ctx.leave_out_key(self._other_key(reader, self._ctx))  # the last column has lines with other keys
-        for made in (columns,) if self._pipeline is None else self._pipeline.run(columns):
+            # The last column holds the lines with extra keys.
+            self._ctx.leave_out_key(self._other_key(reader, self._ctx))
+        for output in (columns,) if self._pipeline is None else self._pipeline.run(columns):
             added = 0
-            while added < made.rows:
-                added = self._builder.add(made, added)
+            while added < output.rows:
+                added = self._builder.add(output, added)
                 self._add(built_batch(self._builder, self._schema), reader.begin)
 
     def _end_place_of(self, reader: Reader, columns: Columns) -> int:
-        """Returns about where the last rows end. Listing their places pays only if they make several batches."""
+        """Estimates the file position after the rows just read. Exact positions pay off only for several batches."""
         if reader.batch is not None:
             return int(reader.begin + reader.batch.num_rows)
         return reader.places()[-1] if columns.rows > self._code.rows else reader.begin + columns.rows
 
     def _other_key(self, reader: Reader, ctx: Context) -> str:
-        """Returns the first key in the last rows that no column has, and where it is."""
-        for row, at in zip(*reader.rows_at(), strict=True):
+        """Describes the first JSON key outside the schema in the rows just read, with its location."""
+        for row, offset in zip(*reader.rows_at(), strict=True):
             for key in row:
                 if key not in self._schema.names:
-                    return f"{key!r} in {shown(ctx.input.path or b'')}, byte {at}"
+                    return f"{key!r} in {shown(ctx.input.path or b'')}, byte {offset}"
         return ""
 
     def feed(self, rows: list[dict[str, Any]]) -> None:
-        """Takes rows that functions made."""
+        """Buffers rows that Python functions produced."""
         if rows:
             self._add(batch_of_rows(rows, self._code.given), self.records + self.skipped + self._rows)
 
@@ -151,7 +155,7 @@ class RowBatches:
             self.finish()
 
     def finish(self) -> None:
-        """Calls the function with what waits."""
+        """Calls the function on all buffered rows, in batches of at most the configured size."""
         rows = self._rows
         done_rows = 0
         waiting = self._waiting
@@ -168,53 +172,57 @@ class RowBatches:
                     self._progress.reach(self.offset + (self._end_place - self.offset) * done_rows // rows)
 
     def _call(self, batch: Batch) -> None:
+        """Calls the user function on one batch, unless the batch is to be skipped, and passes on the result."""
         if self.skip is not None and self.offset in self.skip:
             self.skipped += batch.num_rows
             return
         self._cell[0] = self.offset
         self.records += batch.num_rows
-        for made in table_made(self._code.function(batch), self._made).to_batches():
+        for result in table_made(self._code.function(batch), self._made).to_batches():
             if self._taker is None:
-                self._feed.feed(self._rows_of(made, batch))
+                self._feed.feed(self._rows_of(result, batch))
             else:
-                self._pass_on(made, batch, self._taker)
+                self._pass_on(result, batch, self._taker)
         self._cell[0] = NO_RECORD
 
-    def _kept_texts(self, made: Batch) -> list[KeptColumn]:
+    def _kept_texts(self, result: Batch) -> list[KeptColumn]:
         """Returns the nested columns that the function has returned as text, and has not parsed itself."""
         types = import_pyarrow().types
-        return [kept for kept in self._nested if type_of_array(types, made.column(kept.name).type) == "string"]
+        return [column for column in self._nested if type_of_array(types, result.column(column.name).type) == "string"]
 
-    def _rows_of(self, made: Batch, given: Batch) -> list[dict[str, Any]]:
-        """Returns what the function has made of a batch as rows."""
-        rows: list[dict[str, Any]] = made.to_pylist()
-        for kept in self._kept_texts(made):
-            values = restored_values(kept, made.column(kept.name), given, self._nulls)
+    def _rows_of(self, result: Batch, input_batch: Batch) -> list[dict[str, Any]]:
+        """Converts the function's result to dicts, restoring the nested columns that were passed as text."""
+        rows: list[dict[str, Any]] = result.to_pylist()
+        for column in self._kept_texts(result):
+            values = restored_values(column, result.column(column.name), input_batch, self._nulls)
             for row, value in zip(rows, values, strict=True):
-                row[kept.name] = value
+                row[column.name] = value
         return rows
 
-    def _pass_on(self, made: Batch, given: Batch, taker: RowTaker) -> None:
-        """Gives what the function has made of a batch to native code."""
-        texts = {kept.name: restored_texts(kept, made.column(kept.name), given) for kept in self._kept_texts(made)}
-        pairs = zip(self._code.made, made.columns, strict=True)
+    def _pass_on(self, result: Batch, input_batch: Batch, taker: RowTaker) -> None:
+        """Passes the function's result to the kernels, falling back to Python for rows that they cannot handle."""
+        texts = {
+            nested.name: restored_texts(nested, result.column(nested.name), input_batch)
+            for nested in self._kept_texts(result)
+        }
+        pairs = zip(self._code.made, result.columns, strict=True)
         arrays = [_as_native(array, column.type, texts.get(column.name)) for column, array in pairs]
         if any(array is None for array in arrays):
-            self._feed.feed(self._rows_of(made, given))
+            self._feed.feed(self._rows_of(result, input_batch))
             return
-        self._reader.begin(made.num_rows, addresses_of(arrays), arrays)
+        self._reader.begin(result.num_rows, addresses_of(arrays), arrays)
         while rows := self._reader.read():
             if any(normalizer.run(self._columns, index) for index, normalizer in self._normalizers.items()):
-                self._feed.feed(self._rows_of(made.slice(self._reader.at - rows, rows), given))
-            elif not taker.take(self._columns):  # a function has the better error
+                self._feed.feed(self._rows_of(result.slice(self._reader.at - rows, rows), input_batch))
+            elif not taker.take(self._columns):  # the Python steps give a better error message
                 self._feed.feed(self._columns.dicts(self._names))
 
 
 def _as_native(array: Any, kind: str, texts: Any) -> Any:
-    """Returns a column that a function has made as native code takes it; None if only Python can take its values.
+    """Converts a result column to the form that the kernels read, or returns None if only Python can handle it.
 
     Args:
-        texts: its values as JSON, if the function has got them so and left them alone; else None.
+        texts: the values as JSON, if the function received them as text and did not parse them; otherwise None.
     """
     if kind == JSON_TEXT:
         return texts

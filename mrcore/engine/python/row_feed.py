@@ -1,7 +1,6 @@
-"""Feeds functions with the rows that are left when native code has taken the first steps.
+"""Runs the leading steps of a program natively, and feeds the resulting rows to the remaining Python functions.
 
-A batch that has something which native code does not know goes through all functions, as in
-:mod:`mrcore.engine.python.row_output`.
+A batch that the kernels cannot handle runs through all steps in Python, as in :mod:`mrcore.engine.python.row_output`.
 """
 
 from __future__ import annotations
@@ -28,19 +27,21 @@ if TYPE_CHECKING:
     from mrcore.kernels.python.chain import Chain
     from mrcore.kernels.values.columns import Columns
 
-VALUES_MAX = 1 << 16  # that are objects at a time, unless one row has more
+VALUES_MAX = 1 << 16  # values converted to Python objects at a time, unless a single row has more
 
 
 class RowFeed:
-    """Takes the rows of a task; used like an :class:`mrcore.kernels.python.pairs.ElementFeed`.
+    """Runs the leading steps on a task's rows natively, and the remaining steps in Python.
+
+    It is used like an :class:`mrcore.kernels.python.pairs.ElementFeed`.
 
     Args:
-        feeding: the steps that native code takes.
-        source: of the rows.
-        chain: all functions.
-        rest: those behind the steps.
+        feeding: the native steps.
+        source: the source of the rows.
+        chain: the Python functions of all steps, for batches that fall back.
+        rest: the Python functions after the native steps.
         cell: see :class:`mrcore.kernels.python.pairs.RecordFeed`.
-        progress: is told which rows the functions have processed.
+        progress: notified of the rows that the functions have processed.
     """
 
     def __init__(
@@ -55,13 +56,13 @@ class RowFeed:
         outer = source.columns[: len(source.columns) - len(feeding.inner)]
         columns = (*outer, *feeding.inner)
         steps = feeding.steps
-        inner = [one.name for one in feeding.inner]
+        inner = [column.name for column in feeding.inner]
         self._columns = columns
         self._steps = steps
-        self._inner = [one.name for one in feeding.hidden]
+        self._inner = [column.name for column in feeding.hidden]
         names = [column.name for column in columns_after(columns, steps) if column.name not in inner]
         self._may_have_more = source.whole and isinstance(source.form, JsonLines)
-        if self._may_have_more:  # the last column has the lines with other keys
+        if self._may_have_more:  # the last column holds the lines with extra keys
             columns = (*columns, Column("", "json"))
         if self._may_have_more or inner:
             steps = (*steps, Select(tuple([(name, Col(name)) for name in names])))
@@ -74,7 +75,7 @@ class RowFeed:
 
     @property
     def skip(self) -> Set[int] | None:
-        """See :class:`mrcore.kernels.python.pairs.RecordFeed`."""
+        """The positions of the rows to skip; see :class:`mrcore.kernels.python.pairs.RecordFeed`."""
         return self._all.skip
 
     @skip.setter
@@ -84,17 +85,17 @@ class RowFeed:
 
     @property
     def skipped(self) -> int:
-        """See :class:`mrcore.kernels.python.pairs.RecordFeed`."""
+        """The number of rows skipped because they are in :attr:`skip`."""
         return self._all.skipped + self._rest.skipped
 
     @property
     def records(self) -> int:
-        """Number of rows that were taken."""
+        """The number of input rows, including those that native filters dropped."""
         return self._all.records + self._rest.records + self._left_out
 
     @property
     def rejected_rows(self) -> int:
-        """Number of rows whose steps native code has left to the functions."""
+        """The number of rows that fell back to Python for all steps."""
         return self._all.records
 
     @property
@@ -104,11 +105,11 @@ class RowFeed:
 
     @property
     def offset(self) -> int:
-        """The place of the row at work."""
+        """The file position of the row being processed."""
         return self._last.offset
 
     def push_down(self, reader: Reader) -> None:
-        """Lets a reader of Parquet apply conditions. The steps test its rows again."""
+        """Pushes the filters down into a Parquet reader. The steps still test the rows that it returns."""
         if self._inner or not any(isinstance(step, Where) for step in self._steps):
             return
         from mrcore.engine.scan.pushdown import Pushdown
@@ -116,31 +117,37 @@ class RowFeed:
         cast("ParquetReader", reader).push_down(Pushdown(self._columns, self._steps), ())
 
     def take(self, reader: Reader, columns: Columns) -> None:
-        """Takes the rows that a reader has read last."""
+        """Processes the batch that a reader has just read, falling back to Python if the native steps fail."""
         computed = self._computed(columns)
         if computed is None:
             self._last = self._all
             rows, starts = reader.rows_at()
-            for name in self._inner:  # functions find these values in the objects
+            for name in self._inner:  # Python steps read nested fields from their parent objects
                 for row in rows:
                     del row[name]
             self._all.feed(rows, starts)
             return
         self._left_out += columns.rows
-        for made in computed:
-            self._left_out -= len(made)
+        for output_rows in computed:
+            self._left_out -= len(output_rows)
             self._last = self._rest
-            places = reader.places()
-            self._rest.feed(made, [places[row.pop(None)] for row in made])
+            positions = reader.places()
+            self._rest.feed(output_rows, [positions[row.pop(None)] for row in output_rows])
 
     def _computed(self, columns: Columns) -> Iterable[list[dict[Any, Any]]] | None:
-        """Returns the rows after the steps, each with its number in the batch; None: functions must take the steps."""
+        """Runs the native steps, and returns their rows in chunks, or None if the batch must fall back to Python.
+
+        Each row has its index in the input batch under the key None.
+        """
         if self._may_have_more and columns.text(columns.count - 1):
             return None
         try:
-            made = self._program.run(columns)
-            many = max(1, VALUES_MAX // len(self._names))
-            lists = (made.dicts(self._names, first, first + many) for first in range(0, made.rows, many))
-            return list(lists) if "json" in made.types else lists  # no row is fed before all are decoded
-        except (OverflowError, msgspec.DecodeError, NoRoom):  # they have the better error, and take one row at a time
+            output = self._program.run(columns)
+            chunk_rows = max(1, VALUES_MAX // len(self._names))
+            chunks = (
+                output.dicts(self._names, first, first + chunk_rows) for first in range(0, output.rows, chunk_rows)
+            )
+            return list(chunks) if "json" in output.types else chunks  # JSON errors must occur before any row is fed
+        # Python gives better errors, and needs memory for only one row.
+        except (OverflowError, msgspec.DecodeError, NoRoom):
             return None
