@@ -64,7 +64,13 @@ def warning(name: str, submitted_version: str, local_version: str, where: str) -
 def _libraries_of(module: str) -> list[Library]:
     """Returns the distributions that a top-level module belongs to; none if it is the user's own, or missing."""
     spec = getattr(sys.modules.get(module), "__spec__", None) or PathFinder.find_spec(module)
-    paths = [] if spec is None else [spec.origin] if spec.origin else list(spec.submodule_search_locations or ())
+    paths: list[str]
+    if spec is None:
+        paths = []
+    elif spec.origin:
+        paths = [spec.origin]
+    else:
+        paths = list(spec.submodule_search_locations or ())
     if not any(map(is_installed, paths)):
         return []
     distributions = [module] if _version(module, module) else sorted(set(_distributions().get(module, [""])))
