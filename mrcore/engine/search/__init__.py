@@ -1,10 +1,12 @@
-"""Searches files for lines, as ``mrcore grep`` does: in threads of the calling process, with the output in input order.
+"""The engine of ``mrcore grep``: searches files for lines in threads, and produces the output in input order.
 
-Patterns are parsed (``posix``) into a ``tree``, from which ``sequences`` derives the literal searches. What these
-cannot decide goes to a ``dfa``, or through ``line_regex`` to RE2. ``sources`` finds the files, ``blocks`` reads them,
-``file_search`` searches their parts in ``ordered_tasks``, and ``report`` makes the output. With
-``--unicode``, the tree is one of ``characters``.
+- Compiling patterns: start with ``patterns``, which chooses the strategy. ``posix`` parses a pattern into a ``tree``
+  (of ``characters``, with ``--unicode``), from which ``sequences`` derives literal searches. If these are only
+  prefilters, lines are confirmed by a ``dfa`` (built from an ``automaton``) or by RE2 (``line_regex``, ``regex_text``).
+- Searching: start with ``file_search``. ``sources`` lists the files, ``blocks`` reads them, ``line_searcher`` searches
+  each block, ``ordered_tasks`` runs the threads, ``budget`` divides the memory, and ``report`` formats the output.
 
-The search uses threads, because starting workers would take longer than most searches. POSIX takes the longest match
-and RE2 the first, so for ``-o`` a subset construction must prove that the two agree.
+The search runs in the calling process, because starting workers would take longer than most searches. POSIX chooses the
+longest match and RE2 the first, so for ``-o`` a subset construction (``longest``) must prove that they agree. Regular
+expressions on column values are in :mod:`mrcore.engine.regex`.
 """

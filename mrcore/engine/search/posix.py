@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 
     from mrcore.engine.search.tree import Node
 
-COUNT_MAX = 32767  # of a repetition: RE_DUP_MAX of the GNU C library
-DEPTH_MAX = 50  # of groups and repetitions inside each other, since the tree is processed by recursion
+COUNT_MAX = 32767  # the largest count of a repetition: RE_DUP_MAX of the GNU C library
+DEPTH_MAX = 50  # the maximum nesting of groups and repetitions, because the tree is processed recursively
 _SHOWN_BYTES = 80
 
 _SPACE = byte_range(9, 13) | 1 << 32
@@ -51,14 +51,14 @@ _PERL_ESCAPES = {b"d": "[0-9]", b"D": "[^0-9]", b"t": "a tab itself, or [[:blank
 
 
 def show_pattern(pattern: bytes) -> str:
-    """Returns a pattern for a message."""
+    """Returns a pattern quoted and shortened for an error message."""
     return f"'{shown(pattern[:_SHOWN_BYTES])}{'...' if len(pattern) > _SHOWN_BYTES else ''}'"
 
 
 def literal_of(pattern: bytes, *, is_extended: bool) -> bytes | None:
-    """Returns the text of a pattern whose special characters are all escaped; None for others.
+    """Returns the literal that a pattern matches, or None if it has an unescaped special character.
 
-    This saves the time to parse each of a long list of words.
+    This avoids parsing every pattern of a long word list.
     """
     special = b".[*^$\\+?|(){" if is_extended else b".[*^$\\"
     if len(pattern.translate(None, special)) == len(pattern):
@@ -72,9 +72,9 @@ def literal_of(pattern: bytes, *, is_extended: bool) -> bytes | None:
 def parse(
     pattern: bytes, *, is_extended: bool, ignores_case: bool, warn: Callable[[str], None], is_unicode: bool = False
 ) -> Node:
-    """Returns the tree of a pattern without LF. ``warn`` hears of valid syntax that is probably a mistake.
+    """Parses a pattern, which must not contain LF. ``warn`` is called for valid syntax that is probably a mistake.
 
-    With ``is_unicode``, it is a tree of :mod:`mrcore.engine.search.characters`.
+    With ``is_unicode``, the result is a character tree (:mod:`mrcore.engine.search.characters`).
 
     Raises:
         UsageError: the pattern is not valid, or has a back-reference.
@@ -84,16 +84,22 @@ def parse(
 
 
 class _Parser:
+    """A recursive-descent parser for POSIX regular expressions over bytes."""
+
     def __init__(self, pattern: bytes, is_extended: bool, ignores_case: bool, warn: Callable[[str], None]) -> None:
         self._pattern = pattern
         self._is_extended = is_extended
         self._ignores_case = ignores_case
         self._warn = warn
-        self._escape = b"" if is_extended else b"\\"  # what makes ( ) | { } + ? special
+        self._escape = b"" if is_extended else b"\\"  # the prefix that makes ( ) | { } + ? operators
         self._at = 0
 
     def alternatives(self, depth: int) -> tuple[Node, int]:
-        """Reads up to the end of a group, which is inside ``depth - 1`` others. Returns its node and its height."""
+        """Parses alternatives up to the end of a group at nesting ``depth``, or of the pattern if that is 0.
+
+        Returns:
+            The node, and its height: how deeply groups and repetitions nest inside it.
+        """
         self._check_depth(depth)
         branches = [self._branch(depth)]
         while self._take(self._escape + b"|"):
@@ -103,11 +109,12 @@ class _Parser:
         return Choice(tuple([node for node, _ in branches])), max([height for _, height in branches])
 
     def _branch(self, depth: int) -> tuple[Node, int]:
+        """Parses one alternative, a concatenation of items. Returns its node and its nesting height."""
         start = self._at
         items: list[Node] = []
         height = 0
         last_height = 0
-        has_operand = False  # anchors do not count as one
+        has_operand = False  # whether a quantifier would have something to repeat; anchors do not count
         while self._at < len(self._pattern) and not self._is_branch_end(depth):
             counts = self._repetition(has_operand) if has_operand or self._is_extended else None
             if counts is not None:
@@ -132,6 +139,10 @@ class _Parser:
         return items[0] if len(items) == 1 else Concat(tuple(items)), height
 
     def _is_branch_end(self, depth: int) -> bool:
+        """Returns whether ``|`` or the end of a group comes next.
+
+        In extended syntax, an unmatched ``)`` is a literal.
+        """
         if not self._pattern.startswith(self._escape + b")", self._at):
             return self._pattern.startswith(self._escape + b"|", self._at)
         if not depth and not self._is_extended:
@@ -139,7 +150,7 @@ class _Parser:
         return depth > 0
 
     def _repetition(self, has_operand: bool) -> tuple[int, int | None] | None:
-        """Reads the least and the most count, if a repetition comes next."""
+        """Parses a quantifier if one comes next, and returns its minimum and maximum count. Otherwise returns None."""
         if self._take(b"*"):
             return 0, None
         if self._take(self._escape + b"+"):
@@ -153,20 +164,20 @@ class _Parser:
         counts = self._pattern[start:end].split(b",")
         is_numeric = end >= 0 and all(count.isdigit() or not count for count in counts)
         if is_numeric and counts != [b""] and len(counts) <= 2:
-            least = _count_of(counts[0])
-            most = _count_of(counts[-1]) if counts[-1] else None
-            if max(least, most or 0) > COUNT_MAX:
+            count_min = _count_of(counts[0])
+            count_max = _count_of(counts[-1]) if counts[-1] else None
+            if max(count_min, count_max or 0) > COUNT_MAX:
                 raise self._invalid(f"a repetition of more than {COUNT_MAX}", "use a smaller count")
-            if most is None or least <= most:
+            if count_max is None or count_min <= count_max:
                 self._at = end + len(self._escape) + 1
-                return least, most
+                return count_min, count_max
         if self._is_extended and not (is_numeric and has_operand):
             return None  # the brace is an ordinary character
-        form = "{2}, {2,} or {2,5}" if self._is_extended else r"\{2\}, \{2,\} or \{2,5\}"
-        raise self._invalid("invalid count of a repetition", f"write it as {form}, or [{{] for the character")
+        valid_forms = "{2}, {2,} or {2,5}" if self._is_extended else r"\{2\}, \{2,\} or \{2,5\}"
+        raise self._invalid("invalid count of a repetition", f"write it as {valid_forms}, or [{{] for the character")
 
     def _single(self, *, is_first: bool) -> Node:
-        """Reads a set of bytes or an anchor."""
+        """Parses an atom, and returns its byte set or anchor. ``is_first`` means that it starts an alternative."""
         character = self._next()
         if character == b"^" and (self._is_extended or is_first):
             return tree.LINE_START
@@ -180,6 +191,7 @@ class _Parser:
         return self._escaped() if character == b"\\" else self._cased(1 << _code_of(character))
 
     def _escaped(self) -> Node:
+        """Parses an escape sequence whose backslash has been consumed, and returns its byte set or anchor."""
         character = self._next()
         if not character:
             raise self._invalid("trailing backslash", r"write \\ for the character")
@@ -189,8 +201,8 @@ class _Parser:
             members = self._class(b"alnum") | WORD if character in b"wW" else self._class(b"space")
             return (members if character.islower() else self._all() & ~members) & ~LINE_FEED
         if character in b"123456789":
-            what = f"back-references are not supported: \\{character.decode()} in {show_pattern(self._pattern)}"
-            raise UsageError(f"{what}: write the group again instead, and pipe the output through GNU grep")
+            problem = f"back-references are not supported: \\{character.decode()} in {show_pattern(self._pattern)}"
+            raise UsageError(f"{problem}: write the group again instead, and pipe the output through GNU grep")
         if character.isalpha():
             letter = character.decode()
             remedy = _PERL_ESCAPES.get(character, f"{letter} without the backslash")
@@ -198,11 +210,12 @@ class _Parser:
         return self._cased(1 << _code_of(character))
 
     def _bracket(self) -> int:
-        """Reads a bracket expression behind its ``[``."""
+        """Parses a bracket expression whose ``[`` has been consumed, and returns its set."""
         is_negated = self._take(b"^")
         start = self._at
         members = 0
-        is_plain = True  # it only lists characters
+        is_plain = True  # whether it only lists single characters
+        # A ] in the first position is a literal.
         while self._at == start or not self._take(b"]"):
             element_start = self._at
             element, first = self._element()
@@ -217,30 +230,37 @@ class _Parser:
                 element = byte_range(first, last) & self._all()
             members |= element
             is_plain &= self._at == element_start + 1
-        listed = self._pattern[start : self._at - 1]
-        if is_plain and listed.startswith(b":") and listed.endswith(b":") and listed.strip(b":"):
-            raise self._invalid("a class outside brackets", f"write [[{shown(listed)}]]")
+        contents = self._pattern[start : self._at - 1]
+        # Reject [:alpha:], which is a mistake for [[:alpha:]].
+        if is_plain and contents.startswith(b":") and contents.endswith(b":") and contents.strip(b":"):
+            raise self._invalid("a class outside brackets", f"write [[{shown(contents)}]]")
         return self._all() & ~self._cased(members) if is_negated else self._cased(members)
 
     def _element(self) -> tuple[int, int | None]:
-        """Reads an element of a bracket expression. Returns its set, and its byte if it can be the end of a range."""
+        """Parses one element of a bracket expression.
+
+        Returns:
+            Its set, and its character code if it can be an endpoint of a range (otherwise None).
+        """
         if not self._pattern.startswith((b"[:", b"[.", b"[="), self._at):
             if not (character := self._next()):
                 raise self._invalid("unmatched [", r"close it with ], or write \[ for the character")
             return 1 << _code_of(character), _code_of(character)
-        sign = self._pattern[self._at + 1 : self._at + 2]
-        end = self._pattern.find(sign + b"]", self._at + 2)
+        delimiter = self._pattern[self._at + 1 : self._at + 2]
+        end = self._pattern.find(delimiter + b"]", self._at + 2)
         if end < 0:
-            raise self._invalid(f"unmatched [{sign.decode()}", f"close it with {sign.decode()}], or list [ last")
+            raise self._invalid(
+                f"unmatched [{delimiter.decode()}", f"close it with {delimiter.decode()}], or list [ last"
+            )
         name = self._pattern[self._at + 2 : end]
         self._at = end + 2
-        if sign == b":":
+        if delimiter == b":":
             if name not in _CLASSES:
                 raise self._invalid(f"unknown class [:{shown(name)}:]", f"use one of {b', '.join(_CLASSES).decode()}")
             return self._class(name), None
         if len(name) != 1:
             raise self._invalid(f"invalid collating element '{shown(name)}'", "write one character")
-        return 1 << name[0], name[0] if sign == b"." else None
+        return 1 << name[0], name[0] if delimiter == b"." else None
 
     def _all(self) -> int:
         return ALL
@@ -249,16 +269,17 @@ class _Parser:
         return _CLASSES[name]
 
     def _cased(self, members: int) -> int:
+        """Returns a set with its other-case letters added, if the pattern ignores case."""
         return tree.in_any_case(members) if self._ignores_case else members
 
     def _next(self) -> bytes:
-        """Reads a byte; none at the end."""
+        """Consumes and returns the next byte, or returns empty bytes at the end."""
         character = self._pattern[self._at : self._at + 1]
         self._at += len(character)
         return character
 
     def _take(self, text: bytes) -> bool:
-        """Reads a text if it comes next."""
+        """Consumes ``text`` if it comes next, and returns whether it did."""
         if is_next := self._pattern.startswith(text, self._at):
             self._at += len(text)
         return is_next
@@ -274,15 +295,15 @@ class _Parser:
             f"unmatched {self._escape.decode()}{parenthesis}", f"write [{parenthesis}] for the character"
         )
 
-    def _invalid(self, what: str, remedy: str) -> UsageError:
-        return UsageError(f"invalid pattern: {what}: {show_pattern(self._pattern)}: {remedy}; -F takes plain text")
+    def _invalid(self, problem: str, remedy: str) -> UsageError:
+        return UsageError(f"invalid pattern: {problem}: {show_pattern(self._pattern)}: {remedy}; -F takes plain text")
 
 
 class _CharacterParser(_Parser):
-    """Reads characters of UTF-8 in place of bytes."""
+    """Parses a pattern as UTF-8 characters instead of bytes."""
 
     def __init__(self, pattern: bytes, is_extended: bool, ignores_case: bool, warn: Callable[[str], None]) -> None:
-        from mrcore.engine.search import characters  # a search for bytes starts faster without it
+        from mrcore.engine.search import characters  # imported late, so that a byte search starts faster
 
         super().__init__(pattern, is_extended, ignores_case, warn)
         self._characters = characters
@@ -296,7 +317,7 @@ class _CharacterParser(_Parser):
         return self._characters.ALL
 
     def _class(self, name: bytes) -> int:
-        # As in GNU grep, -i adds the letters without a case to those of one case.
+        # As in GNU grep, -i makes [:lower:] and [:upper:] match all letters, even those without case.
         return self._characters.class_of(b"alpha" if self._ignores_case and name in (b"lower", b"upper") else name)
 
     def _cased(self, members: int) -> int:
@@ -309,13 +330,13 @@ class _CharacterParser(_Parser):
 
 
 def is_utf8(pattern: bytes) -> bool:
-    """Whether a pattern consists of characters."""
+    """Returns whether a pattern is valid UTF-8."""
     return pattern.decode(errors="ignore").encode() == pattern
 
 
 @functools.cache
 def _interned(leaf: Node) -> Node:
-    """Returns one object for equal leaves. A set of characters takes up to 136 KiB."""
+    """Returns a shared object for equal leaves, because a character set takes up to 136 KiB."""
     return leaf
 
 
@@ -324,5 +345,8 @@ def _code_of(character: bytes) -> int:
 
 
 def _count_of(digits: bytes) -> int:
-    """Returns a count, or some number that is too large if it is. Python refuses to convert very many digits."""
+    """Parses a repetition count from at most nine significant digits, because Python rejects very long numbers.
+
+    A count that is truncated in this way still exceeds ``COUNT_MAX``.
+    """
     return int(digits.lstrip(b"0")[:9] or b"0")

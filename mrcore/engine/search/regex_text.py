@@ -1,9 +1,9 @@
-"""Writes a tree in the syntax of RE2.
+"""Converts a syntax tree to an RE2 pattern.
 
-RE2 has no look-around, so it lacks ``\\<``, ``\\>`` and the conditions of ``-w``. For these it gets *wrapped* lines, in
-which each byte that is no word character stands between two LFs. There ``(?m:^)`` holds where no word character comes
-before, ``(?m:$)`` where none follows, and ``\\b`` where it did. Lines for a tree of characters are always wrapped, as
-:mod:`mrcore.kernels.text.characters` describes.
+RE2 has no look-around, so it cannot express ``\\<``, ``\\>`` or the conditions of ``-w``. For these, it searches
+*wrapped* lines, in which each non-word byte is enclosed in two LFs. In a wrapped line, ``(?m:^)`` matches where no word
+character precedes, ``(?m:$)`` matches where none follows, and ``\\b`` keeps its meaning. Lines for a Unicode pattern
+are always wrapped, as :mod:`mrcore.kernels.text.characters` describes.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.search.tree import Node
 
-RE2_COUNT_MAX = 1000  # of a repetition, times those of all repetitions around it
+RE2_COUNT_MAX = 1000  # RE2's limit on the product of the counts of nested repetitions
 _NOTHING = r"[^\s\S]"
 _UNDERSCORE = 1 << ord("_")
 
 
 class Dialect(NamedTuple):
-    """How anchors are written, whether the lines are wrapped, and whether they are characters of UTF-8."""
+    """The RE2 syntax for each anchor, and whether the searched lines are wrapped and are matched as UTF-8."""
 
     anchors: dict[Anchor, str]
     is_wrapped: bool = False
@@ -33,7 +33,7 @@ class Dialect(NamedTuple):
 
 _SHARED = {tree.LINE_START: r"\A", tree.LINE_END: r"\z", tree.BOUNDARY: r"\b", tree.NO_BOUNDARY: r"\B"}
 
-# The anchors of -w take a byte here. That does no harm at the ends of a pattern, if only the line matters.
+# Here the anchors of -w consume a byte. That is harmless at the ends of a pattern that only selects lines.
 PLAIN = Dialect(_SHARED | {tree.NO_WORD_BEFORE: r"(?:\A|\W)", tree.NO_WORD_BEHIND: r"(?:\W|\z)"})
 SEVERAL_LINES = Dialect(PLAIN.anchors | {tree.LINE_START: "(?m:^)", tree.LINE_END: "(?m:$)"})
 WRAPPED = Dialect(
@@ -50,7 +50,7 @@ CHARACTERS = WRAPPED._replace(is_unicode=True)
 
 
 def text_of(node: Node, dialect: Dialect) -> str:
-    """Returns a pattern, in ASCII."""
+    """Returns the RE2 pattern for a syntax tree, using only ASCII characters."""
     text = _written(node, dialect)
     if dialect.is_wrapped and not tree.shortest(node):  # an empty match must not lie between a byte and its LFs
         character = r"[[:alnum:]]|[_\n](?s:.)[_\n]" if dialect.is_unicode else r"\w|\n.\n"
@@ -59,6 +59,7 @@ def text_of(node: Node, dialect: Dialect) -> str:
 
 
 def _written(node: Node, dialect: Dialect) -> str:
+    """Returns the RE2 syntax for a node."""
     if isinstance(node, int):
         if dialect.is_unicode:
             return _wrapped_characters(node)
@@ -76,9 +77,13 @@ def _written(node: Node, dialect: Dialect) -> str:
 
 @functools.cache
 def _wrapped_characters(members: int) -> str:
+    """Returns the RE2 syntax for a character set, in lines wrapped by :mod:`mrcore.kernels.text.characters`.
+
+    There, each character except ASCII letters and digits is enclosed in underscores or LFs.
+    """
     forms = []
-    if plain := members & WORD & ~_UNDERSCORE:
-        forms.append(_class_of(plain))
+    if alphanumerics := members & WORD & ~_UNDERSCORE:
+        forms.append(_class_of(alphanumerics))
     if members & _UNDERSCORE:
         forms.append(r"_\n_")
     if others := members & ~WORD:
@@ -88,6 +93,7 @@ def _wrapped_characters(members: int) -> str:
 
 @functools.lru_cache(1024)
 def _class_of(members: int) -> str:
+    """Returns the RE2 character class for a set that is given as a bit mask."""
     if members.bit_count() == 1:
         return f"\\x{{{members.bit_length() - 1:x}}}"
     ranges = "".join([f"\\x{{{first:x}}}-\\x{{{last:x}}}" for first, last in tree.ranges_of(members)])
@@ -95,7 +101,7 @@ def _class_of(members: int) -> str:
 
 
 def with_small_counts(node: Node) -> Node:
-    """Returns a pattern with the same matches, in which repetitions that RE2 would refuse are divided into several."""
+    """Returns an equivalent pattern in which each repetition that exceeds RE2's count limit is split into several."""
     if isinstance(node, Concat):
         return Concat(tuple(map(with_small_counts, node.items)))
     if isinstance(node, Choice):
@@ -106,14 +112,15 @@ def with_small_counts(node: Node) -> Node:
     step = RE2_COUNT_MAX // _nested_count(body)
     if (node.most or node.least) <= step:
         return node._replace(body=body)
-    required = [min(step, node.least - done) for done in range(0, node.least, step)]
+    required = [min(step, node.least - covered) for covered in range(0, node.least, step)]
     parts = [Repeat(body, count, count) for count in required]
     if node.most is None:
         return Concat((*parts, Repeat(body, 0, None)))
-    optional = [min(step, node.most - done) for done in range(node.least, node.most, step)]
+    optional = [min(step, node.most - covered) for covered in range(node.least, node.most, step)]
     return Concat((*parts, *[Repeat(body, 0, count) for count in optional]))
 
 
 def _nested_count(node: Node) -> int:
+    """Returns the largest product of the counts of nested repetitions in a pattern."""
     inner = max(map(_nested_count, tree.children(node)), default=1)
     return inner * max(1, node.most or node.least) if isinstance(node, Repeat) else inner

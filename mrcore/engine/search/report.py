@@ -1,4 +1,4 @@
-"""Makes the output of grep from the pieces of a search, and decides when a file or the whole search is done."""
+"""Formats search results as grep's output, and decides when a file or the whole search is finished."""
 
 from __future__ import annotations
 
@@ -19,14 +19,15 @@ if TYPE_CHECKING:
 
 
 class Layout(NamedTuple):
-    """What is printed.
+    """The output options of a search.
 
     Attributes:
-        prints: the selected ``lines``, their ``matches``, their ``count``, the ``names`` of the files that have one,
-            the ``other names``, or ``nothing``, and then the first selected line ends the search.
-        shows_names: before lines and counts. None: only those of files that were found in a folder or by a pattern.
-        context: the lines before and after a selected one, or None.
-        count_max: the most lines that are selected in each file.
+        prints: the selected ``lines``, their ``matches``, their ``count``, the ``names`` of the files with a selected
+            line, the ``other names``, or ``nothing``. With ``nothing``, the first selected line ends the search.
+        shows_names: whether the file name precedes lines and counts. If None, it does only for files that were found in
+            a directory or by a glob.
+        context: the number of lines to print before and after a selected line, or None.
+        count_max: the maximum number of selected lines per file.
     """
 
     prints: Literal["lines", "matches", "count", "names", "other names", "nothing"] = "lines"
@@ -37,16 +38,17 @@ class Layout(NamedTuple):
 
 
 def selection_for(layout: Layout, *, is_inverted: bool, has_listed: bool, needs_last_line: bool) -> Selection:
-    """Returns what a search must find out for a layout.
+    """Returns the selection that computes just what the output options need.
 
     Args:
-        has_listed: some files may come from a folder or a pattern.
-        needs_last_line: :attr:`FileResult.last_line` is needed.
+        has_listed: whether any file may come from a directory or a glob.
+        needs_last_line: whether :attr:`FileResult.last_line` is needed.
     """
     reports_all = layout.prints in ("count", "other names")
     if layout.prints in ("names", "other names", "nothing"):
         return Selection(is_inverted, "nothing", count_max=min(1, layout.count_max), reports_all=reports_all)
-    if layout.prints == "count" or (layout.prints == "matches" and is_inverted):  # such lines have no match
+    # Lines selected by -v have no match to print.
+    if layout.prints == "count" or (layout.prints == "matches" and is_inverted):
         keeps: Literal["lines", "nothing"] = "lines" if needs_last_line else "nothing"
         return Selection(is_inverted, keeps, needs_last_line, count_max=layout.count_max, reports_all=reports_all)
     is_numbered = layout.shows_numbers or layout.context is not None or needs_last_line
@@ -59,7 +61,7 @@ class FileResult(NamedTuple):
     """The outcome for one source.
 
     Attributes:
-        last_line: the number, from 1, of the line with which it reached ``count_max``; else None.
+        last_line: the one-based number of the line at which ``count_max`` was reached, or None.
     """
 
     source: Source
@@ -68,12 +70,11 @@ class FileResult(NamedTuple):
 
 
 class Report:
-    """The output of one search.
+    """Converts the results of one search into output bytes.
 
     Args:
-        on_file: is called for each source that has an error or a ``raw_format``, or is standard input, when all of its
-            output has been taken.
-        context_bytes_max: of the lines that it holds because they may come before a selected one.
+        on_file: called after the output of each source that has an error or a ``raw_format``, or is standard input.
+        context_bytes_max: the memory limit for lines that are retained as possible leading context.
 
     Attributes:
         has_selected: whether any line was selected so far.
@@ -96,13 +97,14 @@ class Report:
         )
         self.has_selected = False
         self._source: Source | None = None
-        self._lines = 0  # of the source so far, and the same for the selected ones
+        self._lines = 0  # the lines of the current source so far; _selected counts the selected ones
         self._selected = 0
-        self._recent = collections.deque[tuple[bytes, int]]()  # records that may be context, each with its first line
+        # Records that may become leading context, each with the number of its first line.
+        self._recent = collections.deque[tuple[bytes, int]]()
         self._recent_bytes = 0
 
     def output(self, batches: Iterable[list[Piece]]) -> Iterator[bytes]:
-        """Yields the output. All that a batch gives has been yielded before the next one is requested."""
+        """Yields the output. A batch's output is yielded completely before the next batch is requested."""
         for batch in batches:
             unwritten: list[bytes] = []  # small texts are joined, to save system calls
             unwritten_bytes = 0
@@ -113,6 +115,7 @@ class Report:
                         unwritten_bytes += len(item)
                         if unwritten_bytes < OUTPUT_BYTES // 2:
                             continue
+                    # Flush when enough output has accumulated, and before a file is reported.
                     if unwritten:
                         yield b"".join(unwritten)
                     unwritten = []
@@ -125,6 +128,7 @@ class Report:
                 yield b"".join(unwritten)
 
     def _of_piece(self, piece: Piece) -> Iterator[bytes | FileResult]:
+        """Yields the output for one search result, and finishes its source if no more lines are needed."""
         source = piece.source
         count_max = self._selection.count_max
         if source is not self._source:
@@ -138,14 +142,15 @@ class Report:
         self._lines += piece.lines
         self._selected = min(count_max, self._selected + piece.selected)
         self.has_selected |= self._selected > 0
-        is_full = self._selected == count_max
-        has_context = not self._selection.after or self._lines >= self._printer.context_stop
-        if is_full and has_context and not (piece.error and not count_max):
-            yield from self._end(source, None)  # an error behind the lines that were wanted does not count
+        reached_limit = self._selected == count_max
+        is_context_complete = not self._selection.after or self._lines >= self._printer.context_stop
+        if reached_limit and is_context_complete and not (piece.error and not count_max):
+            yield from self._end(source, None)  # ignore an error that occurred after all needed lines
         elif piece.is_last:
             yield from self._end(source, piece.error)
 
     def _begin(self, source: Source) -> None:
+        """Resets the line counts and the retained context for a new source."""
         self._source = source
         self._lines = 0
         self._selected = 0
@@ -154,14 +159,17 @@ class Report:
         self._printer.begin_file(source.name if self._shows_name(source) else None, self._selection.count_max)
 
     def _printed(self, records: bytes) -> Iterator[bytes]:
+        """Yields the formatted lines of ``records``, preceded by any ``-B`` context from earlier records."""
         printer = self._printer
         if self._selection.before:
             recent = self._recent
+            # Drop the retained records that are too far back to be context.
             while len(recent) > 1 and recent[1][1] + self._selection.before <= self._lines:
                 self._recent_bytes -= len(recent.popleft()[0])
-            if recent and self._recent_bytes - len(recent[0][0]) > self._context_bytes_max:  # one counts as a result
-                what = f"not enough memory for {self._selection.before:,} lines of context"
-                raise BudgetError(f"{what}: lower -B or -C, or raise --memory")
+            # One retained entry is already budgeted as a result.
+            if recent and self._recent_bytes - len(recent[0][0]) > self._context_bytes_max:
+                problem = f"not enough memory for {self._selection.before:,} lines of context"
+                raise BudgetError(f"{problem}: lower -B or -C, or raise --memory")
             if (first_selected := printer.feed(records, self._lines)) is not None:
                 while recent:
                     printer.feed(*recent.popleft(), first_selected)
@@ -173,9 +181,10 @@ class Report:
         yield from iter(printer.read, b"")
 
     def _end(self, source: Source, error: MrcoreError | None) -> Iterator[bytes | FileResult]:
+        """Marks a source as done. Yields its count or name if requested, and a result if ``on_file`` needs one."""
         source.is_done = True
         prints = self._layout.prints
-        if error is None and prints == "count":  # the count of a part of a file would be a wrong answer
+        if error is None and prints == "count":  # after an error, a partial count would be wrong
             yield b"%s%d\n" % (source.name + b":" if self._shows_name(source) else b"", self._selected)
         elif error is None and prints == ("names" if self._selected else "other names"):
             yield source.name + b"\n"

@@ -1,8 +1,8 @@
-"""Derives from a pattern what the literal searches can look for: sequences of byte sets.
+"""Derives from a pattern the sequences of byte sets that the literal searches can find.
 
-A sequence has the set of the byte before a match, a set for each byte of the match, and that of the byte behind it
-(``csrc/text/mr_sequences.h``). So an anchor is a sequence of two sets, and joining two sequences intersects the sets in
-which they overlap. A list of sequences stands for their alternatives.
+A sequence holds one set for the byte before a match, one for each byte of the match, and one for the byte after it
+(``csrc/text/mr_sequences.h``). An anchor is therefore a sequence of two sets, and concatenating two sequences
+intersects the two sets in which they overlap. A list of sequences represents their alternation.
 """
 
 from __future__ import annotations
@@ -22,15 +22,16 @@ if TYPE_CHECKING:
 ByteSets = tuple[int, ...]
 
 _ANYWHERE: ByteSets = (ALL, ALL)
-_EDGE_COPIES = 16  # of a repetition, that count toward the sequences next to it; more would hardly be rarer
-_MERGED_LENGTHS = 8  # the groups of a SequenceFinder
-_ALPHABET = 40  # ordinary text is about as varied as random text of so many characters
+# The maximum copies of a repetition that extend an adjacent sequence; more would add little selectivity.
+_EDGE_COPIES = 16
+_MERGED_LENGTHS = 8  # the distinct lengths that merged() keeps: one per group of a SequenceFinder
+_ALPHABET = 40  # ordinary text is about as varied as random text over this many characters
 
 
 def trimmed(node: Node, *, at_start: bool = True, at_end: bool = True) -> Node:
-    """Returns a pattern that matches in the same lines, without the optional repetitions at its ends.
+    """Returns a pattern that selects the same lines, without the optional repetitions at its ends.
 
-    So ``.*error [0-9]+`` becomes ``error [0-9]``, which is a sequence.
+    For example, ``.*error [0-9]+`` becomes ``error [0-9]``, which is a fixed sequence of byte sets.
     """
     if isinstance(node, Choice):
         return Choice(tuple([trimmed(branch, at_start=at_start, at_end=at_end) for branch in node.branches]))
@@ -41,8 +42,8 @@ def trimmed(node: Node, *, at_start: bool = True, at_end: bool = True) -> Node:
     if not isinstance(node, Concat):
         return node
     items = list(node.items)
-    for index, is_open in (0, at_start), (-1, at_end):
-        while is_open and items:
+    for index, may_trim in (0, at_start), (-1, at_end):
+        while may_trim and items:
             items[index] = trimmed(items[index], at_start=index == 0, at_end=index == -1)
             if items[index] is not EMPTY:
                 break
@@ -51,14 +52,14 @@ def trimmed(node: Node, *, at_start: bool = True, at_end: bool = True) -> Node:
 
 
 class Expander:
-    """Lists the sequences of patterns, as long as there are at most ``count_max``, of at most ``length_max`` sets."""
+    """Expands patterns into at most ``count_max`` sequences, each of at most ``length_max`` byte sets."""
 
     def __init__(self, count_max: int, length_max: int) -> None:
         self._count_max = count_max
         self._length_max = length_max
 
     def exact(self, node: Node) -> list[ByteSets] | None:
-        """Returns the sequences that match what the pattern does; None if they exceed a limit."""
+        """Returns the sequences that together match exactly what the pattern does, or None if they exceed a limit."""
         if isinstance(node, int):
             return [(ALL, node, ALL)] if node else []
         if isinstance(node, Anchor):
@@ -82,18 +83,24 @@ class Expander:
         return joined
 
     def required(self, node: Node) -> list[list[ByteSets]]:
-        """Returns lists of sequences, the rarest first. A line with a match has one sequence of each list.
+        """Returns prefilters for a pattern, the most selective first.
 
-        The list of a choice may have more sequences than the limit.
+        Each prefilter is a list of sequences, at least one of which occurs in every matching line. The list for an
+        alternation may exceed the count limit.
         """
         if isinstance(node, Choice):
+            # An alternation needs a prefilter for every branch, and uses the union of the best ones.
             rarest = [self.required(branch)[:1] for branch in node.branches]
-            lists = [[sequence for first in rarest for sequence in first[0]]] if all(rarest) else []
+            lists = [[sequence for best in rarest for sequence in best[0]]] if all(rarest) else []
         else:
             lists = list(self._runs(node))
         return sorted([sequences for sequences in lists if _frequency(sequences) < 1], key=_frequency)
 
     def _runs(self, node: Node) -> Iterator[list[ByteSets]]:
+        """Yields the sequences for each maximal run of consecutive items that can be expanded within the limits.
+
+        For an item that cannot be expanded, yields the item's own required parts.
+        """
         run = [_ANYWHERE]
         for item in _flattened(node):
             sequences = self.exact(item)
@@ -101,7 +108,7 @@ class Expander:
                 run = joined
                 continue
             if sequences is None and isinstance(item, Repeat) and item.least:
-                # Its first copies end one run, and its last ones begin the next.
+                # The repetition's first copies end this run, and its last copies begin the next.
                 copies = min(item.least, _EDGE_COPIES)
                 sequences = self.exact(Repeat(item.body, copies, copies))
                 run = self._joined(run, sequences) or run
@@ -114,6 +121,7 @@ class Expander:
         yield run
 
     def _repeated(self, repeat: Repeat) -> list[ByteSets] | None:
+        """Returns the sequences for every allowed count of a repetition, or None if they exceed a limit."""
         if repeat.most is None or repeat.most > self._length_max:
             return None
         body = self.exact(repeat.body)
@@ -127,42 +135,52 @@ class Expander:
         return self._limited(alternatives)
 
     def _joined(self, heads: list[ByteSets] | None, tails: list[ByteSets] | None) -> list[ByteSets] | None:
-        if heads is None or tails is None or len(heads) * len(tails) > 2 * self._count_max:  # of \b, half drop out
+        """Returns every head concatenated with every tail, or None if an input is None or a limit is exceeded.
+
+        The context sets overlap the adjacent bytes and are intersected with them. Sequences with an empty set are
+        dropped.
+        """
+        # Allow twice the limit, because \b eliminates half of the pairs.
+        if heads is None or tails is None or len(heads) * len(tails) > 2 * self._count_max:
             return None
         joined = [(*head[:-2], head[-2] & tail[0], head[-1] & tail[1], *tail[2:]) for head in heads for tail in tails]
         return self._limited([sequence for sequence in joined if all(sequence)])
 
     def _limited(self, sequences: list[ByteSets]) -> list[ByteSets] | None:
+        """Returns the distinct sequences, or None if they are too many or too long."""
         distinct = list(dict.fromkeys(sequences))
         fits = len(distinct) <= self._count_max and max(map(len, distinct), default=0) <= self._length_max
         return distinct if fits else None
 
 
 def required_parts(node: Node, count_max: int, length_max: int) -> list[list[ByteSets]]:
-    """Returns lists of sequences, the most promising first. A line with a match has one sequence of each list.
+    """Returns prefilters for a pattern, the most promising first.
 
-    The rarest list is not always the fastest: of ``a.{0,9}error``, the ten sequences have no position in common. So
-    the lists of single sequences take turns with the others.
+    Each prefilter is a list of sequences, at least one of which occurs in every matching line. The most selective is
+    not always the fastest: the ten sequences of ``a.{0,9}error`` have no position in common. Single-sequence prefilters
+    are therefore interleaved with the others.
     """
     by_limit = [Expander(limit, length_max).required(node) for limit in (1, count_max)]
-    in_turns = [tuple(one) for pair in itertools.zip_longest(*by_limit) for one in pair if one is not None]
-    return [list(sequences) for sequences in dict.fromkeys(in_turns)]
+    interleaved = [tuple(one) for pair in itertools.zip_longest(*by_limit) for one in pair if one is not None]
+    return [list(sequences) for sequences in dict.fromkeys(interleaved)]
 
 
 def merged(sequences: list[ByteSets], length_max: int) -> list[ByteSets]:
-    """Returns a few sequences that match wherever one of many begins: for each length, the unions of their sets.
+    """Merges many sequences into one per length, by taking the union of their sets at each position.
 
-    That is a good filter if they have one form, as a list of addresses does.
+    The result matches wherever any input sequence begins. It is a good prefilter if the sequences have a common format,
+    as a list of addresses does.
     """
     longest = min(length_max, min(map(len, sequences)) + _MERGED_LENGTHS - 1)
     unions: dict[int, ByteSets] = {}
     for sequence in sequences:
-        start = sequence[:longest]
-        unions[len(start)] = tuple(map(operator.or_, unions.get(len(start), start), start))
+        prefix = sequence[:longest]
+        unions[len(prefix)] = tuple(map(operator.or_, unions.get(len(prefix), prefix), prefix))
     return list(unions.values())
 
 
 def _flattened(node: Node) -> Iterator[Node]:
+    """Yields the items of nested concatenations in order."""
     if isinstance(node, Concat):
         for item in node.items:
             yield from _flattened(item)
@@ -171,12 +189,12 @@ def _flattened(node: Node) -> Iterator[Node]:
 
 
 def _frequency(sequences: list[ByteSets]) -> float:
-    """Estimates how many of the sequences match at an offset."""
+    """Returns the expected number of sequences that match at a random offset of ordinary text."""
     return sum([math.prod([min(1, members.bit_count() / _ALPHABET) for members in sets]) for sets in sequences])
 
 
 class Spelling:
-    """Converts between literals and sets."""
+    """Converts between literals and sequences of byte sets, optionally ignoring ASCII case."""
 
     def __init__(self, *, ignores_case: bool) -> None:
         self._sets = [in_any_case(1 << byte) if ignores_case else 1 << byte for byte in range(256)]

@@ -1,8 +1,8 @@
-"""Finds the files that grep's operands stand for, in order. A file that cannot be found does not stop the others.
+"""Expands grep's operands into the files to search, in order. A missing file does not stop the others.
 
-A folder stands for all regular files below it, ordered by the bytes of their paths. Unlike the readers of jobs, the
-search skips no hidden files, and reads a file as often as it is named. It leaves out only the bookkeeping beside
-mrcore's own output, and the epochs of a stream that were merged into others.
+A directory expands to all regular files below it, in byte order of their paths. Unlike a job's input discovery, the
+search includes hidden files, and reads a file as often as it is named. It skips only the metadata files in mrcore's own
+output directories, and stream epochs that have been merged into others.
 """
 
 from __future__ import annotations
@@ -25,19 +25,19 @@ if TYPE_CHECKING:
 
 
 class Source:
-    """One file or stream.
+    """One file or stream to search.
 
     Attributes:
-        name: what the output calls it.
-        size: when it was found; None for a stream.
-        state: what it must still be when a part of it is opened. It may grow.
-        error: why it cannot be searched, if that is known already.
-        is_listed: it was found in a folder or by a pattern.
-        is_standard_input: the operand was ``-``.
-        is_compressed: its reader has found that it is, or converts it.
-        raw_format: an archive or an encoding that its reader has found, and searches as it is.
-        encoding: from which it is converted to UTF-8, as ``ENCODING:ERRORS``; empty: it is searched as it is.
-        is_done: no more of it is needed. The report sets this, and the threads that search it stop.
+        name: the name shown in the output.
+        size: the size when it was listed, or None for a stream.
+        state: the file's identity, which must be unchanged when a part is opened. The file may grow.
+        error: the reason why it cannot be searched, if that is already known.
+        is_listed: whether it was found in a directory or by a glob.
+        is_standard_input: whether the operand was ``-``.
+        is_compressed: whether the reader decompresses or transcodes it.
+        raw_format: an archive format or encoding that the reader detected, but searches as raw bytes.
+        encoding: the encoding from which it is transcoded to UTF-8, as ``ENCODING:ERRORS``, or empty for none.
+        is_done: whether no more of it is needed. The report sets this to stop the threads that search it.
     """
 
     def __init__(self, path: bytes, *, is_listed: bool = False, error: MrcoreError | None = None) -> None:
@@ -55,14 +55,14 @@ class Source:
 
 
 class Listing(NamedTuple):
-    """Which files are searched.
+    """The options that select the files to search.
 
     Attributes:
-        name_rules: patterns for the names of files, each with whether it includes them. The last one that matches
-            decides. If none does, a file is searched unless the first rule includes.
-        skipped_folders: patterns for the names of folders.
-        links: those in a folder that are followed: ``none``, those to ``files``, or ``all`` that do not lead to a
-            folder above them.
+        name_rules: pairs of a glob for file names and whether it includes (rather than excludes) them. The last
+            matching rule wins. If none matches, a file is searched unless the first rule is an include.
+        skipped_folders: globs for the names of directories to skip.
+        links: which symbolic links in a directory are followed: ``none``, links to ``files``, or ``all`` except links
+            to an ancestor directory.
         label: the name of standard input.
         output: the device and inode of a file that must not be read, because the output goes there.
     """
@@ -74,17 +74,17 @@ class Listing(NamedTuple):
     output: tuple[int, int] | None = None
 
     def wants_file(self, names: Sequence[bytes]) -> bool:
-        """Whether a file is searched, given the names by which a rule can match it."""
+        """Returns whether to search a file. A rule applies if it matches any of ``names``."""
         verdicts = [includes for pattern, includes in self.name_rules if _matches(names, pattern)]
         return verdicts[-1] if verdicts else not (self.name_rules and self.name_rules[0][1])
 
     def wants_folder(self, names: Sequence[bytes]) -> bool:
-        """The same for a folder."""
+        """Returns whether to search a directory, which is so unless any of ``names`` is excluded."""
         return not any(_matches(names, pattern.rstrip(b"/")) for pattern in self.skipped_folders)
 
 
 def find_sources(operands: Sequence[bytes], listing: Listing) -> Iterator[Source]:
-    """Yields the sources of each operand when they are asked for. Without operands, those in the current folder."""
+    """Lazily yields the sources of each operand, or of the current directory if there are no operands."""
     if not operands:
         yield from _in_folder(b"", listing)
     for index, operand in enumerate(operands):
@@ -100,7 +100,8 @@ def find_sources(operands: Sequence[bytes], listing: Listing) -> Iterator[Source
 
 
 def _of_operand(operand: bytes, listing: Listing) -> Iterator[Source]:
-    is_pattern = any(sign in operand for sign in b"*?[") and not os.path.lexists(operand)
+    """Yields the sources for one operand: a file, a directory, a glob, a URL or ``HOST:PATH``."""
+    is_pattern = any(wildcard in operand for wildcard in b"*?[") and not os.path.lexists(operand)
     if is_pattern or is_url(operand) or host_and_place(operand) or b"\0" in operand:
         yield from _as_for_jobs(operand, listing)
     elif stat.S_ISDIR((status := os.stat(operand)).st_mode):
@@ -111,13 +112,14 @@ def _of_operand(operand: bytes, listing: Listing) -> Iterator[Source]:
 
 
 def _standard_input(listing: Listing, *, is_first: bool) -> Source:
+    """Returns the source for standard input. ``is_first`` is False if an earlier operand has already named it."""
     status = os.fstat(standard_input.descriptor())
     source = _with_status(Source(STDIN), status, listing)
     source.name = listing.label
     source.is_standard_input = True
-    # A file at its start is divided like a named one, through a path that gives each part a descriptor of its own.
-    is_whole = is_first and source.size is not None and os.access(standard_input.name_for_all(), os.R_OK)
-    if is_whole and not os.lseek(standard_input.descriptor(), 0, os.SEEK_CUR):
+    # A regular file at offset 0 is split like a named file, through a path that gives each part its own descriptor.
+    can_reopen = is_first and source.size is not None and os.access(standard_input.name_for_all(), os.R_OK)
+    if can_reopen and not os.lseek(standard_input.descriptor(), 0, os.SEEK_CUR):
         source.path = standard_input.name_for_all()
     else:
         source.size = None
@@ -125,6 +127,7 @@ def _standard_input(listing: Listing, *, is_first: bool) -> Source:
 
 
 def _with_status(source: Source, status: os.stat_result, listing: Listing) -> Source:
+    """Sets a source's size and state from ``stat``, or its error if it is the output file. Returns the source."""
     if (status.st_dev, status.st_ino) == listing.output:
         remedy = "write to another file, outside the folders that are searched"
         source.error = InputError(f"input file is also the output: {shown(source.path)}: {remedy}")
@@ -137,25 +140,26 @@ def _with_status(source: Source, status: os.stat_result, listing: Listing) -> So
 
 
 def _as_for_jobs(operand: bytes, listing: Listing) -> Iterator[Source]:
-    """Yields the files of a URL, a pattern or ``HOST:PATH``."""
+    """Yields the sources for a URL, a glob or ``HOST:PATH``, using the input discovery of jobs."""
     from mrcore.formats.discovery.inputs import find_inputs
     from mrcore.formats.discovery.paths import copied_paths
 
     paths = copied_paths([operand], all_files=True)
-    named = os.fsencode(paths[0])  # a URL without its query
-    shared_folders = named.rstrip(b"/").count(b"/")
-    for found in find_inputs(paths, raw=True):
-        *folders, name = found.path.split(b"/")
-        if listing.wants_file([name]) and listing.wants_folder(folders[shared_folders:]):
-            source = Source(found.path, is_listed=found.path != named)
-            if found.copy or host_and_place(found.path):
-                source.size = found.size
+    operand_path = os.fsencode(paths[0])  # a URL without its query
+    operand_depth = operand_path.rstrip(b"/").count(b"/")
+    for entry in find_inputs(paths, raw=True):
+        *folders, name = entry.path.split(b"/")
+        if listing.wants_file([name]) and listing.wants_folder(folders[operand_depth:]):
+            source = Source(entry.path, is_listed=entry.path != operand_path)
+            if entry.copy or host_and_place(entry.path):
+                source.size = entry.size
                 yield source
             else:
                 yield _listed(source, listing)
 
 
 def _in_folder(folder: bytes, listing: Listing) -> Iterator[Source]:
+    """Yields a source for each selected file below a directory, sorted by path."""
     from mrcore.formats.discovery.epoch_folders import without_replaced
 
     errors: dict[bytes, MrcoreError] = {}
@@ -165,9 +169,10 @@ def _in_folder(folder: bytes, listing: Listing) -> Iterator[Source]:
 
 
 def _listed(source: Source, listing: Listing) -> Source:
+    """Calls ``stat`` on a listed file, and returns the source with its size and state, or its error, set."""
     try:
         return _with_status(source, os.stat(source.path), listing)
-    except FileNotFoundError:  # opening it says so, or finds it if a stream has moved it
+    except FileNotFoundError:  # opening the file will report the error, or find the file if a stream has moved it
         return source
     except OSError as error:
         source.error = read_error(source.path, error)
@@ -175,18 +180,22 @@ def _listed(source: Source, listing: Listing) -> Source:
 
 
 def _walk(top: bytes, listing: Listing, errors: dict[bytes, MrcoreError]) -> Iterator[bytes]:
-    """Yields the files below a folder, and the folders that cannot be listed, whose errors it adds."""
+    """Yields the paths of the selected files below ``top``.
+
+    A directory that cannot be listed is yielded too, and its error is added to ``errors``.
+    """
     from mrcore.formats.discovery.inputs import OUTPUT_EXTRAS, OUTPUT_SIGNS
 
-    folders: list[tuple[bytes, tuple[tuple[int, int], ...]]] = [(top, ())]  # each with the inodes of those above it
+    # Directories to visit, each with the inodes of its ancestors, to detect cycles.
+    folders: list[tuple[bytes, tuple[tuple[int, int], ...]]] = [(top, ())]
     while folders:
-        folder, above = folders.pop()
+        folder, ancestors = folders.pop()
         try:
             if listing.links == "all":
                 status = os.stat(folder or b".")
-                if (status.st_dev, status.st_ino) in above:
+                if (status.st_dev, status.st_ino) in ancestors:
                     continue
-                above = (*above, (status.st_dev, status.st_ino))
+                ancestors = (*ancestors, (status.st_dev, status.st_ino))
             with os.scandir(folder or b".") as entries:
                 children = list(entries)
         except OSError as error:
@@ -201,22 +210,23 @@ def _walk(top: bytes, listing: Listing, errors: dict[bytes, MrcoreError]) -> Ite
             try:
                 is_folder = child.is_dir(follow_symlinks=listing.links == "all")
                 is_file = child.is_file(follow_symlinks=listing.links != "none")
-            except OSError:  # such as a loop of links, which is reported when the file is looked at
+            except OSError:  # such as a symlink loop, which the later stat of the file reports
                 is_folder = False
                 is_file = True
             if is_folder and listing.wants_folder([child.name]):
-                folders.append((prefix + child.name, above))
+                folders.append((prefix + child.name, ancestors))
             elif is_file and (not listing.name_rules or listing.wants_file([child.name])):
                 yield prefix + child.name
 
 
 def _endings(operand: bytes) -> list[bytes]:
-    """Returns an operand, and each part of it that begins behind a slash."""
+    """Returns a path, and each of its suffixes that begins after a slash."""
     parts = operand.rstrip(b"/").split(b"/")
     return [b"/".join(parts[start:]) for start in range(len(parts))]
 
 
 def _matches(names: Sequence[bytes], pattern: bytes) -> bool:
+    """Returns whether any name matches a glob, in which ``[^`` negates a set like ``[!``."""
     import fnmatch
 
     return any(fnmatch.fnmatchcase(name, pattern.replace(b"[^", b"[!")) for name in names)

@@ -1,7 +1,7 @@
 """The syntax tree of a pattern that matches bytes within a line.
 
-A leaf is a set of bytes: an int whose bit b stands for the byte b. No leaf has LF. In the conditions of an anchor, LF
-stands for both ends of the line.
+A leaf is a set of bytes: an int in which bit b represents byte b. No leaf contains LF. In the contexts of an anchor, LF
+represents the start or end of the line.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ NOT_WORD = ALL & ~WORD
 
 
 class Anchor(NamedTuple):
-    """A position. ``contexts`` has the pairs of sets from which the bytes before and behind it may be."""
+    """A zero-width assertion. ``contexts`` lists the allowed (previous byte, next byte) pairs of sets."""
 
     contexts: tuple[tuple[int, int], ...]
 
@@ -42,13 +42,13 @@ class Concat(NamedTuple):
 
 
 class Choice(NamedTuple):
-    """Alternatives. Without any, it never matches."""
+    """An alternation. Without branches, it never matches."""
 
     branches: tuple[Node, ...]
 
 
 class Repeat(NamedTuple):
-    """A repetition. ``most`` is None if it has no limit."""
+    """Matches ``body`` between ``least`` and ``most`` times. ``most`` is None if there is no upper bound."""
 
     body: Node
     least: int
@@ -64,22 +64,22 @@ WORD_START = Anchor(((NOT_WORD, WORD),))
 WORD_END = Anchor(((WORD, NOT_WORD),))
 BOUNDARY = Anchor(((NOT_WORD, WORD), (WORD, NOT_WORD)))
 NO_BOUNDARY = Anchor(((WORD, WORD), (NOT_WORD, NOT_WORD)))
-NO_WORD_BEFORE = Anchor(((NOT_WORD, ALL),))  # only -w makes these two, at the ends of the whole pattern
+NO_WORD_BEFORE = Anchor(((NOT_WORD, ALL),))  # only -w uses this anchor and the next, at the ends of the whole pattern
 NO_WORD_BEHIND = Anchor(((ALL, NOT_WORD),))
 
 
 def ranges_of(members: int) -> list[tuple[int, int]]:
-    """Returns the first and the last member of each range of a set."""
+    """Returns the inclusive (first, last) range of each run of consecutive members of a bit set."""
     return [(run.start(), run.end() - 1) for run in re.finditer("1+", f"{members:b}"[::-1])]
 
 
 def in_any_case(members: int) -> int:
-    """Returns a set with the other case of each of its ASCII letters."""
+    """Returns a byte set extended with the other case of each of its ASCII letters."""
     return members | (members & UPPER) << 32 | (members & LOWER) >> 32
 
 
 def children(node: Node) -> tuple[Node, ...]:
-    """Returns the nodes directly below one."""
+    """Returns the direct children of a node."""
     if isinstance(node, Concat):
         return node.items
     if isinstance(node, Choice):
@@ -88,12 +88,12 @@ def children(node: Node) -> tuple[Node, ...]:
 
 
 def walk(node: Node) -> Iterator[Node]:
-    """Yields a node and all below it."""
-    waiting = [node]
-    while waiting:
-        yield (node := waiting.pop())
+    """Yields a node and all its descendants."""
+    stack = [node]
+    while stack:
+        yield (node := stack.pop())
         if not isinstance(node, int):
-            waiting += children(node)
+            stack += children(node)
 
 
 def leaves(node: Node) -> list[int | Anchor]:
@@ -102,7 +102,7 @@ def leaves(node: Node) -> list[int | Anchor]:
 
 
 def with_leaves(node: Node, change: Callable[[int | Anchor], Node]) -> Node:
-    """Returns a tree in which each set and each anchor is replaced."""
+    """Returns a copy of a tree in which each set and anchor is replaced by ``change(leaf)``."""
     if isinstance(node, int | Anchor):
         return change(node)
     if isinstance(node, Repeat):
@@ -111,7 +111,7 @@ def with_leaves(node: Node, change: Callable[[int | Anchor], Node]) -> Node:
 
 
 def shortest(node: Node) -> int:
-    """Returns how many bytes a match has at least."""
+    """Returns the minimum length of a match in bytes."""
     if isinstance(node, Concat):
         return sum(map(shortest, node.items))
     if isinstance(node, Choice):

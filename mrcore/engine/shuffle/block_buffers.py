@@ -14,15 +14,16 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-KEPT_SHARE = 16  # the next task may need less, so only a sixteenth of a task's memory is kept for it
+KEPT_SHARE = 16  # at most 1/16 of a task's memory is retained between tasks, because the next task may need less
 HUGE_BYTES_MIN = 4 << 20  # a smaller mapping would waste much of a huge page
 
 
 class BlockBuffers:
-    """One mapping, divided anew for each set of runs. See :meth:`mrcore.engine.environment.TaskEnv.take`.
+    """An anonymous mapping that is divided into block buffers for each set of runs, and reused between tasks.
 
     Args:
-        scheme: the bytes of memory that a task may use.
+        scheme: the task's memory budget in bytes. :meth:`mrcore.engine.environment.TaskEnv.take` uses it as the key for
+            reuse.
     """
 
     def __init__(self, scheme: int) -> None:
@@ -30,7 +31,7 @@ class BlockBuffers:
         self._memory = memoryview(b"")
 
     def divide(self, sizes: Sequence[int]) -> list[memoryview]:
-        """Returns writable buffers of these sizes. Those of an earlier call must no longer be used."""
+        """Returns writable buffers of the given sizes. This invalidates the buffers from earlier calls."""
         self.trim()
         if sum(sizes) > len(self._memory):
             self._memory = memoryview(b"")  # so that both mappings are never held at once
@@ -38,12 +39,13 @@ class BlockBuffers:
         return [self._memory[end - size : end] for size, end in zip(sizes, itertools.accumulate(sizes), strict=True)]
 
     def trim(self) -> None:
-        """Frees the mapping, if it is too large to be held while other work has all of the memory."""
+        """Frees the mapping if it is too large to retain while other work uses the whole memory budget."""
         if len(self._memory) > self.scheme // KEPT_SHARE:
             self._memory = memoryview(b"")
 
 
 def _map(size: int) -> memoryview:
+    """Returns ``size`` bytes of anonymous memory, in huge pages if it is large enough."""
     try:
         mapping = mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE)
     except OSError as error:

@@ -23,19 +23,19 @@ if TYPE_CHECKING:
     from mrcore.formats.text.line_order import LineOrder
     from mrcore.kernels.shuffle.line_key import LineKeys
 
-OUT_BYTES = 256 << 10  # with the bucket, it stays in the cache
-RUNS_MAX = 4096  # read at once; each bucket looks at all of them
-ENTRY_BYTES = 32  # to sort a record
+OUT_BYTES = 256 << 10  # the size of an output chunk, which stays in the CPU cache together with the bucket
+RUNS_MAX = 4096  # the maximum number of runs read at once; loading each bucket visits all of them
+ENTRY_BYTES = 32  # the memory needed to sort one record
 
 
 class BucketSorting:
-    """The sorted records of a partition, as chunks of bytes. It can be iterated once, and must be closed.
+    """Yields the sorted records of a partition as chunks of bytes. It can be iterated once, and must be closed.
 
     Args:
-        source: has the runs, their files and the limits. Its figures are updated.
-        emit, value_min, out_bytes: as for :meth:`Merging.final`. The minimum may be raised between chunks.
-        order: of lines; None: the records are counts.
-        buffers: take the blocks; None: it makes its own.
+        source: provides the runs, their files and the limits. Its statistics are updated.
+        emit, value_min, out_bytes: see :meth:`Merging.final`. The caller may raise ``value_min`` between chunks.
+        order: the sort order if the records are lines, or None if they are counts.
+        buffers: the memory into which blocks are read. If None, it is allocated here.
     """
 
     def __init__(
@@ -66,12 +66,13 @@ class BucketSorting:
             disk=source.disk,
             keeps_first=self._is_unique,
         )
-        self._path = self._merging.next_path()  # of the sorted runs, if there are any
+        self._path = self._merging.next_path()  # the spill file for sorted runs, if one is needed
         self._exit = contextlib.ExitStack()
         self.records_in = 0
         self.records_out = 0
 
     def __iter__(self) -> Iterator[bytes | memoryview]:
+        """Sorts and yields one bucket at a time. Once a bucket does not fit, spills the rest and merges it."""
         groups = list(self._groups())
         spill = None
         if len(groups) > 1:
@@ -80,6 +81,7 @@ class BucketSorting:
             for group in groups:
                 sorter = self._sorter(group)
                 while spill is None and sorter.load():
+                    # A bucket can be emitted directly only if it is loaded completely, from all runs.
                     if sorter.is_partial or len(groups) > 1:
                         self.records_out = sorter.records_out
                         spill = writing.enter_context(self._open_spill())
@@ -102,51 +104,59 @@ class BucketSorting:
         self._exit.close()
 
     def _groups(self) -> Iterator[list[RunSegment]]:
-        """Yields consecutive runs, as many at a time as a merge could read with half the memory."""
+        """Yields groups of consecutive runs, each as large as a merge could read with half the memory."""
         runs = self._source.runs
         limits = self._source.limits
         limits = limits._replace(memory=limits.memory // 2, runs=RUNS_MAX)
-        at = 0
-        while at < len(runs):
-            count = max(1, fan_in(runs[at : at + RUNS_MAX], limits))
-            yield runs[at : at + count]
-            at += count
+        start = 0
+        while start < len(runs):
+            count = max(1, fan_in(runs[start : start + RUNS_MAX], limits))
+            yield runs[start : start + count]
+            start += count
 
     def _sorter(self, runs: list[RunSegment]) -> BucketSorter:
+        """Returns a bucket sorter for ``runs``, sized for their data within the memory that their buffers leave."""
         source = self._source
-        largest = max(run.segment.block_max for run in runs)
-        needed = max(sum(run.segment.raw_bytes for run in runs), ENTRY_BYTES * sum(run.segment.records for run in runs))
-        held = merge_memory(runs, source.limits)
-        memory = min(2 * needed + 2 * ENTRY_BYTES * BLOCK_SIZE, source.limits.memory - held - largest)
+        block_max = max(run.segment.block_max for run in runs)
+        data_bytes = max(
+            sum(run.segment.raw_bytes for run in runs), ENTRY_BYTES * sum(run.segment.records for run in runs)
+        )
+        buffer_bytes = merge_memory(runs, source.limits)
+        memory = min(2 * data_bytes + 2 * ENTRY_BYTES * BLOCK_SIZE, source.limits.memory - buffer_bytes - block_max)
         blocks = source.blocks_of(runs, self._buffers.divide([buffer_size(run.segment) for run in runs]))
         names = [run.name for run in runs]
-        return BucketSorter(blocks, max(0, memory), largest, lines=self._lines, unique=self._is_unique, names=names)
+        return BucketSorter(blocks, max(0, memory), block_max, lines=self._lines, unique=self._is_unique, names=names)
 
     def _count(self, sorter: BucketSorter, runs: list[RunSegment]) -> None:
+        """Closes the files of a group of runs, and records the sorter's record count and peak memory."""
         source = self._source
         source.close_files()
         self.records_in += sorter.records_in
-        held = sum(run.segment.block_max + RUN_BYTES for run in runs)
-        source.memory_peak = max(source.memory_peak, held + sorter.memory_bytes)
+        buffer_bytes = sum(run.segment.block_max + RUN_BYTES for run in runs)
+        source.memory_peak = max(source.memory_peak, buffer_bytes + sorter.memory_bytes)
 
     def _open_spill(self) -> RunWriter:
         return RunWriter(self._path, 1, kind=self._merging.kind, sync=False, disk=self._source.disk)
 
     def _write_runs(self, sorter: BucketSorter, spill: RunWriter) -> None:
-        """Writes what is loaded and all that follows. Buckets ascend, so only a partial load ends a run."""
+        """Spills the sorter's loaded bucket and all later ones as sorted runs.
+
+        Buckets are in key order, so a run continues across buckets, and ends only after a partially loaded bucket.
+        """
         is_loaded = True
         while is_loaded:
-            before = sorter.records_out
-            is_open = True
+            records_before = sorter.records_out
+            run_continues = True
             spill.begin()
-            while is_loaded and is_open:
+            while is_loaded and run_continues:
                 for block in sorter.chunks("records", BLOCK_SIZE):
                     spill.block(block)
-                is_open = not sorter.is_partial
+                run_continues = not sorter.is_partial
                 is_loaded = sorter.load()
-            spill.end(0, sorter.records_out - before)
+            spill.end(0, sorter.records_out - records_before)
 
     def _merged(self, spill: RunWriter) -> Iterable[bytes | memoryview]:
+        """Merges the spilled runs and yields the output chunks. Then updates the statistics."""
         source = self._source
         lines = self._lines
         merging = self._merging

@@ -1,24 +1,24 @@
-"""Tells which rows of a task may be among the first ones in an order, so that it need not sort the others."""
+"""A top-k filter: drops the rows that cannot be among the first k in sort order, so that a task sorts fewer."""
 
 from __future__ import annotations
 
-COUNT_MAX = 1 << 16  # of rows that are wanted: with more, every row may be among them
-LEAST_HELD = 16  # keys that are held before they are looked through
-BYTES_MAX = 8 << 20  # of keys that are held
+COUNT_MAX = 1 << 16  # the largest supported k; above it, every row passes
+LEAST_HELD = 16  # the minimum number of keys that are buffered before they are sorted
+BYTES_MAX = 8 << 20  # the limit on the total size of the buffered keys
 
 
 class LeastKeys:
-    """Looks at the sort keys of rows, one after the other.
+    """Filters a sequence of sort keys down to the candidates for the ``count`` smallest.
 
-    It holds the least keys that it has seen. When there are twice as many as are wanted, it keeps the better half, and
-    later rows must be less than the last of these. So of N rows in random order, about ``count * log(N / count)`` pass.
+    It buffers the smallest keys seen so far. When the buffer reaches twice ``count``, it keeps the smaller half, whose
+    largest key becomes the threshold for later rows. Of N rows in random order, about ``count * log(N / count)`` pass.
 
     Args:
-        count: how many rows are wanted.
+        count: the number of rows requested.
 
     Attributes:
-        bound: a row whose key is not less than this one is out, because ``count`` rows before it come first; None: no
-            such key is known.
+        bound: the threshold, or None if there is none yet. A row with this key or a greater one is dropped, because
+            ``count`` earlier rows sort before it.
     """
 
     def __init__(self, count: int) -> None:
@@ -29,7 +29,7 @@ class LeastKeys:
         self._holds = 0 < count <= COUNT_MAX
 
     def take(self, key: bytes) -> bool:
-        """Whether the next row, which has this key, may be among the first ones."""
+        """Records the next row's key, and returns whether the row may be among the first ``count``."""
         if self.bound is not None and key >= self.bound:
             return False
         if self._holds:
@@ -40,11 +40,12 @@ class LeastKeys:
         return True
 
     def _look_through(self) -> None:
+        """Keeps only the ``count`` smallest buffered keys, and makes the largest of them the threshold."""
         self._keys.sort()
         del self._keys[self.count :]
         if len(self._keys) == self.count:
             self.bound = self._keys[-1]
         self._size = sum(map(len, self._keys))
-        if 2 * self._size > BYTES_MAX:  # the keys are too long to hold so many; what is known of the bound stays true
+        if 2 * self._size > BYTES_MAX:  # the keys are too long to keep buffering; the current threshold remains valid
             self._holds = False
             self._keys.clear()

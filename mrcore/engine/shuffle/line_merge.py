@@ -1,4 +1,4 @@
-"""A task that merges a key range of the keyed lines that reduce tasks wrote, for a result in key order."""
+"""The task that merges one key range of the reduce tasks' keyed lines, to produce a result in key order."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ if TYPE_CHECKING:
 
 
 def run_line_merge(spec: TaskSpec, env: TaskEnv) -> TaskResult:
-    """Writes the lines without their keys; see :func:`mrcore.engine.task.run_task`.
+    """Merges keyed lines, and writes them to a part file without their keys.
 
-    It counts the rows of a column file. Of text it counts the merged records, each of which may have several lines.
+    The output count is the number of rows for a column file. For text it is the number of merged records, each of which
+    may hold several lines. See :func:`mrcore.engine.task.run_task`.
     """
     env.drop()
     assert isinstance(spec.target, PartWrite)
