@@ -71,8 +71,10 @@ def _written(node: Node, dialect: Dialect) -> str:
     if isinstance(node, Concat):
         return "".join([_written(item, dialect) for item in node.items])
     if isinstance(node, Choice):
-        return f"(?:{'|'.join([_written(branch, dialect) for branch in node.branches] or [_NOTHING])})"
-    return f"(?:{_written(node.body, dialect)}){{{node.least},{'' if node.most is None else node.most}}}"
+        branches = [_written(branch, dialect) for branch in node.branches] or [_NOTHING]
+        return f"(?:{'|'.join(branches)})"
+    count_max = "" if node.most is None else node.most
+    return f"(?:{_written(node.body, dialect)}){{{node.least},{count_max}}}"
 
 
 @functools.cache

@@ -161,7 +161,9 @@ def required_parts(node: Node, count_max: int, length_max: int) -> list[list[Byt
     are therefore interleaved with the others.
     """
     by_limit = [Expander(limit, length_max).required(node) for limit in (1, count_max)]
-    interleaved = [tuple(one) for pair in itertools.zip_longest(*by_limit) for one in pair if one is not None]
+    interleaved: list[tuple[ByteSets, ...]] = []
+    for pair in itertools.zip_longest(*by_limit):
+        interleaved += [tuple(prefilter) for prefilter in pair if prefilter is not None]
     return [list(sequences) for sequences in dict.fromkeys(interleaved)]
 
 
@@ -206,4 +208,6 @@ class Spelling:
 
     def longest_literal(self, sequence: ByteSets) -> bytes:
         """Returns the longest literal that is a part of every match of a sequence."""
-        return max(bytes([self._bytes.get(members, ord("\n")) for members in sequence[1:-1]]).split(b"\n"), key=len)
+        # LF, which no match contains, stands in for each set that is not a single character.
+        spelled = bytes([self._bytes.get(members, ord("\n")) for members in sequence[1:-1]])
+        return max(spelled.split(b"\n"), key=len)

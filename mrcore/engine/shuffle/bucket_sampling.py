@@ -161,20 +161,28 @@ def _buckets(
     # Halve the number of ranges until the splitters fit into SPLITTERS_BYTES.
     while True:
         count = parts * ranges_per_part
-        places = [bisect_left(ranks, ranks[-1] * at / count) for at in range(1, count)] if sample else []
-        splitters = [_splitter(sample, min(at + 1, len(sample) - 1)) for at in places] or [(b"", 0, 0)] * (count - 1)
+        splitters: list[Sampled] = []
+        if sample:
+            for quantile in range(1, count):
+                index = bisect_left(ranks, ranks[-1] * quantile / count)
+                splitters.append(_splitter(sample, min(index + 1, len(sample) - 1)))
+        else:
+            splitters = [(b"", 0, 0)] * (count - 1)
         if ranges_per_part == 1 or sum([len(key) for key, _, _ in splitters]) <= SPLITTERS_BYTES:
             break
         ranges_per_part //= 2
     tasks = min(layout.tasks, ranges_per_part)
     positions = tuple([(document, offset) for _, document, offset in splitters])
+    # Divide each part's ranges evenly among its reduce tasks. A cut is the first range of a task.
+    cuts: list[int] = []
+    for task in range(1, parts * tasks):
+        part, task_in_part = divmod(task, tasks)
+        cuts.append(part * ranges_per_part + task_in_part * ranges_per_part // tasks)
     return Buckets(
         layout.parts if layout.by_hash else 1,
         tuple([key for key, _, _ in splitters]),
         positions if any(map(any, positions)) else (),
-        tuple(
-            [at // tasks * ranges_per_part + at % tasks * ranges_per_part // tasks for at in range(1, parts * tasks)]
-        ),
+        tuple(cuts),
         max(RUN_BYTES, input_bytes // RUNS_AIM),
     )
 
