@@ -1,7 +1,7 @@
-"""What to write instead of the names and arguments that users of plain Python and of mrjob guess for text jobs.
+"""Suggestions for the names and arguments that users of plain Python or mrjob guess when writing text jobs.
 
-The keys are patterns for whole names in snake case, because there is no fixed list of them, as there is for a library.
-The first one that matches counts. ``NAME`` stands for the name that was asked for.
+Unlike a library's API, such guesses cannot be listed, so the keys are regular expressions that match a whole name in
+snake case. The first match wins. In a remedy, ``NAME`` is replaced by the name that the user wrote.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ OF_TEXT = {
     r"word_?(counts?|freq\w*)|count_words|wc": "write words().count()",
     r"most_(common|frequent)|top_(n|words)": "write top(10).collect()",
     r"tokens|to_words|split_words": "write words()",
-    r"(bi|tri)grams": "write ngrams(2); the number is that of the words",
+    r"(bi|tri)grams": "write ngrams(2); the argument is the number of words",
     r"inverted_index": "write words().index()",
     r"grep|search|match|contains": "write filter(re.compile(pattern).search); a str pattern needs encoding='utf-8'",
     r"find_?all": "write flat_map(re.compile(pattern).findall); a str pattern needs encoding='utf-8'",
     r"count_lines|line_count|length|total": "write size()",
     r"uniq|to_set": "write distinct()",
 }
-"""For datasets of anything but rows. Functions of the module get the same, after ``mr.read_text(path)``."""
+"""Remedies for datasets of anything but rows. They also apply to ``mr.NAME``, prefixed with ``mr.read_text(path)``."""
 
 OF_ELEMENTS = {
     **OF_TEXT,
@@ -62,7 +62,7 @@ OF_MODULE = {
     r"pool|init|config\w*|set_workers": "pass workers= and memory= to mr.run(), collect() or a write method",
     r"from_(iter\w*|list|lines|strings?|pairs)": "write mr.from_items(['a b', 'c'])",
     r"read|open|load|((read|open|load|scan|from)_?)?(te?xt|lines|files?|dir|folder|glob|gzip|stdin)\w*": (
-        "write mr.read_text(path, encoding='utf-8'); a path may be a folder, a pattern, or - for standard input"
+        "write mr.read_text(path, encoding='utf-8'); a path may be a directory, a pattern, or - for standard input"
     ),
 }
 
@@ -83,4 +83,4 @@ OF_ARGUMENTS = {
     r"(words|ngrams)\.\w*case\w*": "write lower=True",
     r"words\.(min|max)_len\w*": "write words().filter(lambda word: len(word) >= 3)",
 }
-"""For a keyword of any function, or for ``function.keyword``."""
+"""Remedies for unsupported keywords. A pattern matches either ``keyword`` of any function, or ``function.keyword``."""

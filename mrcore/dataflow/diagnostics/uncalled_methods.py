@@ -39,32 +39,40 @@ REMEDIES = {
     "partitioner": _PARTITION,
     "getPartition": _PARTITION,
     "get_partition": _PARTITION,
-    "steps": "a job has one map() and one reduce(); chain the transformations of a dataset for more",
+    "steps": "a job has one map() and one reduce(); for more steps, chain the transformations of a dataset",
 }
-"""What to do with a method, by its name in those systems."""
+"""The advice for each method name of mrjob or Hadoop."""
 
 
 def uncalled_methods(job: object) -> list[str]:
-    """Returns the names of :data:`REMEDIES` that a job defines, and that no code of the user's mentions.
+    """Returns the method names in :data:`REMEDIES` that a job defines but no user code refers to.
 
-    That code is the job's classes, the functions and classes of their modules, and the callers of this function. A
-    method that is also known by another name, as after ``reduce = reducer``, counts as called.
+    It searches the job's classes, the functions and classes of their modules, and the frames on the call stack. A
+    method that has an alias, as after ``reduce = reducer``, counts as called.
     """
-    classes = [kind for kind in type(job).__mro__ if not _is_mrcore(kind.__module__) and kind is not object]
+    classes = [
+        job_class for job_class in type(job).__mro__ if not _is_mrcore(job_class.__module__) and job_class is not object
+    ]
     members: dict[str, Any] = {}
-    for kind in reversed(classes):
-        members.update(vars(kind))
+    for job_class in reversed(classes):
+        members.update(vars(job_class))
     uncalled = []
     for name in REMEDIES:
         member = members.get(name)
         if not (callable(member) or isinstance(member, classmethod) or hasattr(member, "fold")):
             continue
-        aliases = [value for other, value in (members | vars(job)).items() if other != name and other not in REMEDIES]
+        aliases = [
+            value
+            for other_name, value in (members | vars(job)).items()
+            if other_name != name and other_name not in REMEDIES
+        ]
         if any(_unwrapped(alias) is _unwrapped(member) for alias in aliases):
             continue
-        own_code = [_unwrapped(value).__code__ for value in members.values() if inspect.isfunction(_unwrapped(value))]
+        method_codes = [
+            _unwrapped(value).__code__ for value in members.values() if inspect.isfunction(_unwrapped(value))
+        ]
         codes = _users_code(classes, without=name)
-        if not any(_mentions(code, name, is_method=code in own_code) for code in codes):
+        if not any(_mentions(code, name, is_method=code in method_codes) for code in codes):
             uncalled.append(name)
     return uncalled
 
@@ -87,11 +95,12 @@ def _is_mrcore(module: object) -> bool:
 
 
 def _is_job(kind: type) -> bool:
+    """Whether a class derives from a class of mrcore, such as ``MapReduce``."""
     return any(_is_mrcore(base.__module__) for base in kind.__mro__)
 
 
 def _unwrapped(member: Any) -> Any:
-    """Returns the function inside a descriptor, a bound method or a decorator; anything else as it is."""
+    """Returns the function inside a descriptor, a bound method or a decorator. Other values are returned unchanged."""
     if isinstance(member, property):
         member = member.fget
     elif isinstance(member, staticmethod | classmethod | types.MethodType):
@@ -100,14 +109,14 @@ def _unwrapped(member: Any) -> Any:
 
 
 def _users_code(classes: list[type], without: str) -> Iterator[types.CodeType]:
-    """Yields the code that may call a method, except for that method's own."""
-    namespaces: list[Mapping[str, Any]] = [vars(kind) for kind in classes]
-    for kind in classes:
-        module = getattr(sys.modules.get(kind.__module__), "__dict__", {})
+    """Yields the user's code objects that may call the method named ``without``, excluding the method itself."""
+    namespaces: list[Mapping[str, Any]] = [vars(job_class) for job_class in classes]
+    for job_class in classes:
+        module = getattr(sys.modules.get(job_class.__module__), "__dict__", {})
         namespaces.append(module)
         # Another job in the same file calls only its own methods.
         namespaces += [vars(value) for value in module.values() if isinstance(value, type) and not _is_job(value)]
-    modules = {kind.__module__ for kind in classes}
+    modules = {job_class.__module__ for job_class in classes}
     for namespace in namespaces:
         for name, value in namespace.items():
             function = _unwrapped(value)
@@ -121,7 +130,7 @@ def _users_code(classes: list[type], without: str) -> Iterator[types.CodeType]:
 
 
 def _with_nested(code: types.CodeType) -> Iterator[types.CodeType]:
-    """Yields some code and the functions inside it, but not the classes, which may be other jobs."""
+    """Yields a code object and the code of its nested functions. Nested classes are skipped: they may be other jobs."""
     yield code
     for constant in code.co_consts:
         if isinstance(constant, types.CodeType) and constant.co_flags & inspect.CO_OPTIMIZED:
@@ -131,7 +140,8 @@ def _with_nested(code: types.CodeType) -> Iterator[types.CodeType]:
 def _mentions(code: types.CodeType, name: str, *, is_method: bool) -> bool:
     """Whether code reads an attribute of this name, directly or by ``getattr``.
 
-    In a method of the job, ``close`` and ``cleanup`` count only on ``self``, because files and folders have them too.
+    In a method of the job, ``close`` and ``cleanup`` count only on ``self``, because files and temporary directories
+    have methods with these names too.
     """
     import dis
 

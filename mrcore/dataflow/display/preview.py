@@ -1,8 +1,8 @@
-"""Shows datasets in a program or notebook: their columns, and the first rows if these are at hand.
+"""Renders previews of datasets as text or HTML: their columns, and their first rows if those are cheap to compute.
 
-No job runs for a ``repr``. Rows are shown if native code or functions of ours make them of the first bytes of a file.
-Behind a shuffle, or a function of the user's, there are the columns alone. A notebook also gets the rows of jobs that
-:mod:`mrcore.dataflow.display.small_jobs` finds cheap.
+``repr`` never runs a job. It shows rows only if built-in operators can compute them from the first bytes of a file.
+After a shuffle or a user function, it shows only the columns. A notebook also shows the rows of jobs that
+:mod:`mrcore.dataflow.display.small_jobs` considers cheap.
 """
 
 from __future__ import annotations
@@ -43,22 +43,22 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node
 
-# most that are shown, and of a value
+# The maximum number of rows, columns and characters per value in a text preview, and in an HTML preview.
 ROWS = 5
 COLUMNS = 12
 CHARACTERS = 30
 HTML_ROWS = 10
 HTML_COLUMNS = 50
 HTML_CHARACTERS = 100
-WIDE = 60  # characters of a value in what :func:`show_elements` returns
-BYTES = 64 << 10  # of a file that is looked at
-ITEMS = 1000  # of from_items() that are looked at
-PARQUET_BYTES = 16 << 20  # of a larger file, a row group may take long to read
+WIDE = 60  # maximum characters per value in :func:`show_elements`
+BYTES = 64 << 10  # how much of a file a preview reads
+ITEMS = 1000  # how many elements of from_items() a preview reads
+PARQUET_BYTES = 16 << 20  # larger files are not previewed, because a row group may take long to read
 _NO_MATH = "tex2jax_ignore mathjax_ignore"  # Jupyter would typeset text between two dollar signs
 
 
 def show_printed(plan: Node) -> str:
-    """Returns :func:`show_text`, with advice where the same call on an RDD would have printed a result."""
+    """Returns ``str(dataset)``: the text preview, plus advice if the same call on a Spark RDD would give a result."""
     text = show_text(plan)
     if columns_of(plan):
         return text
@@ -68,21 +68,21 @@ def show_printed(plan: Node) -> str:
 
 
 def show_text(plan: Node) -> str:
-    """Returns the calls that made a dataset and, if it has rows, a table of these."""
+    """Returns ``repr(dataset)``: the calls that built the dataset and, for rows, a table of the first ones."""
     calls = f"<Dataset {show_chain(plan)}>"
     columns = columns_of(plan)
     if not columns:
         return calls
     rows = first_rows(plan, ROWS)
-    more = _remarks(plan, rows, has_more=len(rows or ()) == ROWS)
+    footer = _remarks(plan, rows, has_more=len(rows or ()) == ROWS)
     if (width := terminal_width()) is not None:
-        return "\n".join([calls, *fit_rows(columns, rows or (), width), *more])
+        return "\n".join([calls, *fit_rows(columns, rows or (), width), *footer])
     lines = _lines(columns[:COLUMNS], rows or (), _cell)
-    return "\n".join([calls, *_aligned(lines), *_more_columns(len(columns), COLUMNS), *more])
+    return "\n".join([calls, *_aligned(lines), *_more_columns(len(columns), COLUMNS), *footer])
 
 
 def show_elements(plan: Node, elements: Sequence[Any]) -> str:
-    """Returns elements that a job has made: rows as a table with their types, others a line each.
+    """Formats a job's elements for ``show()``: rows as a table with their types, other elements one per line.
 
     If standard output is a terminal, the lines fit its width.
     """
@@ -98,129 +98,153 @@ def show_elements(plan: Node, elements: Sequence[Any]) -> str:
 
 
 def fit_rows(columns: Sequence[Column], rows: Iterable[dict[str, Any]], width: int) -> list[str]:
-    """Returns the lines of a table of rows, below their names and types, for a terminal of this width."""
-    numbers = [at for at, column in enumerate(columns) if column.type.startswith(("int", "uint", "float", "decimal"))]
-    return fit_table(_lines(columns, rows, _text), width, whole=numbers)
+    """Formats rows as the lines of a table, headed by column names and types, for a terminal of the given width."""
+    numeric_indexes = [
+        index for index, column in enumerate(columns) if column.type.startswith(("int", "uint", "float", "decimal"))
+    ]
+    return fit_table(_lines(columns, rows, _text), width, whole=numeric_indexes)
 
 
 def show_html(plan: Node) -> str:
-    """Returns a table of the first elements for a notebook; if they are not cheap, the columns and what to call."""
+    """Returns an HTML table of the first elements for a notebook.
+
+    If they are too expensive to compute, it shows only the columns, and the call that would compute them.
+    """
     elements = first_rows(plan, HTML_ROWS + 1)
-    more = _remarks(plan, elements, has_more=len(elements or ()) > HTML_ROWS)
-    if len(elements or ()) <= HTML_ROWS and not _is_estimate(plan):  # the first bytes do not settle it
+    footer = _remarks(plan, elements, has_more=len(elements or ()) > HTML_ROWS)
+    if len(elements or ()) <= HTML_ROWS and not _is_estimate(plan):  # the first bytes did not give enough rows
         from mrcore.dataflow.display.small_jobs import take_if_cheap
 
         try:
-            if (taken := take_if_cheap(plan, HTML_ROWS + 1)) is not None:
-                elements = taken
-                more = (["..."] if len(taken) > HTML_ROWS else []) if taken else ["no rows"]
+            if (job_elements := take_if_cheap(plan, HTML_ROWS + 1)) is not None:
+                elements = job_elements
+                footer = (["..."] if len(job_elements) > HTML_ROWS else []) if job_elements else ["no rows"]
         except MrcoreError as error:
-            more = [f"{type(error).__name__}: {error}"]
-    heads, rows = _parts(plan, (elements or [])[:HTML_ROWS])
-    head = [f"<th>{_escaped(name)}<br><small>{_escaped(kind)}</small></th>" for name, kind in heads[:HTML_COLUMNS]]
+            footer = [f"{type(error).__name__}: {error}"]
+    headers, rows = _parts(plan, (elements or [])[:HTML_ROWS])
+    header_cells = [
+        f"<th>{_escaped(name)}<br><small>{_escaped(kind)}</small></th>" for name, kind in headers[:HTML_COLUMNS]
+    ]
     body = [
-        "".join([f"<td>{'<i>null</i>' if one is None else _escaped(_text(one))}</td>" for one in row[:HTML_COLUMNS]])
+        "".join(
+            [f"<td>{'<i>null</i>' if value is None else _escaped(_text(value))}</td>" for value in row[:HTML_COLUMNS]]
+        )
         for row in rows
     ]
-    lines = "".join([f"<tr>{line}</tr>" for line in ("".join(head), *body)])
-    remarks = (*more, *_more_columns(len(heads), HTML_COLUMNS), show_chain(plan))
-    about = "<br>".join([html.escape(shown(text)) for text in remarks])
-    return f'<div class="{_NO_MATH}"><table>{lines}</table><small>{about}</small></div>'
+    lines = "".join([f"<tr>{line}</tr>" for line in ("".join(header_cells), *body)])
+    remarks = (*footer, *_more_columns(len(headers), HTML_COLUMNS), show_chain(plan))
+    footer_html = "<br>".join([html.escape(shown(text)) for text in remarks])
+    return f'<div class="{_NO_MATH}"><table>{lines}</table><small>{footer_html}</small></div>'
 
 
 def _parts(plan: Node, elements: Sequence[Any]) -> tuple[list[tuple[str, str]], list[Sequence[Any]]]:
-    """Returns names and types of columns, and the values of each element in them."""
+    """Arranges any elements as a table. Returns the ``(name, type)`` of each column, and the values of each row."""
     if columns := columns_of(plan):
         names = [column.name for column in columns]
-        return [(one.name, one.type) for one in columns], [[row.get(name) for name in names] for row in elements]
+        return [(column.name, column.type) for column in columns], [
+            [row.get(name) for name in names] for row in elements
+        ]
     implied = implied_columns(plan) or ()
     rows: list[Sequence[Any]] = [[element] for element in elements]
     names = [column.name for column in implied] or ["value"]
     if not elements:
-        return [(one.name, "" if one.type == "json" else one.type) for one in implied] or [("value", "")], rows
-    if len(names) > 1 or (not implied and all(type(one) is tuple and len(one) == 2 for one in elements)):
+        return [(column.name, "" if column.type == "json" else column.type) for column in implied] or [
+            ("value", "")
+        ], rows
+    if len(names) > 1 or (not implied and all(type(element) is tuple and len(element) == 2 for element in elements)):
         names = names[:2] if implied else ["key", "value"]
         rows = list(elements)
-    elif not implied and all(type(one) is dict and one for one in elements):
-        names = list(dict.fromkeys([name for one in elements for name in one]))
-        rows = [[one.get(name) for name in names] for one in elements]
-    kinds = [{type(one).__name__: None for one in column if one is not None} for column in zip(*rows, strict=True)]
-    return [(str(name), " | ".join(kind)) for name, kind in zip(names, kinds, strict=True)], rows
+    elif not implied and all(type(element) is dict and element for element in elements):
+        names = list(dict.fromkeys([name for element in elements for name in element]))
+        rows = [[element.get(name) for name in names] for element in elements]
+    type_names = [
+        {type(value).__name__: None for value in column if value is not None} for column in zip(*rows, strict=True)
+    ]
+    return [(str(name), " | ".join(kind)) for name, kind in zip(names, type_names, strict=True)], rows
 
 
-def _remarks(plan: Node, first: Sequence[Any] | None, *, has_more: bool) -> list[str]:
-    """Returns what stands below the elements of the first bytes."""
+def _remarks(plan: Node, preview_rows: Sequence[Any] | None, *, has_more: bool) -> list[str]:
+    """Returns the lines to print below a preview. ``preview_rows`` is None if computing them would need a job."""
     if _is_estimate(plan):
         return ["no job has run: size() gives the estimate"]
     if not plan.is_bounded:
         return ["a stream, which has not started: write_csv(PATH, state=DIR) or submit() runs it"]
-    if first is None:
+    if preview_rows is None:
         return [f"no job has run: take({ROWS}) gives the first rows"]
-    return (["..."] if has_more else []) if first else [f"no row in the first {BYTES >> 10} KiB"]
+    return (["..."] if has_more else []) if preview_rows else [f"no row in the first {BYTES >> 10} KiB"]
 
 
 def _is_estimate(plan: Node) -> bool:
+    """Whether the plan ends in ``distinct(approx=True)``, which has a size but no elements."""
     return isinstance(plan, Distinct) and plan.approx
 
 
-def _more_columns(count: int, most: int) -> list[str]:
-    return [f"and {count - most:,} more columns"] if count > most else []
+def _more_columns(count: int, limit: int) -> list[str]:
+    """Returns a footer line that counts the columns beyond ``limit``, or no line if all ``count`` are shown."""
+    return [f"and {count - limit:,} more columns"] if count > limit else []
 
 
-def _lines(columns: Sequence[Column], rows: Iterable[dict[str, Any]], text: Callable[[Any], str]) -> list[list[str]]:
+def _lines(
+    columns: Sequence[Column], rows: Iterable[dict[str, Any]], format_value: Callable[[Any], str]
+) -> list[list[str]]:
+    """Returns the cells of a table: a line of column names, a line of types, and a line for each row."""
     lines = [[column.name for column in columns], [column.type for column in columns]]
-    return lines + [[text(row.get(column.name)) for column in columns] for row in rows]
+    return lines + [[format_value(row.get(column.name)) for column in columns] for row in rows]
 
 
 def _aligned(lines: list[list[str]]) -> list[str]:
+    """Joins the cells of each line into left-aligned columns, and escapes unprintable characters."""
     lines = [[text if text.isprintable() else shown(text) for text in line] for line in lines]
     widths = [max(map(len, column)) for column in zip(*lines, strict=True)]
     return ["  ".join(map(str.ljust, line, widths)).rstrip() for line in lines]
 
 
-def _cell(value: Any, most: int = CHARACTERS) -> str:
+def _cell(value: Any, max_length: int = CHARACTERS) -> str:
+    """Formats a value as a table cell of at most ``max_length`` characters. Null becomes an empty cell."""
     text = "" if value is None else str(value)
-    return text if len(text) <= most else text[: most - 1] + "…"
+    return text if len(text) <= max_length else text[: max_length - 1] + "…"
 
 
 def _text(value: Any) -> str:
-    """Returns a value for people: null by name, bytes as text, and decimals without an exponent."""
+    """Formats a value for display: None as ``null``, bytes as text, and decimals without an exponent."""
     if isinstance(value, bytes):
         return value.decode(errors="backslashreplace")
     return "null" if value is None else format(value, "f") if type(value).__name__ == "Decimal" else str(value)
 
 
 def _escaped(text: str) -> str:
+    """Truncates and escapes a text for an HTML table cell."""
     return html.escape(shown(_cell(text, HTML_CHARACTERS)))
 
 
 def first_rows(plan: Node, count: int) -> list[Any] | None:
-    """Returns the first elements, as far as the first bytes of a file have them; None if only a job can tell."""
+    """Returns up to ``count`` elements, computed from the first bytes of the input, or None if that needs a job."""
     try:
-        made = choose_tiers(place_samples(state_columns(forget_times(plan))), native=False)
+        node = choose_tiers(place_samples(state_columns(forget_times(plan))), native=False)
         steps: list[Step | Limit] = []
-        while made.inputs:
-            if (step := _step_of(made)) is None:
+        while node.inputs:
+            if (step := _step_of(node)) is None:
                 return None
             steps.insert(0, step)
-            (made,) = made.inputs
-        if isinstance(made, Items):
-            return list(itertools.islice(_taken(made.items[:ITEMS], steps), count))
-        if not isinstance(made, Table | Scan) or made.cut or (isinstance(made, Scan) and made.form is not None):
+            (node,) = node.inputs
+        if isinstance(node, Items):
+            return list(itertools.islice(_taken(node.items[:ITEMS], steps), count))
+        if not isinstance(node, Table | Scan) or node.cut or (isinstance(node, Scan) and node.form is not None):
             return None
-        if isinstance(made, DelimitedScan):
+        if isinstance(node, DelimitedScan):
             return None
-        first = find_inputs(made.paths, raw=made.raw, look=True)[:1]
-        if not first or first[0].is_stream or first[0].state is None:
+        first_inputs = find_inputs(node.paths, raw=node.raw, look=True)[:1]
+        if not first_inputs or first_inputs[0].is_stream or first_inputs[0].state is None:
             return None
-        with contextlib.closing(_elements(made, first[0])) as elements:
+        with contextlib.closing(_elements(node, first_inputs[0])) as elements:
             return list(itertools.islice(_taken(elements, steps), count))
-    except (MrcoreError, Doubt, ArithmeticError, LookupError, TypeError, ValueError):  # a job says what is wrong
+    # Running the job will report the error.
+    except (MrcoreError, Doubt, ArithmeticError, LookupError, TypeError, ValueError):
         return None
 
 
 def _step_of(node: Node) -> Step | Limit | None:
-    """Returns what a node does to each element; None if it needs a shuffle, a task or a function of the user's."""
+    """Returns a node's per-element step, or None if it needs a shuffle, a task context or a user function."""
     if isinstance(node, Limit):
         return node
     operator = Tokenize(node.keys) if isinstance(node, Tokens) and not node.document else operator_of(node)
@@ -231,6 +255,7 @@ def _step_of(node: Node) -> Step | Limit | None:
 
 
 def _taken(elements: Iterable[Any], steps: Iterable[Step | Limit]) -> Iterable[Any]:
+    """Lazily applies limit, filter, map and flat-map steps to the elements."""
     for step in steps:
         if isinstance(step, Limit):
             elements = itertools.islice(elements, step.limit)
@@ -265,6 +290,7 @@ def _elements(node: Table | Scan, source: Input) -> Generator[Any, None, None]:
 
 
 def _rows(table: Table, span: Span) -> Iterator[dict[str, Any]]:
+    """Yields the rows in one byte range of a table's file."""
     sample = table.sample if isinstance(table, SampledTable) else None
     reader = reader_of(RowSource((span,), table.form, table.columns, certain=True, whole=True, sample=sample), MEMORY)
     for _ in reader.batches(span):

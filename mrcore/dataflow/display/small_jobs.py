@@ -1,4 +1,4 @@
-"""Runs the job behind a notebook's preview, if it is cheap: small local input, no user function, and a time limit."""
+"""Runs the job for a notebook preview if it is cheap: small local input, no user function, and a time limit."""
 
 from __future__ import annotations
 
@@ -23,15 +23,15 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.runtime.results import JobResult
 
-BYTES_MAX = 16 << 20  # of all input, decompressed
-ITEM_BYTES = 128  # as which an element of from_items() counts
-JOINED_MAX = 1_000_000  # rows of a join whose keys repeat
+BYTES_MAX = 16 << 20  # the total size of the input, after decompression
+ITEM_BYTES = 128  # the assumed size of an element of from_items()
+JOINED_MAX = 1_000_000  # the most rows that a join with duplicate keys may produce
 SECONDS_MAX = 2.0
 EXECUTOR = Inline(memory="256MiB", tmp_limit="256MiB")
 
 
 def take_if_cheap(plan: nodes.Node, count: int) -> list[Any] | None:
-    """Returns the first elements; None if the job is not cheap, or has turned out not to be.
+    """Runs a job for the first ``count`` elements. Returns None if the job looks expensive or exceeds its limits.
 
     Raises:
         MrcoreError: the job has failed.
@@ -40,36 +40,41 @@ def take_if_cheap(plan: nodes.Node, count: int) -> list[Any] | None:
     steps = nodes.walk(plan)
     if not plan.is_bounded or any(map(_calls_user, steps)) or sum(map(_bytes_of, steps)) > BYTES_MAX:
         return None
-    if any(isinstance(step, nodes.CoGroup) and step.how for step in steps):  # it may make far more than it reads
+    # A join of pairs may produce far more than it reads.
+    if any(isinstance(step, nodes.CoGroup) and step.how for step in steps):
         return None
-    due_s = time.monotonic() + SECONDS_MAX
+    deadline_s = time.monotonic() + SECONDS_MAX
     try:
         with ignoring_lost_sorts():
-            if any(_multiplies(step, due_s) for step in steps if isinstance(step, nodes.Join)):
+            if any(_multiplies(step, deadline_s) for step in steps if isinstance(step, nodes.Join)):
                 return None
-            return _run(nodes.Collect(plan, count), due_s).elements
+            return _run(nodes.Collect(plan, count), deadline_s).elements
     except (BudgetError, JobCancelledError):
         return None
 
 
-def _multiplies(join: nodes.Join, due_s: float) -> bool:
-    """Whether a join may make far more rows than it reads. A task does not stop within the rows of one key."""
+def _multiplies(join: nodes.Join, deadline_s: float) -> bool:
+    """Whether a join may produce far more rows than it reads. It runs counting jobs to find out.
+
+    The deadline alone is not enough, because a task cannot be stopped while it joins the rows of one key.
+    """
     if join.how in ("semi", "anti"):
         return False
-    name = "".join([*join.right_on, " rows"])  # which no key has
-    counts = nodes.GroupBy(join.right, join.right_on, (RowAggregate(name, "count", "", ""),))
-    first = _run(nodes.Collect(nodes.Order(counts, ((name, True),)), 1), due_s).elements
-    most: int = first[0][name] if first else 0
-    return most > 1 and most * (_run(nodes.Size(join.left), due_s).number or 0) > JOINED_MAX
+    count_column = "".join([*join.right_on, " rows"])  # cannot collide with the name of a key column
+    counts = nodes.GroupBy(join.right, join.right_on, (RowAggregate(count_column, "count", "", ""),))
+    largest_group = _run(nodes.Collect(nodes.Order(counts, ((count_column, True),)), 1), deadline_s).elements
+    max_matches: int = largest_group[0][count_column] if largest_group else 0
+    return max_matches > 1 and max_matches * (_run(nodes.Size(join.left), deadline_s).number or 0) > JOINED_MAX
 
 
-def _run(end: nodes.End, due_s: float) -> JobResult:
+def _run(end: nodes.End, deadline_s: float) -> JobResult:
+    """Runs a plan in this process, and cancels it when the monotonic clock passes the deadline."""
     options = options_of(EXECUTOR)
-    return run_ends(job_graph(end, options), options, [None], _Limited(due_s))[0]
+    return run_ends(job_graph(end, options), options, [None], _Limited(deadline_s))[0]
 
 
 class _Limited(JobControl):
-    """Stops its job at a time of the monotonic clock."""
+    """Cancels its job when the monotonic clock passes the deadline ``due_s``."""
 
     def __init__(self, due_s: float) -> None:
         super().__init__()
@@ -82,7 +87,7 @@ class _Limited(JobControl):
 
 
 def _calls_user(node: nodes.Node) -> bool:
-    """Whether a step calls a function of the user's, which may be slow or have side effects."""
+    """Whether a plan node calls a user function, which may be slow or have side effects."""
     if isinstance(node, nodes.Group) and node.aggregate is not None:
         module = type(node.aggregate).__module__
         if not module.startswith("mrcore.") or module.endswith(".function_aggregates"):
@@ -94,12 +99,12 @@ def _calls_user(node: nodes.Node) -> bool:
 
 
 def _bytes_of(node: nodes.Node) -> float:
-    """Returns how much a step reads from outside the plan; infinity if that is unknown, remote, or can be read once."""
+    """Returns the input bytes that a node reads, or infinity if the input is remote, single-use or of unknown size."""
     if node.inputs or isinstance(node, nodes.Cached):
         return 0
     if isinstance(node, nodes.Items):
         return len(node.items) * ITEM_BYTES
     if not isinstance(node, nodes.Table | nodes.Scan) or node.cut or messages_of(node.paths) is not None:
         return float("inf")
-    found = find_inputs(node.paths, raw=node.raw, look=True)
-    return sum([float("inf") if one.is_stream or is_remote(one.path) else one.bytes for one in found])
+    inputs = find_inputs(node.paths, raw=node.raw, look=True)
+    return sum([float("inf") if source.is_stream or is_remote(source.path) else source.bytes for source in inputs])

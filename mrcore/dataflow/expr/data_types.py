@@ -1,4 +1,4 @@
-"""The parameters of types such as ``mr.Datetime("us")`` and ``mr.Decimal(10, 2)``, which are those of Polars."""
+"""Parses the Polars-compatible parameters of types such as ``mr.Datetime("us")`` and ``mr.Decimal(10, 2)``."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _TIME_UNITS = ("ms", "us", "ns")
 
 
 class TypeParameters(NamedTuple):
-    """The name of a type in mrcore, and those of its parameters that matter; see :class:`mrcore.DataType`."""
+    """A type's name in mrcore, with the parameters that affect its behavior; see :class:`mrcore.DataType`."""
 
     name: str
     time_unit: str = "us"
@@ -26,7 +26,7 @@ class TypeParameters(NamedTuple):
 
 
 def parameters_of(name: str, family: str, arguments: tuple[Any, ...], keywords: Mapping[str, Any]) -> TypeParameters:
-    """Returns what a call of a type stands for.
+    """Validates the arguments of a call such as ``mr.Decimal(10, 2)``, and returns the resulting type.
 
     Raises:
         UsageError: the type has no such parameters, or mrcore has no type with these values.

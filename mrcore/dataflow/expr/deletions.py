@@ -25,10 +25,10 @@ def with_delete_flag(method: str, rows: Dataset[Any], delete: object, key: Colle
 
     Args:
         delete: the name of a bool column, which becomes the flag, or a bool expression, which adds a column.
-        key: the columns that say what is deleted. The caller checks that there are some, if it needs them.
+        key: the columns that identify the row to delete. A caller that requires a key must check for it.
 
     Raises:
-        UsageError: ``delete`` is anything else, or names a column of the key.
+        UsageError: ``delete`` is neither a bool column nor a bool expression, or it names a key column.
     """
     if delete is None:
         return rows, ""
@@ -49,5 +49,5 @@ def with_delete_flag(method: str, rows: Dataset[Any], delete: object, key: Colle
     is_deletion = Expr(Col(flag))
     if not is_bool(rows.plan, is_deletion.unresolved):
         raise UsageError(f"{method}(delete={delete!r}) is not of type bool: {example}")
-    # The conjunction also reads a text column of "true" and "false".
+    # "& True" also converts a text column of "true" and "false" to bool.
     return rows.with_columns((is_deletion & True).fill_null(False).alias(flag)), flag

@@ -1,4 +1,4 @@
-"""The result of :func:`mrcore.duration`, which is an expression in Polars and a ``timedelta`` in released programs."""
+"""The result of :func:`mrcore.duration`: an expression, as in Polars, and a ``timedelta``, as in earlier releases."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from mrcore.dataflow.expr.expressions import Expr, lit
 
 
 def _keeping_class(operator: Any) -> Any:
-    """Returns an operator of ``timedelta`` whose result has the methods too, as in ``(2 * duration).alias("x")``."""
+    """Wraps a ``timedelta`` operator to return a :class:`Duration`, so that ``(2 * duration).alias("x")`` works."""
 
     def method(self: Duration, *operands: Any) -> Any:
         result = operator(self, *operands)
@@ -20,10 +20,11 @@ def _keeping_class(operator: Any) -> Any:
 
 
 class Duration(datetime.timedelta):
-    """A ``timedelta`` with the methods of its literal expression. It is printed and stored as a plain one."""
+    """A ``timedelta`` that also has the methods of a literal expression. It prints and pickles as a ``timedelta``."""
 
     __slots__ = ()
-    _is_plain_timedelta = True  # for keys and outputs, which cannot tell what other subclasses would lose
+    # Lets keys and outputs treat it as a timedelta; other subclasses might lose data that way.
+    _is_plain_timedelta = True
 
     __add__ = _keeping_class(datetime.timedelta.__add__)
     __sub__ = _keeping_class(datetime.timedelta.__sub__)
@@ -40,7 +41,7 @@ class Duration(datetime.timedelta):
         return getattr(constant, name)
 
     def cast(self, kind: Any, *, strict: bool = False, narrow: bool = False) -> Expr:
-        """As in Polars, a type of durations changes nothing, and a type of numbers gives the microseconds."""
+        """Casts as Polars does: a duration type changes nothing, and a numeric type gives the microseconds."""
         name = getattr(kind, "__name__", str(kind)).lower()
         if name.startswith(("duration", "timedelta")):
             return lit(self).alias("duration")
