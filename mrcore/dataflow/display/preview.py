@@ -118,7 +118,9 @@ def show_html(plan: Node) -> str:
         try:
             if (job_elements := take_if_cheap(plan, HTML_ROWS + 1)) is not None:
                 elements = job_elements
-                footer = (["..."] if len(job_elements) > HTML_ROWS else []) if job_elements else ["no rows"]
+                footer = ["..."] if len(job_elements) > HTML_ROWS else []
+                if not job_elements:
+                    footer = ["no rows"]
         except MrcoreError as error:
             footer = [f"{type(error).__name__}: {error}"]
     headers, rows = _parts(plan, (elements or [])[:HTML_ROWS])
@@ -171,7 +173,9 @@ def _remarks(plan: Node, preview_rows: Sequence[Any] | None, *, has_more: bool) 
         return ["a stream, which has not started: write_csv(PATH, state=DIR) or submit() runs it"]
     if preview_rows is None:
         return [f"no job has run: take({ROWS}) gives the first rows"]
-    return (["..."] if has_more else []) if preview_rows else [f"no row in the first {BYTES >> 10} KiB"]
+    if not preview_rows:
+        return [f"no row in the first {BYTES >> 10} KiB"]
+    return ["..."] if has_more else []
 
 
 def _is_estimate(plan: Node) -> bool:
@@ -209,7 +213,9 @@ def _text(value: Any) -> str:
     """Formats a value for display: None as ``null``, bytes as text, and decimals without an exponent."""
     if isinstance(value, bytes):
         return value.decode(errors="backslashreplace")
-    return "null" if value is None else format(value, "f") if type(value).__name__ == "Decimal" else str(value)
+    if value is None:
+        return "null"
+    return format(value, "f") if type(value).__name__ == "Decimal" else str(value)
 
 
 def _escaped(text: str) -> str:
