@@ -1,4 +1,4 @@
-"""Expressions of columns, as users write them: ``mr.col("price") * (1 - mr.col("discount"))``."""
+"""Column expressions, as users write them: ``mr.col("price") * (1 - mr.col("discount"))``."""
 
 from __future__ import annotations
 
@@ -74,9 +74,9 @@ if TYPE_CHECKING:
     from mrcore.dataflow.namespaces.structs import StructMethods
     from mrcore.dataflow.namespaces.times import TimeMethods
 
-    _Cases = tuple["_Cases", "Expr", Any] | None  # the cases before the last one, its condition, and its value
+    _Cases = tuple["_Cases", "Expr", Any] | None  # a linked list of when() cases: (earlier cases, condition, value)
 
-# of is_in(); each task gets them all
+# Limits on the values of is_in(), because each task receives all of them.
 VALUES_MAX = 1_000_000
 VALUES_BYTES_MAX = 32 << 20
 _DIGITS = "a decimal literal has at most 18 digits and no exponent: to compare with a wider one, pass it as a str"
@@ -88,10 +88,10 @@ _COUNT_REPEATS = ("sum", "count", "len", "null_count", "std", "var", "implode")
 class Expr(NumberMethods, Operand):
     """A column expression, evaluated for each row. Create one with :func:`col`, :func:`lit` or :func:`when`.
 
-    It takes ``+ - * / // % **``, comparisons, and ``& | ~`` for and, or and not, which need parentheses around
-    comparisons. ``docs/reference/expressions.md`` says what each does with nulls, zeros and NaN. Methods such as
-    :meth:`sum` aggregate its values. The result is named after the leftmost column in the expression, unless it has an
-    :meth:`alias`.
+    It supports ``+ - * / // % **``, comparisons, and ``& | ~`` for and, or and not, which need parentheses around
+    comparisons. ``docs/reference/expressions.md`` describes how each operator handles nulls, zeros and NaN. Methods
+    such as :meth:`sum` aggregate its values. The result is named after the leftmost column in the expression, unless it
+    has an :meth:`alias`.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")
@@ -103,32 +103,33 @@ class Expr(NumberMethods, Operand):
     """
 
     __slots__ = ("_texts",)
-    _rows: Dataset[Any] | None = None  # of a Series
-    __hash__ = None  # type: ignore[assignment]  # because == makes an expression
+    _rows: Dataset[Any] | None = None  # the dataset of a Series; None for other expressions
+    __hash__ = None  # type: ignore[assignment]  # because == returns an expression
 
     def __init__(self, made: Expression, name: str | None = None) -> None:
         self._calls = made
-        self._texts: frozenset[str] = frozenset()  # that then() and the like got, which Polars takes for columns
+        # Strings passed to then() and similar methods, which Polars would interpret as column names.
+        self._texts: frozenset[str] = frozenset()
         while name is None and isinstance(made, Call):
             made = made.arguments[0]
         self._name = name if name is not None else made.name if isinstance(made, Col) else "literal"
 
     @property
     def made(self) -> Expression:
-        """The expression as a plan holds it."""
-        made = self.unresolved
-        for found in placeholders_in(made):
-            raise misplaced(found)
-        return made
+        """The expression tree for use in a plan. Raises ``UsageError`` if it still contains placeholders."""
+        expression = self.unresolved
+        for placeholder in placeholders_in(expression):
+            raise misplaced(placeholder)
+        return expression
 
     @property
     def unresolved(self) -> Expression:
-        """The same, but it may have the leaves of :mod:`mrcore.dataflow.expr.placeholders`."""
+        """The expression tree, which may still contain placeholders (:mod:`mrcore.dataflow.expr.placeholders`)."""
         return compact(self._calls)
 
     @property
     def output_name(self) -> str:
-        """The name of the column that it makes."""
+        """The name of the output column."""
         return self._name
 
     def __reduce__(self) -> tuple[type[Expr], tuple[Expression, str]]:
@@ -236,7 +237,7 @@ class Expr(NumberMethods, Operand):
         return call("not", self)
 
     def alias(self, name: str) -> Expr:
-        """Names the column that the expression makes.
+        """Sets the name of the output column.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -252,7 +253,7 @@ class Expr(NumberMethods, Operand):
 
     @property
     def name(self) -> NameMethods:
-        """The methods that derive the name of each result from that of its column; see :class:`NameMethods`.
+        """The methods that derive each output name from the name of its input column; see :class:`NameMethods`.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -264,7 +265,7 @@ class Expr(NumberMethods, Operand):
         return NameMethods(self)
 
     def exclude(self, *columns: str | Iterable[str]) -> Expr:
-        """Leaves some columns out of an expression that stands for several.
+        """Excludes columns from an expression that selects several columns.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -279,7 +280,7 @@ class Expr(NumberMethods, Operand):
         values = self._calls
         if type(values) is Col:
             values = Columns(values.name, (values.name,))
-        # In all() / sum_horizontal(all()), it applies to the outer set alone.
+        # In all() / sum_horizontal(all()), the exclusion applies only to the outer selector.
         has_outer_set = any(isinstance(leaf, Columns) for leaf in placeholders_in(values))
         return self._like((with_leaves if has_outer_set else with_all_leaves)(values, change), self._name)
 
@@ -328,7 +329,7 @@ class Expr(NumberMethods, Operand):
         return ~self
 
     def fill_null(self, value: Any = None, strategy: str | None = None) -> Expr:
-        """Replaces null with a value, or with what a strategy gives.
+        """Replaces null with a given value, or with a value chosen by a strategy.
 
         Args:
             value: a constant or an expression.
@@ -355,33 +356,38 @@ class Expr(NumberMethods, Operand):
         return call("choose", self.is_not_null(), self, value)
 
     def is_in(self, values: Iterable[Any]) -> Expr:
-        """Whether the value is one of these. As in SQL, it is null instead of false if one of them is None.
+        """Whether the value is in ``values``. As in SQL, it is null instead of false if ``values`` contains None.
 
         Raises:
-            UsageError: there are more than 1,000,000, or they take more than 32 MiB.
+            UsageError: there are more than 1,000,000 values, or they take more than 32 MiB.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
             >>> sales.filter(mr.col("country").is_in(["FR", "IT"])).collect()
             [{'country': 'FR', 'year': 2025, 'amount': 7.25}]
         """
-        remedy = "read them as rows, and use join(those, on=..., how='semi')"
+        remedy = "read them as rows, and use join(rows, on=..., how='semi')"
         if isinstance(values, Expr) and values._rows is not None:
             values = values._rows.select(values).unique()[values._name].to_list()
         if isinstance(values, Expr) or hasattr(values, "plan") or not hasattr(values, "__iter__"):
-            raise UsageError(f"is_in() needs a list of values: for those of a column, {remedy}")
+            raise UsageError(f"is_in() needs a list of values: for the values of a column, {remedy}")
         if isinstance(values, str):
             warn(f"is_in({values!r}) tests for each character of that text: pass a list, as in is_in([{values!r}])")
-        taken = list(itertools.islice(values, VALUES_MAX + 1))
-        if len(taken) > VALUES_MAX:
+        candidates = list(itertools.islice(values, VALUES_MAX + 1))
+        if len(candidates) > VALUES_MAX:
             raise UsageError(f"is_in() has more than {VALUES_MAX:,} values: {remedy}")
-        if len(taken) < 2 or isinstance(self._calls, Lit) or Expr in map(type, taken) or _has_timedelta(taken):
-            tests = [call("equal", self, one) for one in taken]
+        if (
+            len(candidates) < 2
+            or isinstance(self._calls, Lit)
+            or Expr in map(type, candidates)
+            or _has_timedelta(candidates)
+        ):
+            tests = [call("equal", self, candidate) for candidate in candidates]
             return functools.reduce(operator.or_, tests) if tests else lit(False).alias(self._name)
-        made = set_of([one if type(one) is str else _entry_of(one) for one in taken])
-        if len(str(made.value)) > VALUES_BYTES_MAX:
+        value_set = set_of([candidate if type(candidate) is str else _entry_of(candidate) for candidate in candidates])
+        if len(str(value_set.value)) > VALUES_BYTES_MAX:
             raise UsageError(f"the values of is_in() take more than {VALUES_BYTES_MAX >> 20} MiB: {remedy}")
-        return self._like(Call(IS_IN, (self._calls, made)), self._name)
+        return self._like(Call(IS_IN, (self._calls, value_set)), self._name)
 
     def between(self, least: Any, most: Any) -> Expr:
         """Whether the value is between ``least`` and ``most``, inclusive.
@@ -585,10 +591,12 @@ class Expr(NumberMethods, Operand):
         return call("length", self)
 
     def tokens(self, tokenizer: str | PathLike[str]) -> Expr:
-        """The number of a string's tokens, without truncation, padding or special tokens; needs the ``tokens`` extra.
+        """The number of tokens in a string, without truncation, padding or special tokens.
+
+        It needs the ``tokens`` extra.
 
         Args:
-            tokenizer: a ``tokenizer.json`` or its folder, or the name of a model such as ``openai-community/gpt2``.
+            tokenizer: a ``tokenizer.json`` or its directory, or the name of a model such as ``openai-community/gpt2``.
 
         Example:
             This downloads the tokenizer from the Hugging Face Hub.
@@ -680,19 +688,19 @@ class Expr(NumberMethods, Operand):
             DE-BY   Germany-BY  DE-BY
         """
         if new is not ... and isinstance(old, list | int | float | None):
-            olds = old if isinstance(old, list) else [old]
-            news = new if isinstance(new, list) else [new] * len(olds)
-            if any(isinstance(value, Expr) for value in olds):
+            old_values = old if isinstance(old, list) else [old]
+            new_values = new if isinstance(new, list) else [new] * len(old_values)
+            if any(isinstance(value, Expr) for value in old_values):
                 raise UsageError("replace() needs constants as old values: compare with a column in mr.when()")
-            if len(olds) != len(news):
+            if len(old_values) != len(new_values):
                 raise UsageError(f"replace({old!r}, {new!r}) needs one new value, or one for each old value")
-            old = dict(zip(olds, news, strict=True))
+            old = dict(zip(old_values, new_values, strict=True))
             new = ...
         if isinstance(old, dict) and new is ...:
-            made = self
+            result = self
             for key, value in old.items():
-                made = call("choose", self.is_null() if key is None else self == key, value, made)
-            return made
+                result = call("choose", self.is_null() if key is None else self == key, value, result)
+            return result
         if new is ...:
             raise UsageError(f"replace({old!r}, ...) needs two strings, or a dict of values such as {{1: 2}}")
         return call("replace", self, old, new)
@@ -734,9 +742,9 @@ class Expr(NumberMethods, Operand):
         """
         from mrcore.engine.functions.row_makers import compiled_pattern
 
-        found = compiled_pattern(pattern)
-        number = min(1, found.groups) if group is None else found.groupindex.get(group, group)  # type: ignore[arg-type]
-        if type(number) is not int or not 0 <= number <= found.groups:
+        regex = compiled_pattern(pattern)
+        number = min(1, regex.groups) if group is None else regex.groupindex.get(group, group)  # type: ignore[arg-type]
+        if type(number) is not int or not 0 <= number <= regex.groups:
             raise UsageError(f"extract({pattern!r}, {group!r}): the pattern has no such group")
         return call("extract", self, pattern, number)
 
@@ -823,7 +831,7 @@ class Expr(NumberMethods, Operand):
         return self._aggregate("mean")
 
     def min(self) -> Expr:
-        """The smallest non-null value; NaN only if there is no other.
+        """The smallest non-null value. The result is NaN only if all non-null values are NaN.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -836,7 +844,7 @@ class Expr(NumberMethods, Operand):
         return self._aggregate("min")
 
     def max(self) -> Expr:
-        """The largest non-null value; NaN only if there is no other.
+        """The largest non-null value. The result is NaN only if all non-null values are NaN.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -1015,7 +1023,7 @@ class Expr(NumberMethods, Operand):
     ) -> Expr:
         """Computes aggregates and window functions within each group, and keeps every row.
 
-        The rows keep their order. An ``over()`` inside another one, or inside ``agg()``, divides the outer groups.
+        The rows keep their order. An ``over()`` inside another one, or inside ``agg()``, subdivides the outer groups.
 
         Args:
             columns, partition_by: the keys, as names or expressions. Null is a key like any other.
@@ -1035,8 +1043,8 @@ class Expr(NumberMethods, Operand):
             DE       2026  12.5    60.5   8.0
             DE       2026  8.0     60.5
         """
-        given = [key for key in (*columns, partition_by) if key is not None]
-        keys = _window_keys("over", given, is_optional=order_by is not None)
+        key_arguments = [key for key in (*columns, partition_by) if key is not None]
+        keys = _window_keys("over", key_arguments, is_optional=order_by is not None)
         order: tuple[OrderKey, ...] = ()
         if order_by is not None:
             sort_keys = _window_keys("order_by", [order_by])
@@ -1048,10 +1056,10 @@ class Expr(NumberMethods, Operand):
                 raise UsageError(f"{leaf.name} does not work within groups: first call {leaf.method}() on the dataset")
             if not isinstance(leaf, Aggregated):
                 return leaf
-            # A window that has keys of its own divides each group further, and sorts what is in the outer order.
+            # A nested window subdivides each outer group by its own keys, and uses the outer order to break ties.
             return msgspec.structs.replace(leaf, keys=(*keys, *leaf.keys), order=(*leaf.order, *order))
 
-        operands = [key for key in _items([*given, order_by]) if isinstance(key, Expr)]
+        operands = [key for key in _items([*key_arguments, order_by]) if isinstance(key, Expr)]
         return self._like(with_all_leaves(self._calls, change), self._name)._with_texts(*operands)
 
     def is_duplicated(self) -> Expr:
@@ -1110,9 +1118,9 @@ class Expr(NumberMethods, Operand):
         """
         return self._among_equals("is_last_distinct", "row_number", is_reversed=True) == 1
 
-    def _among_equals(self, shown: str, method: str, *, is_reversed: bool = False) -> Expr:
-        """Returns a function that counts the rows with the same value."""
-        name = f"{show(self._calls)}.{shown}()"
+    def _among_equals(self, display_name: str, method: str, *, is_reversed: bool = False) -> Expr:
+        """Returns the window function ``method`` (``len`` or ``row_number``) over the rows with the same value."""
+        name = f"{show(self._calls)}.{display_name}()"
         keys = self._own_keys() or (self.unresolved,)
         return self._like(Ordered(name, method, (), WindowOptions(is_reversed), keys), self._name)
 
@@ -1153,7 +1161,7 @@ class Expr(NumberMethods, Operand):
         return self - self.shift(n)
 
     def pct_change(self, n: int = 1) -> Expr:
-        """The change since ``n`` rows earlier, as a fraction of the value there; null if that is 0.
+        """The change since ``n`` rows earlier, as a fraction of the earlier value; null if the earlier value is 0.
 
         Example:
             >>> rows = mr.from_dict({"x": [10, 15, 12]})
@@ -1327,10 +1335,9 @@ class Expr(NumberMethods, Operand):
     def rolling_sum_by(
         self, by: str | Expr, window_size: str | datetime.timedelta, *, min_samples: int = 0, closed: str = "right"
     ) -> Expr:
-        """The sum of the rows whose time lies within ``window_size`` before that of this row.
+        """The sum over the rows whose time lies within ``window_size`` before this row's time.
 
-        The rows need not be sorted, and those with equal times have the same result. A row whose time is null gets
-        null.
+        The rows need not be sorted, and rows with equal times have the same result. A row whose time is null gets null.
 
         Args:
             by: dates, timestamps, or ints.
@@ -1401,8 +1408,8 @@ class Expr(NumberMethods, Operand):
         """The rank of the value, counted from 1.
 
         Args:
-            method: what ties get: the ``average``, ``min`` or ``max`` of their ranks; with ``dense``, one rank, after
-                which there is no gap; with ``ordinal``, different ranks in input order.
+            method: how ties are ranked. ``average``, ``min`` and ``max`` use that statistic of their ranks. ``dense``
+                gives them one rank, with no gap after it. ``ordinal`` gives them distinct ranks in input order.
             descending: the largest value has rank 1.
 
         Example:
@@ -1424,11 +1431,13 @@ class Expr(NumberMethods, Operand):
         return self._ordered("rank", WindowOptions(bool(descending)), f"rank_{method}")
 
     def _rolling(self, method: str, size: int, min_samples: int | None) -> Expr:
+        """Returns the rolling aggregate ``method`` over a frame of the last ``size`` rows."""
         size = _row_count(size, 1, method)
         min_count = size if min_samples is None else min(whole_number(min_samples, 1, "min_samples"), INT_MAX)
         return self._ordered(method, WindowOptions(size=size, min_count=min_count))
 
     def _rolling_by(self, method: str, by: Any, window_size: Any, min_samples: int, closed: str) -> Expr:
+        """Returns the rolling aggregate ``method`` over the last ``window_size`` of the time column ``by``."""
         if closed not in ("right", "left", "both", "none"):
             raise UsageError(f"{method}_by(closed={closed!r}): use 'right', 'left', 'both' or 'none'")
         times = _window_keys(f"{method}_by", [by])
@@ -1439,12 +1448,19 @@ class Expr(NumberMethods, Operand):
         name = f"{show(self._calls)}.{method}_by()"
         return self._like(Ordered(name, method, (self.unresolved, *times), options, self._own_keys()), self._name)
 
-    def _ordered(self, shown: str, options: WindowOptions, method: str = "") -> Expr:
-        name = f"{show(self._calls)}.{shown}()"
-        return self._like(Ordered(name, method or shown, (self.unresolved,), options, self._own_keys()), self._name)
+    def _ordered(self, display_name: str, options: WindowOptions, method: str = "") -> Expr:
+        """Applies an order-dependent window function to this expression. ``method`` defaults to ``display_name``."""
+        name = f"{show(self._calls)}.{display_name}()"
+        return self._like(
+            Ordered(name, method or display_name, (self.unresolved,), options, self._own_keys()), self._name
+        )
 
     def _own_keys(self) -> tuple[Expression, ...]:
-        """Returns the keys of a window of this. An aggregate is one value, so each of its repeats is a partition."""
+        """Returns the implicit partition keys for a window function over this expression.
+
+        An aggregate is a single value that is repeated in each row, so each row must be a partition of its own. Other
+        expressions need no keys.
+        """
         return (ROW_IN_GROUP,) if is_one_value(self._calls) else ()
 
     # ---- as the only column of select() ----------------------------------------------------------
@@ -1485,15 +1501,19 @@ class Expr(NumberMethods, Operand):
         return self._reshaped("head", n=n)
 
     def _reshaped(self, method: str, **keywords: Any) -> Expr:
-        made = Reshaped(f"{show(self._calls)}.{method}()", method, (self.unresolved,), tuple(keywords.items()))
-        return self._like(made, self._name)
+        """Returns a placeholder that ``select()`` resolves by calling the dataset method ``method`` on this column."""
+        placeholder = Reshaped(f"{show(self._calls)}.{method}()", method, (self.unresolved,), tuple(keywords.items()))
+        return self._like(placeholder, self._name)
 
-    def _like(self, made: Expression, name: str, parts: Sequence[Expr] = ()) -> Expr:
-        """Returns an expression that is derived from this one, and from others."""
-        return Expr(made, name)._with_texts(self, *parts)
+    def _like(self, expression: Expression, name: str, parts: Sequence[Expr] = ()) -> Expr:
+        """Wraps an expression tree as an ``Expr`` that inherits the recorded strings of this one and of ``parts``."""
+        return Expr(expression, name)._with_texts(self, *parts)
 
     def _with_texts(self, *operands: object) -> Expr:
-        """Makes a new expression remember the texts among and in its operands, to warn if one names a column."""
+        """Records the string literals of ``operands`` in this newly built expression, and returns it.
+
+        They are used later to warn if a literal is also the name of a column.
+        """
         for operand in operands:
             if type(operand) is str:
                 self._texts |= {operand}
@@ -1502,28 +1522,36 @@ class Expr(NumberMethods, Operand):
         return self
 
     def _call(self, operation: str, arguments: tuple[Any, ...]) -> Expr:
+        """Returns the expression that applies ``operation`` to ``arguments``. It is a Series if any argument is."""
         has_timedelta = _has_timedelta(arguments)
         if has_timedelta and operation in ("less", "equal", "divide", "floor"):
             from mrcore.dataflow.namespaces.times import compared_with_timedelta
 
             return compared_with_timedelta(operation, arguments)
-        given = [Expr(one) if isinstance(one, Call | Col) else expression_of(one) for one in arguments]
-        like = next((one for one in given if one._rows is not None), self)
-        name = self._name if has_timedelta and operation == "add" else given[0]._name
-        return like._like(Call(operation, tuple([one._calls for one in given])), name, given)
+        operands = [
+            Expr(argument) if isinstance(argument, Call | Col) else expression_of(argument) for argument in arguments
+        ]
+        template = next((operand for operand in operands if operand._rows is not None), self)
+        name = self._name if has_timedelta and operation == "add" else operands[0]._name
+        return template._like(Call(operation, tuple([operand._calls for operand in operands])), name, operands)
 
     def _aggregate(self, method: str, option: Any = None) -> Expr:
+        """Returns the aggregate ``method`` of this expression. ``option`` is its parameter, such as ``ddof``."""
         values = self._calls
         if (largest := top_k_list(values)) is not None and method in ("sum", "mean", "min", "max", "len"):
-            of_list: Expr = getattr(Expr(largest, self._name).list, method)()
-            return of_list
+            list_aggregate: Expr = getattr(Expr(largest, self._name).list, method)()
+            return list_aggregate
         if method in _COUNT_REPEATS and is_one_value(values):
+            # The input is itself an aggregate, repeated in each row, and must count only once.
             values = self.filter(Expr(ROW_IN_GROUP) == 1)._calls
         return Expr(aggregated(method, values, option), self._name)._with_texts(self)
 
     @staticmethod
     def _of_aggregate(aggregate: object) -> Expr:
-        """Serves :mod:`mrcore.engine.aggregates.delegation`, which can reach this module only through the class."""
+        """Converts an aggregate object, such as ``mr.sum("v")``, to an expression.
+
+        It exists for :mod:`mrcore.engine.aggregates.delegation`, which can reach this module only through the class.
+        """
         return expression_of(aggregate)
 
     @staticmethod
@@ -1534,7 +1562,8 @@ class Expr(NumberMethods, Operand):
         try:
             result = expression_of(aggregate) == other if is_equal else expression_of(aggregate) != other
         except UsageError:
-            if isinstance(other, int | Decimal):  # out of range; any other object is no value of a column
+            # The number is out of range; other objects are simply not column values.
+            if isinstance(other, int | Decimal):
                 raise
             return NotImplemented
         if isinstance(other, str) or is_aggregate(other):
@@ -1597,7 +1626,7 @@ class Expr(NumberMethods, Operand):
 
 
 class _ObjectEquality(Expr):
-    """An expression that also compares by identity, so that ``aggregate in ["count", another]`` keeps working."""
+    """An equality expression whose truth value is identity, so that ``aggregate in ["count", another]`` works."""
 
     __slots__ = ("truth",)
     truth: bool
@@ -1624,7 +1653,7 @@ class NameMethods:
         self._values = values
 
     def prefix(self, prefix: str) -> Expr:
-        """Puts a text before the name.
+        """Adds a prefix to the column name.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -1636,7 +1665,7 @@ class NameMethods:
         return self._values.alias(f"{prefix}{self._values.output_name}")
 
     def suffix(self, suffix: str) -> Expr:
-        """Appends a text to the name.
+        """Adds a suffix to the column name.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -1688,7 +1717,7 @@ def col(name: Any, *more_names: Any) -> Expr:
 
 @explains_calls()
 def all_columns() -> Expr:
-    """Stands for each column; in ``agg()``, for each column but the keys.
+    """Selects all columns. In ``agg()``, it selects all columns except the keys.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")
@@ -1702,7 +1731,7 @@ def all_columns() -> Expr:
 
 @records_calls
 def exclude(*columns: str | Iterable[str]) -> Expr:
-    """Stands for each column but these.
+    """Selects all columns except the given ones.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")
@@ -1744,13 +1773,13 @@ def n_unique(*columns: str) -> Expr:
     return col(*columns).n_unique()
 
 
-def _row_count(count: Any, least: int, method: str) -> int:
-    """Returns the rows of a shift or a frame. No table has as many as the largest int, so more make no difference."""
-    return min(whole_number(count, least, f"the number of rows of {method}()"), INT_MAX)
+def _row_count(count: Any, minimum: int, method: str) -> int:
+    """Validates the row count of a shift or a frame, and caps it at the largest int64, which no table reaches."""
+    return min(whole_number(count, minimum, f"the number of rows of {method}()"), INT_MAX)
 
 
 def _frame_length(window_size: Any) -> str | int:
-    """Returns the length of a frame of time: a duration as text, or the number of a size such as ``3i``."""
+    """Validates the ``window_size`` of a time frame. Returns a duration as text, or an int for a size like ``3i``."""
     from mrcore.windowing.times import parse_period
 
     if isinstance(window_size, str) and window_size.endswith("i") and window_size[:-1].isdecimal():
@@ -1764,10 +1793,10 @@ def _frame_length(window_size: Any) -> str | int:
     return window_size if isinstance(window_size, str) else f"{period.microseconds}us"
 
 
-def _window_keys(method: str, given: Sequence[Any], *, is_optional: bool = False) -> tuple[Expression, ...]:
-    """Returns the expressions among arguments, which may be names and lists."""
+def _window_keys(method: str, arguments: Sequence[Any], *, is_optional: bool = False) -> tuple[Expression, ...]:
+    """Converts the key arguments of a window function (names, expressions or lists of them) to expression trees."""
     keys: list[Expression] = []
-    for key in _items(given):
+    for key in _items(arguments):
         if not (isinstance(key, str | Expr) or is_aggregate(key)) or _is_type(key):
             raise UsageError(f"{method}() needs column names or expressions, got {key!r}")
         expression = Col(key) if isinstance(key, str) else expression_of(key).unresolved
@@ -1783,31 +1812,42 @@ def _window_keys(method: str, given: Sequence[Any], *, is_optional: bool = False
 
 
 def _items(arguments: Iterable[Any]) -> list[Any]:
-    """Returns arguments, and in place of a list, a tuple or a set its items."""
-    return [item for given in arguments for item in (given if isinstance(given, list | tuple | set) else [given])]
+    """Returns the arguments with each list, tuple or set replaced by its items."""
+    return [
+        item
+        for argument in arguments
+        for item in (argument if isinstance(argument, list | tuple | set) else [argument])
+    ]
 
 
 def _has_timedelta(values: Iterable[Any]) -> bool:
     return any(issubclass(kind, datetime.timedelta) for kind in dict.fromkeys(map(type, values)))
 
 
-def _is_type(given: Any) -> bool:
-    """Whether an argument is a type of Python, of Polars or of mrcore."""
-    kind = type(given)
-    return isinstance(given, type) or kind.__name__ == "DataType" or kind.__module__.startswith("polars.datatypes")
+def _is_type(value: Any) -> bool:
+    """Whether a value is a Python, Polars or mrcore type."""
+    kind = type(value)
+    return isinstance(value, type) or kind.__name__ == "DataType" or kind.__module__.startswith("polars.datatypes")
 
 
-def _names(method: str, given: Iterable[Any]) -> tuple[str, ...]:
-    """Returns the names among arguments, which may be lists and plain columns."""
-    found = _items(given)
-    found = [one._calls.name if isinstance(one, Expr) and type(one._calls) is Col else one for one in found]
+def _names(method: str, arguments: Iterable[Any]) -> tuple[str, ...]:
+    """Converts names, plain ``col()`` expressions and lists of them to a tuple of column names.
+
+    For ``col()`` and ``exclude()``, an argument may also be a type, which is encoded as ``EACH`` plus the type name.
+    """
+    items = _items(arguments)
+    items = [item._calls.name if isinstance(item, Expr) and type(item._calls) is Col else item for item in items]
     if method in ("col", "exclude"):
-        if nameless := [one for one in found if _is_type(one) and str(one).lower().startswith(("decimal", "json"))]:
-            raise UsageError(f"{method}() cannot select the type {nameless[0]}: name the columns, which schema lists")
-        found = [f"{EACH}{_TYPES[cast_operation(one)]}" if _is_type(one) else one for one in found]
-    if not found or not all(isinstance(one, str) for one in found):
-        raise UsageError(f"{method}({', '.join(map(repr, given))}): a column name must be a str")
-    return tuple(found)
+        if unsupported_types := [
+            item for item in items if _is_type(item) and str(item).lower().startswith(("decimal", "json"))
+        ]:
+            raise UsageError(
+                f"{method}() cannot select the type {unsupported_types[0]}: name the columns, which schema lists"
+            )
+        items = [f"{EACH}{_TYPES[cast_operation(item)]}" if _is_type(item) else item for item in items]
+    if not items or not all(isinstance(item, str) for item in items):
+        raise UsageError(f"{method}({', '.join(map(repr, arguments))}): a column name must be a str")
+    return tuple(items)
 
 
 @explains_calls()
@@ -1819,8 +1859,8 @@ def lit(
     A ``datetime`` with a time zone is converted to UTC.
 
     Args:
-        dtype: a type that :meth:`Expr.cast` takes, or ``mr.Decimal(precision, scale)``. A value that does not fit is
-            an error. With None as the value, it makes a column of nulls of that type.
+        dtype: a type that :meth:`Expr.cast` accepts, or ``mr.Decimal(precision, scale)``. A value that does not fit is
+            an error. If the value is None, the result is a column of nulls of that type.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")
@@ -1838,17 +1878,18 @@ def lit(
 
 
 def _typed_literal(value: Any, dtype: Any) -> Expr:
+    """Implements ``lit(value, dtype)``. Raises ``UsageError`` if the value does not fit the type."""
     name = type_name(dtype).lower()
     if name.startswith(("duration", "timedelta")) and isinstance(value, datetime.timedelta | None):
         return Expr(Call("dt.from_microseconds", (Lit(None, "int"),))) if value is None else lit(value)
     try:
         if not name.startswith("decimal"):
-            cast_operation(dtype)  # which refuses lists
+            cast_operation(dtype)  # raises for list types
             converted = lit(value).cast(dtype, strict=True, narrow=name.startswith("float"))
-            function_of(typed(converted.made, {}), getattr)(None)  # so that a value which does not fit fails here
+            function_of(typed(converted.made, {}), getattr)(None)  # evaluate now, so that an invalid value fails here
             return converted
         number = Decimal(0 if value is None else str(value))
-        if "(" in name and dtype is not mrcore.Decimal:  # without a scale, the value keeps its own
+        if "(" in name and dtype is not mrcore.Decimal:  # without a scale, the value's scale is kept
             scale = dtype.scale if hasattr(dtype, "scale") else int(name.removeprefix("decimal").strip("()"))
             number = number.quantize(Decimal(1).scaleb(-scale))
         return Expr(Lit(None, _literal(number).kind)) if value is None else lit(number)
@@ -1858,15 +1899,16 @@ def _typed_literal(value: Any, dtype: Any) -> Expr:
 
 
 def _literal(value: Any) -> Lit:
+    """Converts a Python or NumPy scalar to a literal node. Raises ``UsageError`` for unsupported values."""
     if isinstance(value, datetime.datetime) and value.tzinfo is not None:
         value = value.astimezone(datetime.UTC).replace(tzinfo=None)
     if type(value).__name__ in ("UUID", "DataType"):
         return Lit(str(value))
     if isinstance(value, bytes | datetime.date | Decimal) or type(value) is float:
-        found = literal_of(value)
-        if found is None:
+        literal = literal_of(value)
+        if literal is None:
             raise UsageError(f"{value!r} in an expression: {_DIGITS}")
-        return found
+        return literal
     if type(value).__module__ == "numpy" and getattr(value, "ndim", 1) == 0:
         return _literal(value.item())
     if type(value) not in (bool, int, float, str, type(None)):
@@ -1878,16 +1920,16 @@ def _literal(value: Any) -> Lit:
 
 
 def _entry_of(value: Any) -> Any:
-    """Returns a value as a set holds it; see :data:`mrcore.engine.expr.expressions.SET`."""
+    """Encodes a value as an entry of an ``is_in()`` set; see :data:`mrcore.engine.expr.expressions.SET`."""
     if type(value) is float or (type(value) is int and abs(value) <= INT_MAX):
         return value
-    made = _literal(value)
-    return (made.value, made.kind) if made.kind else made.value
+    literal = _literal(value)
+    return (literal.value, literal.kind) if literal.kind else literal.value
 
 
 @records_calls
 def coalesce(*values: Any) -> Expr:
-    """Returns the first non-null argument. A set such as ``col("a", "b")`` counts as each of its columns in turn.
+    """Returns the first non-null argument. A selector such as ``col("a", "b")`` expands to its columns, in order.
 
     A ``str`` is text, except in a list that is the only argument, where it names a column.
 
@@ -1902,7 +1944,7 @@ def coalesce(*values: Any) -> Expr:
     if not values:
         raise UsageError("coalesce() needs at least one column or value")
     if len(values) == 1 and isinstance(values[0], list | tuple):
-        return coalesce(*[col(one) if isinstance(one, str) else one for one in values[0]])
+        return coalesce(*[col(item) if isinstance(item, str) else item for item in values[0]])
     for text in [value for value in values[:-1] if isinstance(value, str)]:
         warn(f"coalesce({text!r}, ...) is always that text: write mr.col({text!r}) for the column")
     operands = list(map(expression_of, values))
@@ -1915,7 +1957,7 @@ def coalesce(*values: Any) -> Expr:
 
 
 def across(function: str, operands: Sequence[Expr], combine: Callable[..., Expr]) -> Expr:
-    """Returns a function of several operands, which is called once the columns of their sets are known."""
+    """Returns a placeholder that calls ``combine`` on the operands once their column selectors have been expanded."""
     arguments = tuple([operand.unresolved for operand in operands])
     return Expr(Across(f"{function}()", function, arguments, combine), operands[0].output_name)._with_texts(*operands)
 
@@ -1974,10 +2016,10 @@ class Then(Expr):
         def __getattr__(self, name):
             if name not in (*Operand.__slots__, *Expr.__slots__):
                 return super().__getattr__(name)
-            made = self.otherwise(None)  # only on use, so that a long chain takes linear time
-            self._calls = made._calls
-            self._name = made._name
-            self._texts = made._texts
+            expression = self.otherwise(None)  # built lazily, so that a long chain takes linear time
+            self._calls = expression._calls
+            self._name = expression._name
+            self._texts = expression._texts
             return getattr(self, name)
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -1989,15 +2031,15 @@ class Then(Expr):
 
     def otherwise(self, value: Any) -> Expr:
         """Sets the value for all other rows, and returns the expression."""
-        made = expression_of(value)
+        result = expression_of(value)
         cases = self._cases
         values = [value]
         while cases:
             cases, condition, then = cases
-            made = call("choose", condition, then, made).alias(expression_of(then)._name)
+            result = call("choose", condition, then, result).alias(expression_of(then)._name)
             values.append(then)
-        made._texts |= {value for value in values if type(value) is str}
-        return made
+        result._texts |= {value for value in values if type(value) is str}
+        return result
 
 
 @records_calls
@@ -2022,26 +2064,28 @@ def when(condition: Any = True, *more: Any, **constraints: Any) -> When:
 
 def all_of(method: str, conditions: Iterable[Any], constraints: Mapping[str, Any]) -> Expr:
     """Returns the conjunction of conditions, and of ``column == value`` for each constraint."""
-    found = [each for one in conditions for each in (one if isinstance(one, list | tuple) else [one])]
-    for text in [one for one in found if isinstance(one, str)]:
+    terms = [
+        term for condition in conditions for term in (condition if isinstance(condition, list | tuple) else [condition])
+    ]
+    for text in [term for term in terms if isinstance(term, str)]:
         remedy = ": a value goes to then()" if method == "when" else ""
         raise UsageError(f"{method}() needs an expression, such as mr.col('n') > 1, got {text!r}{remedy}")
-    found += [Expr(Col(name)) == value for name, value in constraints.items()]
-    return functools.reduce(operator.and_, map(expression_of, [one for one in found if one is not True] or [True]))
+    terms += [Expr(Col(name)) == value for name, value in constraints.items()]
+    return functools.reduce(operator.and_, map(expression_of, [term for term in terms if term is not True] or [True]))
 
 
 def expression_of(value: Any) -> Expr:
-    """Returns a value or an object such as ``mr.sum("v")`` as an expression, unless it is one."""
+    """Converts a constant or an aggregate object, such as ``mr.sum("v")``, to an expression, if it is not one yet."""
     if isinstance(value, Expr):
         return value
     if not is_aggregate(value):
         return lit(value) if isinstance(value, datetime.timedelta) else Expr(_literal(value))
-    given = [one for one in (getattr(value, name, None) for name in ("column", "other")) if one is not None]
-    columns = [col(source) if isinstance(source, str | list | tuple) else expression_of(source) for source in given]
-    made = Aggregated(repr(value), "of", tuple([one.unresolved for one in columns]), value)
-    return Expr(made, columns[0]._name if columns else "count")._with_texts(*columns)
+    sources = [source for source in (getattr(value, name, None) for name in ("column", "other")) if source is not None]
+    columns = [col(source) if isinstance(source, str | list | tuple) else expression_of(source) for source in sources]
+    placeholder = Aggregated(repr(value), "of", tuple([column.unresolved for column in columns]), value)
+    return Expr(placeholder, columns[0]._name if columns else "count")._with_texts(*columns)
 
 
 def is_aggregate(value: Any) -> bool:
-    """Whether a value is an object such as ``mr.sum("v")``."""
+    """Whether a value is an aggregate object, such as ``mr.sum("v")``."""
     return hasattr(type(value), "fold") and not isinstance(value, datetime.datetime | datetime.time)
