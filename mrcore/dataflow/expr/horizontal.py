@@ -1,4 +1,4 @@
-"""Expressions that combine several columns of a row. They have the names and results of Polars."""
+"""Expressions that combine several columns of a row. Their names and results match Polars."""
 
 from __future__ import annotations
 
@@ -20,19 +20,26 @@ if TYPE_CHECKING:
 
 
 def _horizontal(function: FunctionT) -> FunctionT:
-    """Decorates a function of expressions: it gets a flat list, in which ``mr.all()`` has become the columns."""
+    """Decorates a function to receive a flat list of expressions, with selectors like ``mr.all()`` expanded."""
 
     @functools.wraps(function)
-    def call_with_columns(*given: Any, **options: Any) -> Expr:
-        found = [col(one) if isinstance(one, str) else expression_of(one) for one in flattened(given)]
-        if not found:
+    def call_with_columns(*arguments: Any, **options: Any) -> Expr:
+        operands = [
+            col(argument) if isinstance(argument, str) else expression_of(argument) for argument in flattened(arguments)
+        ]
+        if not operands:
             raise UsageError(f"{function.__name__}() needs at least one column or expression")
         combine = functools.partial(checked, **options)
-        # No operator checks the type of a single condition, so that waits for the schema.
-        is_lone_condition = function.__name__ in OF_CONDITIONS and len(found) == 1 and type(found[0].unresolved) is Col
-        if (is_lone_condition and found[0]._rows is None) or any(selectors_in(value.unresolved) for value in found):
-            return across(function.__name__, found, combine)
-        return combine(*found)  # type: ignore[no-any-return]
+        # A single condition passes through no operator that would check its type, so defer it until the schema is
+        # known.
+        is_lone_condition = (
+            function.__name__ in OF_CONDITIONS and len(operands) == 1 and type(operands[0].unresolved) is Col
+        )
+        if (is_lone_condition and operands[0]._rows is None) or any(
+            selectors_in(value.unresolved) for value in operands
+        ):
+            return across(function.__name__, operands, combine)
+        return combine(*operands)  # type: ignore[no-any-return]
 
     checked = explains_calls()(function)
     return records_calls(call_with_columns)  # type: ignore[return-value]
@@ -54,16 +61,16 @@ def concat_str(exprs: Any, *more_exprs: Any, separator: str = "", ignore_nulls: 
     if not isinstance(separator, str):
         raise UsageError(f"concat_str() needs a str as separator, got {separator!r}")
     operation = "str.join_present" if ignore_nulls else "str.join"
-    texts = [call("to_text", one) for one in (exprs, *more_exprs)]
-    made = functools.reduce(lambda a, b: call(operation, a, b, separator), texts)
-    return made.fill_null("") if ignore_nulls else made
+    texts = [call("to_text", expression) for expression in (exprs, *more_exprs)]
+    joined = functools.reduce(lambda a, b: call(operation, a, b, separator), texts)
+    return joined.fill_null("") if ignore_nulls else joined
 
 
 @_horizontal
 def min_horizontal(*exprs: Any) -> Expr:
     """The least of several values of a row: expressions, or names of columns. Nulls and NaN are left out.
 
-    Ints become floats beside floats.
+    Ints become floats when they are mixed with floats.
 
     Example:
         >>> rows = mr.from_dict({"a": [1, 8, None], "b": [4, 5, 6]})
@@ -81,7 +88,7 @@ def min_horizontal(*exprs: Any) -> Expr:
 def max_horizontal(*exprs: Any) -> Expr:
     """The greatest of several values of a row: expressions, or names of columns. Nulls and NaN are left out.
 
-    Ints become floats beside floats.
+    Ints become floats when they are mixed with floats.
 
     Example:
         >>> rows = mr.from_dict({"a": [1, 8, None], "b": [4, 5, 6]})
@@ -111,8 +118,8 @@ def sum_horizontal(*exprs: Any, ignore_nulls: bool = True) -> Expr:
         8    5    13
              6    6
     """
-    numbers = [call("math.addend", one) for one in exprs]
-    return functools.reduce(operator.add, [one.fill_null(0) for one in numbers] if ignore_nulls else numbers)
+    numbers = [call("math.addend", expression) for expression in exprs]
+    return functools.reduce(operator.add, [number.fill_null(0) for number in numbers] if ignore_nulls else numbers)
 
 
 @_horizontal

@@ -1,4 +1,4 @@
-"""The methods of expressions that compute with numbers and convert types. They have the names of Polars."""
+"""The math and type conversion methods of expressions. Their names match Polars."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _INT_RANGES = {
 
 @explains_methods
 class NumberMethods(Operand):
-    """A base of :class:`mrcore.dataflow.expr.expressions.Expr`. As an argument, a ``str`` names a column."""
+    """The numeric methods of :class:`mrcore.dataflow.expr.expressions.Expr`. A ``str`` argument names a column."""
 
     __slots__ = ()
 
@@ -43,10 +43,10 @@ class NumberMethods(Operand):
         return call("math.pow", base, self)
 
     def pow(self, exponent: Any) -> Expr:
-        """The value to a power, as ``**``. Of two ints it is an int, unless the exponent is a negative literal.
+        """The value raised to a power, like ``**``. Two ints give an int, unless the exponent is a negative literal.
 
-        An int result fails beyond 64 bits, or with a negative exponent in a column. The last digit of a float comes
-        from the C library, as for :meth:`exp` and logarithms.
+        An int result fails the job if it exceeds 64 bits, or if the exponent is a negative value from a column. The
+        last digit of a float depends on the C library, as it does for :meth:`exp` and logarithms.
 
         Example:
             >>> rows = mr.from_dict({"x": [2, 4]})
@@ -167,7 +167,7 @@ class NumberMethods(Operand):
     def clip(self, lower_bound: Any = None, upper_bound: Any = None) -> Expr:
         """Limits the value to a range. A bound that is null does not apply, and NaN stays NaN.
 
-        Ints become floats beside floats.
+        Ints become floats when they are mixed with floats.
 
         Example:
             >>> rows = mr.from_dict({"x": [-5, 0, 12]})
@@ -239,10 +239,10 @@ class NumberMethods(Operand):
         return call("choose", self.is_nan(), value, self)
 
     def hash(self, seed: int = 0) -> Expr:
-        """Hashes the value, also null, to an int from 0 to ``2**63 - 1``, for sampling or splitting by a key.
+        """Hashes the value, even null, to an int from 0 to ``2**63 - 1``, for sampling or splitting by a key.
 
-        It is the same on every machine and in every release, but not that of Polars. Equal numbers have the same hash,
-        whatever their types. It is not cryptographic.
+        The hash is the same on every machine and in every release, but differs from the hash in Polars. Equal numbers
+        have the same hash, whatever their types. It is not cryptographic.
 
         It is the upper 63 bits of XXH3-64 for strings and bytes, and of SplitMix64 for other values.
 
@@ -262,17 +262,17 @@ class NumberMethods(Operand):
     def cast(self, kind: Any, *, strict: bool = False, narrow: bool = False) -> Expr:
         """Converts the value to ``int`` (dropping the fraction), ``float``, ``str``, ``bool``, ``bytes`` or a time.
 
-        To ``int``, NaN gives null, a value beyond 64 bits fails, and booleans are 1 and 0. To ``str``, the result is
-        the text that ``write_csv`` writes; to ``bytes``, the UTF-8 of text. ``mr.Datetime("ms")`` truncates; other time
-        units and precisions are ignored.
+        In a cast to ``int``, NaN gives null, a value beyond 64 bits fails, and booleans become 1 and 0. A cast to
+        ``str`` gives the text that ``write_csv`` writes, and a cast to ``bytes`` encodes text as UTF-8.
+        ``mr.Datetime("ms")`` truncates; other time units and precisions are ignored.
 
         Args:
-            kind: such a type, ``datetime.date``, ``datetime.datetime``, a type of Polars such as ``pl.Int64``, or a
-                name such as ``"int64"``. ``list[int]`` and the like convert the elements of lists, and always fail on
-                one that cannot be converted.
+            kind: one of the types above, ``datetime.date``, ``datetime.datetime``, a Polars type such as ``pl.Int64``,
+                or a name such as ``"int64"``. List types such as ``list[int]`` convert the elements of lists, and
+                always fail on an element that cannot be converted.
             strict: fail on a value that cannot be converted, such as a string that is not a number, or bytes that are
-                not UTF-8. By default, and unlike in Polars, it becomes null, and a note says so. An int beyond the
-                range of a type such as ``mr.Int8`` fails too; by default it is kept, with a note.
+                not UTF-8. By default, and unlike in Polars, the value becomes null and a note is printed. An int beyond
+                the range of a type such as ``mr.Int8`` fails too; by default it is kept, with a note.
             narrow: give Parquet and Arrow output the width of a type such as ``mr.Int8`` or ``mr.Float32``. Floats are
                 rounded to it, and ints beyond its range cannot be converted. By default, numbers have 64 bits.
 
@@ -287,37 +287,37 @@ class NumberMethods(Operand):
             if narrow:
                 raise UsageError("cast(narrow=True) does not take lists: explode() them first, or remove narrow=")
             return cast_elements(self, kind)
-        made = call(cast_operation(kind), self)
+        converted = call(cast_operation(kind), self)
         if getattr(kind, "time_unit", "") == "ms":
-            made = made.dt.truncate("1ms")
+            converted = converted.dt.truncate("1ms")
         if strict:
-            made = call("math.required", made, self)
+            converted = call("math.required", converted, self)
         if type_name(kind).lower() == "float32" and not narrow:
-            return call(SAME_WIDTH, made, self)
-        return with_width(made, kind, strict=strict, narrow=narrow)
+            return call(SAME_WIDTH, converted, self)
+        return with_width(converted, kind, strict=strict, narrow=narrow)
 
 
 def with_width(numbers: Expr, kind: Any, *, strict: bool, narrow: bool = False) -> Expr:
-    """Applies the range or precision of a type, if it is a narrow one, to numbers of 64 bits; see ``cast``."""
+    """Applies the range or precision of a narrow type, such as ``mr.Int8``, to 64-bit numbers; see ``cast``."""
     name = type_name(kind).lower()
-    is_float32 = name == "float32" or (name == "float" and hasattr(kind, "bit_width"))  # as pyarrow calls it
+    is_float32 = name == "float32" or (name == "float" and hasattr(kind, "bit_width"))  # pyarrow calls it "float"
     if narrow and is_float32:
         return call("math.float32", numbers)
     if name not in _INT_RANGES:
         return numbers
-    least, most = _INT_RANGES[name]
+    minimum, maximum = _INT_RANGES[name]
     if strict:
-        numbers = call("math.check_range", numbers, least, most)
+        numbers = call("math.check_range", numbers, minimum, maximum)
     if narrow:
-        return call("math.narrow", numbers, least, most)
+        return call("math.narrow", numbers, minimum, maximum)
     if strict:
         return numbers
-    # in_range() counts the values that do not fit and makes them null, for which greatest() takes the original.
-    return call("math.greatest", call("math.in_range", numbers, least, most), numbers)
+    # in_range() counts the out-of-range values and makes them null. greatest() then restores the original values.
+    return call("math.greatest", call("math.in_range", numbers, minimum, maximum), numbers)
 
 
 def type_name(kind: Any) -> str:
-    """Returns the name of a type of Python, mrcore, Polars, NumPy or Arrow."""
+    """Returns the name of a Python, mrcore, Polars, NumPy or Arrow type."""
     return str(getattr(kind, "width", "") or getattr(kind, "__name__", "") or kind)
 
 
@@ -327,18 +327,20 @@ def _family_of(kind: Any) -> str:
 
 
 def cast_operation(kind: Any) -> str:
-    """Returns the operation that converts to a type. Those of Polars, NumPy and Arrow are known by their names."""
+    """Returns the operation that casts to a type. Polars, NumPy and Arrow types are recognized by name."""
     name = type_name(kind)
     if hasattr(kind, "time_unit") and getattr(kind, "time_zone", "") in (None, "UTC"):
         name = "datetime"
     if name.lower() not in _CASTS:
         remedy = "use int, float, str, bool or bytes; for times use date() or timestamp()"
         if name.lower().startswith("decimal"):
-            remedy = "expressions make no decimals: read the column with types={'column': 'decimal(2)'}, or use float"
+            remedy = (
+                "expressions cannot cast to decimals: read the column with types={'column': 'decimal(2)'}, or use float"
+            )
         raise UsageError(f"cast({name}): {remedy}")
     return _CASTS[name.lower()]
 
 
-def value_or_column(given: Any) -> Any:
-    """Returns an argument as it is, or the column that a ``str`` names."""
-    return Col(given) if isinstance(given, str) else given
+def value_or_column(argument: Any) -> Any:
+    """Returns the column that a ``str`` argument names. Other arguments are returned unchanged."""
+    return Col(argument) if isinstance(argument, str) else argument

@@ -1,4 +1,4 @@
-"""What the modules with the methods of :class:`mrcore.Expr` need of it. That class imports them, not they it."""
+"""The part of :class:`mrcore.Expr` that the modules with its methods need, split off to avoid an import cycle."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class Operand(Recorded):
-    """The base of :class:`mrcore.Expr`."""
+    """The base class of :class:`mrcore.Expr`. It holds the expression tree (``_calls``) and the output name."""
 
     __slots__ = ("_calls", "_name")
     _calls: Expression
@@ -21,13 +21,15 @@ class Operand(Recorded):
     _makes_expressions = True
 
     def _call(self, operation: str, arguments: tuple[Any, ...]) -> Expr:
+        """Returns the expression that applies ``operation`` to ``arguments``."""
         raise NotImplementedError
 
 
 def call(operation: str, *arguments: Any) -> Expr:
-    """Returns the expression of an operation; see :data:`mrcore.engine.expr.expressions.OPERATIONS`.
+    """Returns the expression that applies an operation; see :data:`mrcore.engine.expr.expressions.OPERATIONS`.
 
     Args:
-        arguments: at least one expression. Others may be plain values, or a ``Col`` or ``Call`` of a plan.
+        arguments: the operands. At least one must be an ``Expr``; the others may be constants, ``Col`` or ``Call``
+            nodes.
     """
-    return next(one for one in arguments if isinstance(one, Operand))._call(operation, arguments)
+    return next(argument for argument in arguments if isinstance(argument, Operand))._call(operation, arguments)

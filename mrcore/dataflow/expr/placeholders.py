@@ -1,4 +1,4 @@
-"""Leaves of an expression that stand for an aggregate or for several columns. A plan never holds them."""
+"""Expression leaves that stand for an aggregate or several columns. They are resolved before a plan is built."""
 
 from __future__ import annotations
 
@@ -17,19 +17,20 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
 
 EACH = "\0"
-"""In the output name of an expression of :class:`Columns`, it stands for the name of each column."""
+"""In the output name of an expression with a :class:`Columns` selector, it is replaced by each column's name."""
 
 
 class Placeholder(Col, frozen=True):
-    """Its ``name`` is only what messages show."""
+    """Base class of leaves that must be resolved before planning. Its ``name`` is used only in messages."""
 
 
 class Columns(Placeholder, frozen=True):
-    """Each of several columns, such as ``col("a", "b")``.
+    """A selector of several columns, such as ``col("a", "b")``.
 
     Attributes:
-        wanted, unwanted: names, ``*`` for all, regular expressions between ``^`` and ``$``, and types after a NUL.
-        is_named: the user wrote the pattern, so it may be the name of a column.
+        wanted, unwanted: the columns to include and to exclude. An entry is a name, ``*`` for all columns, a regular
+            expression between ``^`` and ``$``, or a NUL followed by a type name.
+        is_named: whether the user wrote the pattern, in which case it may also be the literal name of a column.
     """
 
     wanted: tuple[str, ...]
@@ -38,7 +39,7 @@ class Columns(Placeholder, frozen=True):
 
 
 class Applied(Placeholder, frozen=True):
-    """A method that is applied to some expressions, and takes other arguments as its ``option``."""
+    """A method applied to the expressions in ``arguments``. ``option`` holds its non-expression arguments."""
 
     method: str
     arguments: tuple[Any, ...]
@@ -46,16 +47,16 @@ class Applied(Placeholder, frozen=True):
 
     @property
     def parts(self) -> tuple[Any, ...]:
-        """All expressions inside it."""
+        """All child expressions of this placeholder."""
         return self.arguments
 
     def with_parts(self, change: Callable[[Expression], Expression]) -> Applied:
-        """Returns it with other expressions inside."""
+        """Returns a copy with ``change`` applied to each child expression."""
         return msgspec.structs.replace(self, arguments=tuple(map(change, self.arguments)))
 
 
 class OrderKey(NamedTuple):
-    """An expression of ``over(order_by=)``."""
+    """One sort key of ``over(order_by=)``."""
 
     values: Any
     descends: bool
@@ -66,9 +67,9 @@ class WindowOptions(NamedTuple):
     """The options of a window function.
 
     Attributes:
-        is_reversed: it takes the rows from the last to the first, or ranks the largest value first.
-        size: the rows of a shift or a frame.
-        period: the length of a frame of time: a duration, or a number if the times are ints.
+        is_reversed: whether the function processes the rows from last to first, or ranks the largest value first.
+        size: the number of rows in a shift or a frame.
+        period: the length of a time frame: a duration, or a number if the times are ints.
     """
 
     is_reversed: bool = False
@@ -79,13 +80,13 @@ class WindowOptions(NamedTuple):
 
 
 class Aggregated(Applied, frozen=True):
-    """An aggregate, such as ``col("v").sum()``. The condition of ``filter()`` is its second argument.
+    """An aggregate, such as ``col("v").sum()``. After ``filter()``, the condition is its second argument.
 
-    The method of an object such as ``mr.sum("v")`` is ``of``, and the object is its option.
+    For an aggregate object such as ``mr.sum("v")``, ``method`` is ``of`` and ``option`` is the object.
 
     Attributes:
-        keys: the expressions of ``over()``, and of each ``over()`` around that.
-        order: their ``order_by``, the innermost first.
+        keys: the partition keys of all enclosing ``over()`` calls.
+        order: the ``order_by`` keys of those calls, innermost first.
     """
 
     keys: tuple[Any, ...] = ()
@@ -93,7 +94,7 @@ class Aggregated(Applied, frozen=True):
 
     @property
     def is_window(self) -> bool:
-        """Whether it has a value for each row, and not one for all."""
+        """Whether it is a window function, with a value per row, as opposed to a single value for all rows."""
         return bool(self.keys or self.order) or isinstance(self, Ordered)
 
     @property
@@ -107,15 +108,15 @@ class Aggregated(Applied, frozen=True):
 
 
 class Ordered(Aggregated, frozen=True):
-    """A function such as ``col("v").shift()``. Its option is a :class:`WindowOptions`.
+    """An order-dependent window function, such as ``col("v").shift()``. ``option`` is a :class:`WindowOptions`.
 
-    Its method is one of :data:`mrcore.kernels.analytic.over_functions.FUNCTIONS`, or ``row_number``. The times of a
-    frame are its second argument.
+    ``method`` is one of :data:`mrcore.kernels.analytic.over_functions.FUNCTIONS`, or ``row_number``. For a time frame,
+    the second argument is the time column.
     """
 
 
 ROW_IN_GROUP = Ordered("the number of the row", "row_number", (), WindowOptions())
-"""As the key of a window, it makes each row a partition of its own."""
+"""The row's number within its group. As a partition key, it puts each row in a partition of its own."""
 
 
 class Filtered(Applied, frozen=True):
@@ -123,60 +124,66 @@ class Filtered(Applied, frozen=True):
 
 
 class Reshaped(Applied, frozen=True):
-    """The only column of ``select()``, followed by a method of the dataset with keywords: ``col("v").unique()``."""
+    """A method that changes the number or order of rows, such as ``col("v").unique()``.
+
+    It must be the only column of ``select()``, which then calls the dataset method with the keywords in ``option``.
+    """
 
 
 class Across(Applied, frozen=True):
-    """A function of :class:`Columns` together, such as ``mr.sum_horizontal(mr.all())``, which is the option."""
+    """A function that combines selected columns, such as ``mr.sum_horizontal(mr.all())``.
+
+    ``option`` is the function.
+    """
 
 
 def aggregated(method: str, values: Expression, option: Any = None) -> Aggregated:
-    """Returns the placeholder of a method of some values."""
+    """Returns the placeholder for the aggregate ``method`` over ``values``, including their filter, if any."""
     arguments = values.arguments if isinstance(values, Filtered) else (compact(values),)
     return Aggregated(f"{show(arguments[0])}.{method}()", method, arguments, option)
 
 
 def top_k_list(expression: Any) -> Aggregated | None:
-    """Returns the aggregate that lists the values of ``top_k()``; None for any other expression."""
+    """Converts a ``top_k()`` expression to an aggregate that collects a list. Returns None for other expressions."""
     if not isinstance(expression, Reshaped) or expression.method != "top_k":
         return None
     return aggregated("top_k", expression.arguments[0], dict(expression.option)["k"])
 
 
 def is_one_value(expression: Expression) -> bool:
-    """Whether an expression has aggregates or windows of them, and nothing that has a value for each row."""
+    """Whether an expression has one value per group: it uses aggregates, or windows over them, but no per-row value."""
     placeholders = placeholders_in(expression)
     are_aggregates = all(
-        isinstance(one, Aggregated) and (not one.is_window or one.keys == (ROW_IN_GROUP,)) for one in placeholders
+        isinstance(leaf, Aggregated) and (not leaf.is_window or leaf.keys == (ROW_IN_GROUP,)) for leaf in placeholders
     )
     return bool(placeholders) and are_aggregates and not columns_in(expression)
 
 
-def misplaced(found: Placeholder) -> UsageError:
-    """Returns the error for a placeholder where the value of one row is needed."""
+def misplaced(placeholder: Placeholder) -> UsageError:
+    """Returns the error for using a placeholder where a per-row value is required."""
     remedy = "use it in agg(), select(), with_columns() or filter()"
-    if isinstance(found, Filtered | Reshaped):
-        remedy = f"make it the only column of select(), or call {found.method}() on the dataset"
-    if top_k_list(found) is not None:
+    if isinstance(placeholder, Filtered | Reshaped):
+        remedy = f"make it the only column of select(), or call {placeholder.method}() on the dataset"
+    if top_k_list(placeholder) is not None:
         remedy = "end an expression of agg() with it, and then use explode() or the methods of .list"
-    return UsageError(f"{found.name} is not a value of one row: {remedy}")
+    return UsageError(f"{placeholder.name} is not a value of one row: {remedy}")
 
 
 def placeholders_in(expression: Any) -> list[Placeholder]:
-    """Returns the placeholders of an expression from left to right, without those inside others. A UDF has none."""
-    found = list[Placeholder]()
-    left = [compact(expression)]
-    while left:
-        one = left.pop()
-        if isinstance(one, Placeholder):
-            found.append(one)
-        elif type(one) is Call:
-            left += reversed(one.arguments)
-    return found
+    """Returns the outermost placeholders of an expression, from left to right. A UDF has none."""
+    placeholders = list[Placeholder]()
+    stack = [compact(expression)]
+    while stack:
+        node = stack.pop()
+        if isinstance(node, Placeholder):
+            placeholders.append(node)
+        elif type(node) is Call:
+            stack += reversed(node.arguments)
+    return placeholders
 
 
 def selectors_in(expression: Expression) -> list[Columns]:
-    """Returns the placeholders of several columns in an expression, also those inside others."""
+    """Returns the column selectors in an expression, including those nested in other placeholders."""
     selectors = []
     for leaf in placeholders_in(expression):
         inside = leaf.parts if isinstance(leaf, Applied) else ()
@@ -185,7 +192,7 @@ def selectors_in(expression: Expression) -> list[Columns]:
 
 
 def with_all_leaves(expression: Expression, change: Callable[[Col | Lit], Expression]) -> Expression:
-    """Returns an expression with other leaves, also inside its placeholders, from the innermost outwards."""
+    """Returns an expression with ``change`` applied to each leaf, including inside placeholders, innermost first."""
 
     def nested(leaf: Col | Lit) -> Expression:
         if isinstance(leaf, Applied):
@@ -196,10 +203,10 @@ def with_all_leaves(expression: Expression, change: Callable[[Col | Lit], Expres
 
 
 def with_leaves(expression: Expression, change: Callable[[Col | Lit], Expression]) -> Expression:
-    """Returns an expression with other leaves."""
+    """Returns an expression with ``change`` applied to each leaf. It does not descend into placeholders."""
     return compact(fold(compact(expression), change, lambda call, arguments: Call(call.operation, tuple(arguments))))
 
 
 def is_pattern(name: str) -> bool:
-    """Whether a name stands for several columns, unless one column has it."""
+    """Whether a name is ``*`` or ``^regex$``. Such a name is a pattern unless a column has exactly that name."""
     return name == "*" or (name.startswith("^") and name.endswith("$"))

@@ -1,4 +1,4 @@
-"""Finds the type of the column that a user's function makes: what stands behind its ``->``."""
+"""Determines the type of the column that a user function computes, from its return annotation."""
 
 from __future__ import annotations
 
@@ -20,18 +20,26 @@ if TYPE_CHECKING:
 
 
 def function_returning(name: str, function: Callable[..., Any]) -> Function:
-    """Returns a function with the type of its results, which may also be None.
+    """Returns a user function together with the column type from its return annotation, which may be optional.
 
     Args:
-        name: of the column.
+        name: the name of the column.
 
     Raises:
-        UsageError: the function does not say its type, or columns have none such.
+        UsageError: the function has no return annotation, or the annotation is not a column type.
     """
-    found = _returned(function)
-    several = [one for one in typing.get_args(found) if one is not types.NoneType] if _is_choice(found) else [found]
-    one = several[0] if len(several) == 1 else None
-    kind = "json" if (typing.get_origin(one) or one) in (dict, list) else types_of({name: one or ""})[name]
+    annotation = _returned(function)
+    non_null_types = (
+        [member for member in typing.get_args(annotation) if member is not types.NoneType]
+        if _is_choice(annotation)
+        else [annotation]
+    )
+    python_type = non_null_types[0] if len(non_null_types) == 1 else None
+    kind = (
+        "json"
+        if (typing.get_origin(python_type) or python_type) in (dict, list)
+        else types_of({name: python_type or ""})[name]
+    )
     try:
         check_type(kind, is_json=True)
     except UsageError:
@@ -43,24 +51,26 @@ def function_returning(name: str, function: Callable[..., Any]) -> Function:
     return Function(function, kind)
 
 
-def _is_choice(found: Any) -> bool:
-    """Whether a type is one of several, as ``int | None`` is."""
-    return typing.get_origin(found) in (typing.Union, types.UnionType)
+def _is_choice(annotation: Any) -> bool:
+    """Whether an annotation is a union, such as ``int | None``."""
+    return typing.get_origin(annotation) in (typing.Union, types.UnionType)
 
 
 def _returned(function: Any) -> Any:
-    """Returns the type behind a function's ``->``; None if there is none, or it cannot be found."""
+    """Returns a function's return annotation: ``Signature.empty`` if it has none, or None if it cannot be resolved."""
     try:
-        if sys.version_info >= (3, 14):  # other annotations may name what only a type checker imports
+        if sys.version_info >= (3, 14):  # parameter annotations may use names that only a type checker imports
             import annotationlib
 
-            stated = inspect.signature(function, annotation_format=annotationlib.Format.FORWARDREF).return_annotation
+            annotation = inspect.signature(
+                function, annotation_format=annotationlib.Format.FORWARDREF
+            ).return_annotation
         else:
-            stated = inspect.signature(function).return_annotation
-        if isinstance(stated, str):  # as ``from __future__ import annotations`` leaves it
-            made = inspect.unwrap(function.func if isinstance(function, functools.partial) else function)
-            alone = types.SimpleNamespace(__annotations__={"return": stated})
-            return typing.get_type_hints(alone, getattr(made, "__globals__", {}))["return"]
+            annotation = inspect.signature(function).return_annotation
+        if isinstance(annotation, str):  # postponed by ``from __future__ import annotations``
+            unwrapped = inspect.unwrap(function.func if isinstance(function, functools.partial) else function)
+            return_only = types.SimpleNamespace(__annotations__={"return": annotation})
+            return typing.get_type_hints(return_only, getattr(unwrapped, "__globals__", {}))["return"]
     except (NameError, TypeError, ValueError, AttributeError, SyntaxError):
         return None
-    return stated
+    return annotation

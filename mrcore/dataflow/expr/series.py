@@ -1,4 +1,4 @@
-"""``dataset["name"]``: an expression that knows its dataset, so that its aggregates are values."""
+"""``dataset["name"]``: an expression that is bound to its dataset, so that its aggregates return values."""
 
 from __future__ import annotations
 
@@ -36,23 +36,26 @@ class Series(Expr):
     __slots__ = ("_rows",)
     _rows: Dataset[Any]
 
-    def _like(self, made: Expression, name: str, parts: Sequence[Expr] = ()) -> Expr:
-        if any(one._rows is not None and one._rows != self._rows for one in parts):
+    def _like(self, expression: Expression, name: str, parts: Sequence[Expr] = ()) -> Expr:
+        """Wraps an expression tree as a Series of the same dataset. Raises if a part belongs to another dataset."""
+        if any(part._rows is not None and part._rows != self._rows for part in parts):
             raise UsageError(f"{name}: columns of two datasets cannot be combined: join the datasets first")
-        found = Series(made, name)
-        found._rows = self._rows
-        return found._with_texts(self, *parts)
+        series = Series(expression, name)
+        series._rows = self._rows
+        return series._with_texts(self, *parts)
 
     def _restate(self, error: UsageError, call: Any, frame: Any) -> None:
+        """Rewrites the message of a type error so that it quotes the expression as the user wrote it."""
         self._rows._restate(error, call, frame)
 
     def _of_rows(self, rows: Dataset[Any]) -> Series:
-        """Returns the same column of another version of its dataset."""
+        """Returns this Series bound to ``rows``, a rebuilt version of its dataset."""
         series = Series(self._calls, self._name)
         series._rows = rows
         return series
 
     def _aggregate(self, method: str, option: Any = None) -> Any:
+        """Runs a job that computes the aggregate ``method`` of this column, and returns the value."""
         rows = self._rows
         values = Expr(self._calls, self._name)._with_texts(self)
         if isinstance(self._calls, Reshaped):
@@ -102,7 +105,10 @@ class Series(Expr):
 
 
 def _refuse_lookup(pairs: Dataset[Any], key: str | bytes) -> None:
-    """Refuses ``counts["the"]``. Without a schema, nothing else would notice that this is no column."""
+    """Raises if pairs are indexed by a key, as in ``counts["the"]``, instead of by a column name.
+
+    Pairs have no schema, so no other check would notice that the column does not exist.
+    """
     names = pairs.columns
     if isinstance(key, bytes) or not any(key == name or key.startswith(f"{name}.") for name in names):
         remedy = f"for the value of a key, write dict(dataset.collect())[{key!r}]"
@@ -115,13 +121,13 @@ def item_of(dataset: Dataset[Any], key: Any) -> Any:
     if isinstance(key, str | bytes) and dataset._kind_of_elements() == "pairs":
         _refuse_lookup(dataset, key)
     if isinstance(key, str):
-        rows.select(column(key))  # which checks the name
-        found = Series(column(key).made)
-        found._rows = rows
-        return found
+        rows.select(column(key))  # raises if the column does not exist
+        series = Series(column(key).made)
+        series._rows = rows
+        return series
     if isinstance(key, Expr):
         return rows.filter(key)
-    if isinstance(key, list | tuple) and key and all(isinstance(one, str) for one in key):
+    if isinstance(key, list | tuple) and key and all(isinstance(name, str) for name in key):
         return rows.select(key)
     if isinstance(key, slice) and key.step is None and key.stop is None:
         return rows.slice(key.start or 0)

@@ -1,4 +1,4 @@
-"""The functions that make dates, timestamps and durations, with the names of Polars."""
+"""Functions that build dates, timestamps and durations. Their names match Polars."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def datetime(
         9     2026-03-02 09:30:00
         17    2026-03-02 17:30:00
     """
-    clock = [0 if one is None else one for one in (hour, minute, second, microsecond)]
+    clock = [0 if part is None else part for part in (hour, minute, second, microsecond)]
     return _of_parts(calendar.datetime, (year, month, day, *clock))
 
 
@@ -97,18 +97,24 @@ def duration(
         ) from None
 
 
-def _values(given: Any) -> Expr:
-    return given if isinstance(given, Expr) else col(given) if isinstance(given, str) else lit(given)
+def _values(argument: Any) -> Expr:
+    """Converts an argument to an expression: a ``str`` names a column, and other constants become literals."""
+    return argument if isinstance(argument, Expr) else col(argument) if isinstance(argument, str) else lit(argument)
 
 
 def _of_parts(kind: type[calendar.date], parts: tuple[Any, ...]) -> Expr:
-    if not any(isinstance(one, str | Expr) for one in parts):
+    """Builds a date or timestamp expression from its parts (year, month, day and so on).
+
+    Constant parts give a literal. Otherwise the parts are packed into the digits ``YYYYMMDD`` or
+    ``YYYYMMDDhhmmss.ffffff``, which are parsed when the job runs.
+    """
+    if not any(isinstance(part, str | Expr) for part in parts):
         try:
             return lit(kind(*parts)).alias(kind.__name__)
         except (TypeError, ValueError, OverflowError) as error:
             raise UsageError(f"{kind.__name__}{parts!r}: {error}") from None
     digits = _values(parts[0])
-    for part in map(_values, parts[1:6]):  # 99 is no month, day, hour, minute or second
+    for part in map(_values, parts[1:6]):  # an out-of-range part becomes 99, which is invalid in every position
         digits = digits * 100 + when(~part.between(0, 59)).then(99).otherwise(part)
     text = digits.cast(str).str.zfill(8 if kind is calendar.date else 14)
     if kind is calendar.datetime:

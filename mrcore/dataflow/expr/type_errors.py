@@ -1,9 +1,9 @@
 """Restates a type error in the terms of the user's program.
 
 Types are checked after lowering, where ``fill_null`` has become ``choose``, and operands have temporary columns. Plans
-cannot carry the original calls, because their digests and texts identify the state of streams. So only expressions
-record them, and after an error their parts are planned one by one, to find the innermost call that fails. The
-conversions that the error suggests are tried in the same way, and those that pass are shown as code.
+cannot carry the original calls, because their digests and texts identify the state of streams. So only ``Expr`` objects
+record the calls. After an error, their subexpressions are planned one by one to find the innermost call that fails. The
+conversions that the error suggests are tried in the same way, and one that passes is shown as code.
 """
 
 from __future__ import annotations
@@ -39,8 +39,9 @@ if TYPE_CHECKING:
     from mrcore.dataflow.dataset import Dataset
 
 _OMITTED = "..."
-_DEPTH_MAX = 12  # of the calls that are printed, and of the rounds of the search; a loop may have made thousands
-_ITEMS_MAX = 8  # of a list or a dict
+# Limits the nesting of printed calls and the rounds of the search; a loop may have nested thousands of calls.
+_DEPTH_MAX = 12
+_ITEMS_MAX = 8  # the most items of a list or a dict that are printed
 _PUBLIC_NAMES = {"all_columns": "all", "row_count": "len", "topk": "top_k"}
 _SIGNS = {
     "add": "+", "sub": "-", "mul": "*", "truediv": "/", "floordiv": "//", "mod": "%", "pow": "**", "and": "&",
@@ -53,8 +54,8 @@ _OPERATORS = {
     "__invert__": "(~{0})",
     "__getitem__": "{0}[{1}]",
 }
-_TAKE_TEXTS = ("col", "exclude", "lit", "coalesce", "when")  # in other functions of the module, a str is a column
-_CONVERSIONS: dict[str, Callable[[Expr], Expr]] = {  # by how remedies spell them
+_TAKE_TEXTS = ("col", "exclude", "lit", "coalesce", "when")  # in other mr.* functions, a str names a column
+_CONVERSIONS: dict[str, Callable[[Expr], Expr]] = {  # keyed by their spelling in remedies
     "cast(str).timestamp()": lambda values: values.cast(str).timestamp(),
     "cast(float)": lambda values: values.cast(float),
     "cast(int)": lambda values: values.cast(int),
@@ -70,21 +71,26 @@ _CONVERSIONS: dict[str, Callable[[Expr], Expr]] = {  # by how remedies spell the
 
 
 def restate(error: MrcoreError, call: Any, frame: Any, rows: Dataset[Any], keys: Sequence[str] = ()) -> None:
-    """Changes the message of a :func:`mrcore.errors.type_error`, if the user has made the call that runs in a frame.
+    """Rewrites the message of a :func:`mrcore.errors.type_error` to quote the user's code.
 
-    The expressions of the call read ``rows``, which have no lineage, and may be grouped by ``keys``.
+    Args:
+        call: the failed call, as its function, arguments and keywords.
+        frame: the frame of that call. Nothing changes unless the user's program made the call.
+        rows: the dataset that the call's expressions read. It must have no lineage.
+        keys: the columns by which the rows are grouped, if any.
     """
     if not _is_called_by_user(frame):
         return
     with rewritten_notes(lambda _: ""), warnings.catch_warnings(action="ignore"):
         error.args = (_Search(rows._rows(), keys).message(error, WrittenCall(*call)),)
-    error._mismatch = ""  # so that a call further out, such as pipe(), leaves it
+    error._mismatch = ""  # so that an enclosing call, such as pipe(), does not rewrite it again
 
 
 def _is_called_by_user(frame: Any) -> bool:
+    """Whether the public call running in ``frame`` was made by the user's program, not by other mrcore code."""
     caller = frame.f_back
     while caller is not None and (module := caller.f_globals.get("__name__", "")).startswith("mrcore."):
-        if module.endswith(".deferred"):  # which repeats the user's calls
+        if module.endswith(".deferred"):  # that module replays the user's calls
             return True
         if caller.f_code is frame.f_code or not module.startswith("mrcore.dataflow."):
             return False
@@ -93,13 +99,13 @@ def _is_called_by_user(frame: Any) -> bool:
 
 
 class _Search(NamedTuple):
-    """Plans expressions on the rows of a dataset or of its groups. It runs no job."""
+    """Locates a type error by planning subexpressions against a dataset or its groups. It runs no job."""
 
     rows: Dataset[Any]
     keys: Sequence[str]
 
     def message(self, error: MrcoreError, call: WrittenCall) -> str:
-        """Returns the call that is at fault, the reason, and the corrected call if there is one."""
+        """Returns an error message with the faulty call, the reason, and a corrected call if one is found."""
         failing = self._innermost_failing(call)
         if (inner_call := _call_of(failing)) is not None:
             call = inner_call
@@ -109,32 +115,33 @@ class _Search(NamedTuple):
             code = f"{call.function.__name__}()"
         reason = error._mismatch
         schema = schema_of(self.rows.plan) or NO_COLUMNS
-        if not schema:  # the optimizer has met the error, in a branch of a union or behind a function
+        if not schema:  # the optimizer raised the error, in a branch of a union or after a user function
             return f"{code}: {reason}" if (reason := difference(self.rows.plan)) else str(error)
         for name in error._columns:
             problem = reason.partition(": ")[0]
-            if name not in schema and f"column {name!r}" in problem:  # a temporary one, which the remedy names too
+            # A temporary column, whose name is also in the remedy.
+            if name not in schema and f"column {name!r}" in problem:
                 reason = f"{problem.replace(f'column {name!r}', 'the value')}: take a scalar with .list or .struct"
             elif problem.endswith("for json") and schema.logical_type(name).unit == TIMEDELTA:
                 reason = "not defined for durations: dt.total_seconds() gives a number"
-        # A call on several columns does not say which of them is meant.
+        # The code of a call on several columns does not show which column failed, so name it.
         unnamed = [repr(name) for name in error._columns if name in schema and repr(name) not in code + reason]
         place = f" of column {', '.join(unnamed[:3])}" if unnamed else ""
         texts = sorted(text for text in getattr(failing, "_texts", ()) if text in schema)
-        if texts:  # a conversion would hide that the column was meant
+        if texts:  # suggesting a conversion would hide that the user meant the column
             reason = f"{reason.partition(': ')[0]}: {texts[0]!r} is text: for the column, write mr.col({texts[0]!r})"
         elif inner_call is not None and _OMITTED not in code and not selectors_in(expression_of(failing).unresolved):
             reason = self._with_tested_remedy(call, reason)
         return f"{code}{place}: {reason}"
 
     def _innermost_failing(self, call: WrittenCall) -> Any:
-        """Returns the part of the arguments that has a type error although its own operands have none, or None."""
+        """Returns the subexpression of the arguments that has a type error although its operands have none, or None."""
         failing = None
         operands = _operands_of(call)
         for _ in range(_DEPTH_MAX):
             if (part := next(filter(self._is_mistyped, operands), None)) is None:
                 break
-            # A chain of methods may be thousands of calls long, and all that follow the faulty one fail too.
+            # A method chain may be thousands of calls long. Every call after the faulty one fails too, so bisect.
             chain = [part]
             while len(chain) < CALLS_MAX and (operands := _operands_of(_call_of(chain[-1]))):
                 chain.append(operands[0])
@@ -143,14 +150,18 @@ class _Search(NamedTuple):
         return failing
 
     def _with_tested_remedy(self, call: WrittenCall, reason: str) -> str:
-        """Tries the conversions that a reason names on each operand, and on all. If none can help, it drops them."""
+        """Returns ``reason`` with an example of a suggested conversion that fixes the call.
+
+        Each conversion that ``reason`` names is tried on each operand, and then on all operands. If every attempt still
+        has a type error, the suggestion is replaced by generic advice.
+        """
         problem, _, remedy = reason.rpartition(": ")
         positions = range(len(_operands_of(call)))
         errors = []
         for spelling in re.findall("|".join(map(re.escape, _CONVERSIONS)), remedy):
             for chosen in [*[[position] for position in positions], positions]:
                 with contextlib.suppress(MrcoreError):
-                    corrected = _converted(call, _CONVERSIONS[spelling], (at in chosen for at in positions))
+                    corrected = _converted(call, _CONVERSIONS[spelling], (index in chosen for index in positions))
                     if (error := self._error_of(corrected)) is None:
                         return f"{reason}; for example, {_code_of(corrected, _DEPTH_MAX + 1)}"
                     errors.append(error)
@@ -161,6 +172,7 @@ class _Search(NamedTuple):
         return (error := self._error_of(value)) is not None and bool(error._mismatch)
 
     def _error_of(self, value: Any) -> MrcoreError | None:
+        """Plans ``select(value)`` and returns the error that this raises, or None."""
         try:
             columns = named_columns("select", self.rows.plan, [value], keys=self.keys)
             self.rows.select([Expr(expression, name) for name, expression in columns.items()])
@@ -170,7 +182,7 @@ class _Search(NamedTuple):
 
 
 class WrittenCall(NamedTuple):
-    """A call of the user's program. The first argument of a method is its object."""
+    """A call as the user wrote it. For a method, the first argument is ``self``."""
 
     function: Any
     arguments: Sequence[Any]
@@ -183,7 +195,7 @@ class WrittenCall(NamedTuple):
 
 
 def _call_of(value: Any) -> WrittenCall | None:
-    """Returns the call that made an expression or an aggregate; None for other values, and after unpickling."""
+    """Returns the call that created an expression or an aggregate, or None for other values and after unpickling."""
     if isinstance(value, Recorded) and hasattr(value, "_written"):
         return WrittenCall(*value._written)
     if isinstance(value, Expr):  # a column of a dataset, or an aggregate whose method was called
@@ -210,7 +222,7 @@ def _operands_of(call: WrittenCall | None) -> list[Any]:
 
 
 def _converted(call: WrittenCall, convert: Callable[[Expr], Expr], is_chosen: Iterator[bool]) -> Any:
-    """Repeats a call with a conversion of some operands, given a flag for each."""
+    """Repeats a call with ``convert`` applied to the operands for which ``is_chosen`` yields true."""
     arguments, keywords = _mapped_arguments(call, lambda old: convert(expression_of(old)) if next(is_chosen) else old)
     if call.continues_when and (earlier := _call_of(arguments[0])):
         arguments[0] = _converted(earlier, convert, is_chosen)
@@ -218,6 +230,8 @@ def _converted(call: WrittenCall, convert: Callable[[Expr], Expr], is_chosen: It
 
 
 def _mapped_arguments(call: WrittenCall, change: Callable[[Any], Any]) -> tuple[list[Any], dict[str, Any]]:
+    """Returns a call's arguments and keywords with ``change`` applied to each expression, aggregate or column name."""
+
     def mapped(value: Any, *, is_name: bool = False) -> Any:
         if isinstance(value, Namespace):
             return type(value)(change(value._values))
@@ -236,7 +250,7 @@ def _mapped_arguments(call: WrittenCall, change: Callable[[Any], Any]) -> tuple[
 
 
 def _code_of(value: Any, depth: int = _DEPTH_MAX) -> str:
-    """Returns a value or a call as Python code, with :data:`_OMITTED` for what is unknown or too long."""
+    """Formats a value or a call as Python code, with :data:`_OMITTED` for parts that are unknown or too long."""
     if depth < 0:
         return _OMITTED
     if (call := value if isinstance(value, WrittenCall) else _call_of(value)) is not None:
@@ -250,7 +264,8 @@ def _code_of(value: Any, depth: int = _DEPTH_MAX) -> str:
         return "{" + _joined([f"{key!r}: {_code_of(item, depth)}" for key, item in pairs]) + "}"
     if type(value) is type:
         return value.__name__ if value.__module__ == "builtins" else f"{value.__module__}.{value.__name__}"
-    if isinstance(value, str) and not getattr(value, "family", ""):  # mr.Int8 is one, and cast() takes "int8" for it
+    # mr.Int8 is a str too, and cast() accepts "int8" in its place.
+    if isinstance(value, str) and not getattr(value, "family", ""):
         return repr(getattr(value, "width", "") or value)
     # Other objects are left out, because repr() of a dataset runs a job.
     is_plain = type(value).__module__ in ("builtins", "datetime", "decimal", "types")
@@ -258,19 +273,21 @@ def _code_of(value: Any, depth: int = _DEPTH_MAX) -> str:
 
 
 def _code_of_call(call: WrittenCall, depth: int) -> str:
+    """Formats a call as Python code: an operator, a function of ``mr``, or a method."""
     name = call.function.__name__.lower()
     parts = [_code_of(argument, depth) for argument in call.arguments]
     parts += [f"{keyword}={_code_of(value, depth)}" for keyword, value in call.keywords.items()]
     parts = [part if len(part) <= SHOWN_MAX else _OMITTED for part in parts]
-    if name == "lit" and parts[0].startswith("mr.duration("):  # which has the methods of its literal
+    if name == "lit" and parts[0].startswith("mr.duration("):  # a duration has expression methods without lit()
         return parts[0]
     if name in _OPERATORS:
         return _OPERATORS[name].format(*parts)
-    if "." not in call.function.__qualname__:  # it is no method
+    if "." not in call.function.__qualname__:  # a function, not a method
         return f"mr.{_PUBLIC_NAMES.get(name, name)}({_joined(parts)})"
     method = f"{name.replace('__', '')}({_joined(parts[1:])})"
     return method if hasattr(type(call.arguments[0]), "_plan") else f"{parts[0]}.{method}"
 
 
 def _joined(parts: list[str]) -> str:
+    """Joins items with commas, and replaces those beyond :data:`_ITEMS_MAX` with an ellipsis."""
     return ", ".join(parts if len(parts) <= _ITEMS_MAX else [*parts[:_ITEMS_MAX], _OMITTED])
