@@ -99,7 +99,9 @@ def duration(
 
 def _values(argument: Any) -> Expr:
     """Converts an argument to an expression: a ``str`` names a column, and other constants become literals."""
-    return argument if isinstance(argument, Expr) else col(argument) if isinstance(argument, str) else lit(argument)
+    if isinstance(argument, Expr):
+        return argument
+    return col(argument) if isinstance(argument, str) else lit(argument)
 
 
 def _of_parts(kind: type[calendar.date], parts: tuple[Any, ...]) -> Expr:
