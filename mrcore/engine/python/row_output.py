@@ -1,7 +1,7 @@
-"""Native code that does what the functions of a program would do with rows: it gives the same bytes in less time.
+"""Runs a program's row steps natively in place of its Python functions, with byte-identical output.
 
-A batch that has something which native code does not know is left to the functions: a key of JSON that no column has,
-or an int that leaves its range, for which they have the better error.
+A batch falls back to Python if it has a JSON key outside the schema, or if an int overflows, for which the Python steps
+give a better error message.
 """
 
 from __future__ import annotations
@@ -36,18 +36,19 @@ if TYPE_CHECKING:
 
 
 class RowTaker:
-    """Takes batches of a task's rows.
+    """Runs the native steps on batches of a task's rows, and passes the results to a callback.
 
     Args:
-        doing: what to do with them.
-        source: of the rows.
-        take: gets each batch after the steps.
-        env: of the task.
-        tables: the rows that the lookups among the steps need; functions cannot replace these.
-        ctx: once it has an ``other_key``, such keys are left out here, too; None: functions take rows with such keys.
+        doing: the native steps.
+        source: the source of the rows.
+        take: receives each batch after the steps.
+        env: the task's environment.
+        tables: the build sides of the lookups among the steps. Python functions cannot replace these.
+        ctx: once it has reported an ``other_key``, extra JSON keys are dropped natively. With None, rows that have such
+            keys always fall back to Python.
 
     Attributes:
-        rows: number of rows that were taken.
+        rows: the number of input rows processed natively.
     """
 
     def __init__(
@@ -59,27 +60,27 @@ class RowTaker:
         tables: Sequence[LookupTable] = (),
         ctx: Context | None = None,
     ) -> None:
-        read = source.columns
+        input_columns = source.columns
         steps = doing.steps
         self._may_have_more = source.whole and isinstance(source.form, JsonLines)
-        if self._may_have_more:  # the last column has the lines with other keys
-            kept = [(column.name, Col(column.name)) for column in columns_after(read, steps)]
-            read = (*read, Column("", "json"))
-            steps = (*steps, Select(tuple(kept)))
-        self._pipeline = pipeline_of(read, steps, source.sides, tables, env)
+        if self._may_have_more:  # the last column holds the lines with extra keys
+            projection = [(column.name, Col(column.name)) for column in columns_after(input_columns, steps)]
+            input_columns = (*input_columns, Column("", "json"))
+            steps = (*steps, Select(tuple(projection)))
+        self._pipeline = pipeline_of(input_columns, steps, source.sides, tables, env)
         self._has_tables = any(isinstance(step, Lookup) and step.how != FILTER for step in steps)
         self._is_tried = self._pipeline.fails_late and bool(source.skips) and not self._has_tables
         self._take = take
         self._ctx = ctx
-        self._results = [column.name for column in columns_after(read, steps)]
-        self._carried = read.index(CARRIED_KEYS) if CARRIED_KEYS in read else None
-        self._types = [column.type for column in columns_after(read, steps)]
+        self._results = [column.name for column in columns_after(input_columns, steps)]
+        self._carried = input_columns.index(CARRIED_KEYS) if CARRIED_KEYS in input_columns else None
+        self._types = [column.type for column in columns_after(input_columns, steps)]
         self._top: TopFilter | None = None
         self._sorted_by: tuple[str, ...] = ()
         self.rows = 0
 
     def keep_first(self, keys: Sequence[tuple[int, bool, bool]], limit: int, bytes_max: int) -> None:
-        """Lets it leave out rows that are not among the first ones in the order of a sort key."""
+        """Adds a filter that drops rows which cannot be among the first ``limit`` by a sort key, if its types allow."""
         if not keys or any(as_float or self._types[column] not in PLAIN_TYPES for column, as_float, _ in keys):
             return
         from mrcore.kernels.groupby.top_filter import TopFilter
@@ -91,27 +92,30 @@ class RowTaker:
         self._sorted_by = tuple([self._results[column] for column, _, _ in keys])
 
     def push_down(self, reader: Reader) -> None:
-        """See :meth:`mrcore.engine.rows.row_pipeline.RowPipeline.push_down`. Functions need all columns of a row."""
+        """Pushes the steps down into the reader; see :meth:`mrcore.engine.rows.row_pipeline.RowPipeline.push_down`.
+
+        Columns are not pruned if a batch may fall back to Python, which needs whole rows.
+        """
         needs_functions = self._pipeline.may_fail and not self._has_tables
         self._pipeline.push_down(reader, None if needs_functions else self._results, self._sorted_by, self._top)
 
     def take(self, columns: Columns) -> bool:
-        """Takes a batch. Returns False if the functions must do that; then nothing has come of it."""
-        leaves_keys = self._ctx is not None and self._ctx.other_key
-        if self._may_have_more and not leaves_keys and columns.text(columns.count - 1):
+        """Processes a batch natively. Returns False, with nothing written, if it must fall back to Python."""
+        drops_extra_keys = self._ctx is not None and self._ctx.other_key
+        if self._may_have_more and not drops_extra_keys and columns.text(columns.count - 1):
             return False
         if self._carried is not None and columns.text(self._carried):
             return False
-        if self._is_tried and self._pipeline.fails_on(columns):  # functions leave out the rows that fail
+        if self._is_tried and self._pipeline.fails_on(columns):  # the Python steps can skip the failing rows
             return False
         rows = columns.rows
-        has_begun = False
+        has_output = False
         try:
-            for made in self._pipeline.run(columns):
-                self._take(made)
-                has_begun = True
+            for output in self._pipeline.run(columns):
+                self._take(output)
+                has_output = True
         except OverflowError as error:
-            if self._has_tables or has_begun:
+            if self._has_tables or has_output:
                 raise MrcoreError(str(error)) from error
             return False
         self.rows += rows
@@ -131,13 +135,13 @@ def write_merged(
     progress: Callable[[int], None],
     folders: tuple[str, ...] = (),
 ) -> None:
-    """Writes the rows that a shuffle gives.
+    """Runs the native steps on the merged rows of a shuffle, and writes the results.
 
     Args:
-        folders: columns by which the rows are sorted, and divided among folders.
+        folders: the partition columns, by which the rows are sorted and divided into directories.
 
     Raises:
-        NotRows: the functions must do that, from the first row on.
+        NotRows: the task must start over from the first row in Python.
     """
     write = writer_to(writing, output)
     pipeline = RowPipeline(writing.columns, writing.steps)
@@ -146,8 +150,8 @@ def write_merged(
             _write_folders(groups, writing, write, output, progress, folders)
             return
         while groups.read():
-            for made in pipeline.run(groups.columns):
-                write(made)
+            for batch in pipeline.run(groups.columns):
+                write(batch)
             progress(0)
     except OverflowError as error:
         raise NotRows from error
@@ -161,38 +165,41 @@ def _write_folders(
     progress: Callable[[int], None],
     by: tuple[str, ...],
 ) -> None:
+    """Writes rows that are sorted by the partition columns ``by``, with one file for each directory."""
     pipeline = RowPipeline(writing.columns, writing.steps)
-    at_work = ""
+    current_folder = ""
     while groups.read():
         for folder, values in _folders_in(groups.columns, writing, by).items():
-            if at_work not in ("", folder):
-                output.end_folder(at_work)
-            at_work = folder
-            some = pipeline
+            if current_folder not in ("", folder):
+                output.end_folder(current_folder)
+            current_folder = folder
+            folder_pipeline = pipeline
+            # The batch spans several directories, so filter it for the rows of this one.
             if values is not None:
                 steps = [Where(_same(Col(name), value)) for name, value in zip(by, values, strict=True)]
-                some = RowPipeline(writing.columns, (*steps, *writing.steps))
-            for made in some.run(groups.columns):
-                write(made)
+                folder_pipeline = RowPipeline(writing.columns, (*steps, *writing.steps))
+            for batch in folder_pipeline.run(groups.columns):
+                write(batch)
         progress(0)
-    if at_work:
-        output.end_folder(at_work)
+    if current_folder:
+        output.end_folder(current_folder)
 
 
 def _folders_in(columns: Columns, writing: RowWriting, by: tuple[str, ...]) -> dict[str, tuple[Any, ...] | None]:
-    """Returns the folders of a batch's rows, and the values that each stands for; None if there is only one folder."""
+    """Maps each directory of a sorted batch to its partition values, or to None if it is the only directory."""
     names = tuple([column.name for column in writing.columns])
-    ends = [columns.dicts(names, at, at + 1)[0] for at in (0, columns.rows - 1)]
-    first, last = [folder_of(by, [row[name] for name in by]) for row in ends]
+    end_rows = [columns.dicts(names, index, index + 1)[0] for index in (0, columns.rows - 1)]
+    first, last = [folder_of(by, [row[name] for name in by]) for row in end_rows]
     if first == last:
         return {first: None}
-    found: dict[str, tuple[Any, ...] | None] = {}
+    values_by_folder: dict[str, tuple[Any, ...] | None] = {}
     for values in zip(*[columns.values(names.index(name)) for name in by], strict=True):
-        found.setdefault(folder_of(by, values), values)
-    return found
+        values_by_folder.setdefault(folder_of(by, values), values)
+    return values_by_folder
 
 
 def _same(column: Col, value: Any) -> Expression:
-    made = literal_of(value)
-    assert made is not None  # it comes out of a column
-    return Call("is_null", (column,)) if value is None else Call("equal", (column, made))
+    """Returns the condition that a column equals a value, where null equals null."""
+    literal = literal_of(value)
+    assert literal is not None  # the value comes from a column
+    return Call("is_null", (column,)) if value is None else Call("equal", (column, literal))

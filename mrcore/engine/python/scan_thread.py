@@ -1,10 +1,10 @@
 """Turns the scan of a map task, which pushes its elements, into an iterator for ``map_partitions()``.
 
-Readers push from many calls deep, and keep their state on the stack. So the scan gets a thread, as a coroutine: it runs
-only while the task's own thread waits for it, and stops whenever it reports progress or has filled the buffer. Nothing
-depends on timing, and no more than a step of the scan is held.
+Readers push from deep in the call stack, where they keep their state. The scan therefore runs in a thread that acts as
+a coroutine: it runs only while the task's thread waits for it, and pauses whenever it reports progress or fills the
+buffer. Nothing depends on timing, and at most one step of the scan is buffered.
 
-The functions of the user's stay in the task's thread, where signals reach them and their connections were opened.
+User functions stay in the task's thread, where signals are delivered and where they opened their connections.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from mrcore.engine.context import Context
 
-BLOCKED_S = 1.0  # for which a cancelled task waits for a scan that is in the middle of a read, as from an idle pipe
+BLOCKED_S = 1.0  # how long a cancelled task waits for a scan that is blocked in a read, as on an idle pipe
 
 
 class ScanThread:
@@ -35,9 +35,9 @@ class ScanThread:
     Args:
         scan: pushes to :attr:`elements`, reports to :meth:`pause`, and returns the bytes and records that it read.
         progress: gets the scan's reports, each when the elements before it have been pulled.
-        ctx: its ``input`` follows the elements that are pulled.
-        cell: on which the scan names the record at work.
-        first_offset: what ``ctx.input.offset`` adds to the number in the cell.
+        ctx: its ``input`` is kept pointing at the element that was last pulled.
+        cell: receives the offset of the record being scanned.
+        first_offset: added to the value in the cell to give ``ctx.input.offset``.
     """
 
     def __init__(
@@ -53,7 +53,7 @@ class ScanThread:
         self._progress = progress
         self._ctx = ctx
         self._pulled_offset = lambda: first_offset + self.elements.offset
-        self._scanned_offset = self._pulled_offset  # the scan's own function, while the other one is in its place
+        self._scanned_offset = self._pulled_offset  # saves the scan's offset function while the task runs
         self._thread = threading.Thread(target=contextvars.copy_context().run, args=(self._run,), daemon=True)
         self._thread.name = "mrcore-scan"
         self._to_scan: queue.SimpleQueue[None] = queue.SimpleQueue()
@@ -68,7 +68,7 @@ class ScanThread:
 
     @property
     def read(self) -> tuple[int, int]:
-        """The bytes and the records that were read. Of a scan that has not ended, only the records are known."""
+        """The bytes and the records read. Until the scan ends, only the records are known."""
         return self._read or (0, self.elements.records)
 
     # ---- in the task's thread
@@ -80,7 +80,7 @@ class ScanThread:
             return False
         self._progress(self._unreported_bytes)
         self._unreported_bytes = 0
-        if self._failure is not None:  # only now, because the consumer may have had enough of the elements before it
+        if self._failure is not None:  # deferred until now: the consumer may stop before it needs more elements
             raise self._failure
         if self._read is not None:
             return False
@@ -107,16 +107,16 @@ class ScanThread:
         if self._thread.ident is not None:
             self._thread.join(BLOCKED_S if self._is_scanning else None)
         os.close(self._directory)
-        del self._scan  # which refers to this object, and would keep the task's buffers until a garbage collection
+        del self._scan  # breaks a cycle that would keep the task's buffers until a garbage collection
         self._failure = None
 
     # ---- in the scan's thread
 
     def pause(self, count: int = 0) -> None:
-        """Takes a count of bytes that the scan has consumed, and returns when further elements are wanted.
+        """Records ``count`` consumed bytes, and blocks the scan until the task needs more elements.
 
         Raises:
-            Enough: none are.
+            Enough: the task has closed the scan.
         """
         if not self._is_closed:
             self._unreported_bytes += count
@@ -126,7 +126,7 @@ class ScanThread:
             raise Enough
 
     def _run(self) -> None:
-        signal.pthread_sigmask(signal.SIG_BLOCK, ASKING)  # so that they wake the thread that handles them
+        signal.pthread_sigmask(signal.SIG_BLOCK, ASKING)  # so that these signals wake the thread that handles them
         try:
             self._read = self._scan()
         except BaseException as error:  # the task's thread raises it

@@ -1,6 +1,7 @@
-"""The groups of a secondary sort outside of the reducer: in the trial calls of ``verify``, and among sampled keys.
+"""Secondary sort grouping outside the reducer: for the trial calls of ``verify``, and for sampled keys.
 
-A group is a prefix of the key. A grouping function would cost a call for each pair, and would store the group twice.
+A group is defined by a prefix of the key. A grouping function would cost a call per pair, and would store the group
+twice.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
 
 
 class OfOneKey(NamedTuple):
-    """Calls the ``reduce`` of groups with the values of one whole key, as if the group had no other."""
+    """Calls a secondary sort's ``reduce`` with the values of one full key, as if it were the only key of its group."""
 
     reduce: Callable[..., Any]
     fields: int
@@ -50,9 +51,9 @@ class _ValuesOfKey:
 
 
 def group_samples(samples: Iterable[KeySample], order: KeyOrder, key_type: str) -> list[KeySample]:
-    """Returns the samples with keys that end with their groups. As a splitter, such a key cuts no group.
+    """Cuts each sampled key to its group prefix, so that as a splitter it never divides a group.
 
-    Samples of keys so long that they were truncated are left out.
+    Samples whose keys were truncated for length are dropped.
     """
     codec = KeyCodec(key_type, order.descending)
     groups = []
@@ -68,10 +69,10 @@ def group_samples(samples: Iterable[KeySample], order: KeyOrder, key_type: str) 
 
 
 def _first_bytes(fields: tuple[Any, ...], descending: tuple[bool, ...]) -> bytes:
-    """Returns the bytes with which the keys begin that have these first fields."""
+    """Returns the encoded prefix of all keys that start with these fields."""
     if not any(descending):
         return KeyCodec().bytes_of(fields)
-    # All fields have another form if any descends, so these are encoded before such a one, which is then cut off.
+    # Any descending field changes the encoding of all fields. So append a dummy descending field, then cut it off.
     flags = [index < len(descending) and descending[index] for index in range(len(fields))]
     last_size = len(KeyCodec("", (True,)).bytes_of((False,)))
     return KeyCodec("", (*flags, True)).bytes_of((*fields, False))[:-last_size]

@@ -26,7 +26,7 @@ _ADDITIONS = (
     "return sum([a, b])",
     "return sum((a, b))",
 )
-# Each is some statements, and the expression that has the sum after them.
+# Pairs of statements and the expression that holds the sum after them.
 _TOTALS = (
     ("", "sum(values)"),
     ("", "sum(list(values))"),
@@ -54,11 +54,12 @@ def is_group_sum(method: object) -> bool:
 
 
 def _matches(function: object, parameters: str, bodies: tuple[str, ...]) -> bool:
+    """Whether a function has the same bytecode as one of the template bodies, and uses only the real builtins."""
     if not isinstance(function, types.FunctionType) or is_traced():
         return False
     for name in function.__code__.co_names:
-        meaning = function.__globals__.get(name, getattr(builtins, name, None))
-        if name not in _BUILTINS or meaning is not _BUILTINS[name]:
+        resolved = function.__globals__.get(name, getattr(builtins, name, None))
+        if name not in _BUILTINS or resolved is not _BUILTINS[name]:
             return False
     shape = _shape(function.__code__)
     return any(shape == _template_shape(parameters, body) for body in bodies)
@@ -71,10 +72,11 @@ def _template_shape(parameters: str, body: str) -> list[object]:
 
 
 def _shape(code: types.CodeType) -> list[object]:
-    """Returns what decides the behaviour of code. Instructions refer to variables by number, not by name."""
+    """Returns a comparable form of a code object's signature and instructions, without local variable names."""
     shape: list[object] = [code.co_argcount, code.co_kwonlyargcount, code.co_flags & _CALL_FLAGS, code.co_names]
     for instruction in dis.get_instructions(code):
-        if instruction.opcode in dis.hasconst:  # a docstring shifts their numbers; and 0 must not equal 0.0
+        # Compare by type and value: a docstring shifts the indices, and 0 must differ from 0.0.
+        if instruction.opcode in dis.hasconst:
             shape.append((instruction.opcode, type(instruction.argval), instruction.argval))
         else:
             shape.append((instruction.opcode, instruction.arg))

@@ -1,14 +1,14 @@
-"""Keeps what a job has counted in its globals from being emitted by the ``teardown`` of several tasks.
+"""Prevents data that a job accumulates in globals from being emitted by the ``teardown`` of several tasks.
 
-Globals, class attributes and caches last from task to task, so that a worker loads a model once. But what ``teardown``
-has emitted must not be there for the next task, and neither must the counts of an attempt that failed.
+Globals, class attributes and caches persist from task to task, so that a worker loads a model only once. But the next
+task must not see data that ``teardown`` has already emitted, or the counts of a failed attempt.
 
-The definitions of a script are loaded again after such a task, which resets all their state.
+After such a task, the definitions of a script are reloaded, which resets all their state.
 
-A job's file, imported modules, and the classes of the program itself under ``Inline`` cannot be loaded again, so they
-are restored from a snapshot. That cannot undo what has happened to the objects of libraries: a flag would say again
-that a file was not read, or that a table was not created. So they are restored only if ``teardown`` can reach data
-that tasks have changed. Then all their state is restored, because other globals may describe the part that it reads.
+A job's file, imported modules, and the program's own classes under ``Inline`` cannot be reloaded, so they are restored
+from a snapshot. That cannot undo changes to library objects: a restored flag could wrongly indicate that a file has not
+been read, or a table not created. They are therefore restored only if ``teardown`` can reach data that tasks have
+changed. In that case all their state is restored, because other globals may describe that data.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ if TYPE_CHECKING:
 
     from mrcore.engine.context import Context
 
-_MEMBERS_MAX = 100_000  # of a container whose members are restored too: entering this many takes about 0.3 s
+_MEMBERS_MAX = 100_000  # the largest container whose members are restored too; visiting this many takes about 0.3 s
 
 
 class InitialState:
-    """The state of a job's class before the tasks that have kept it.
+    """A snapshot of the state reachable from a job class, taken before tasks modify it.
 
     Attributes:
-        teardown: of the object that has run the last task.
+        teardown: the bound method of the job object that ran the last task.
     """
 
     def __init__(self, teardown: Any) -> None:
@@ -44,28 +44,28 @@ class InitialState:
         self._contents = self._snapshot.contents()
 
     def restore(self) -> None:
-        """Undoes what tasks have stored, if ``teardown`` would find some of it."""
+        """Restores the snapshot if ``teardown`` can reach data that tasks have changed."""
         if self.would_be_emitted():
             self._snapshot.restore()
 
     def would_be_emitted(self) -> bool:
-        """Whether ``teardown`` can reach something that tasks have changed, and that outlasts its own object."""
+        """Whether ``teardown`` can reach data that tasks have changed and that outlives the job object."""
         # A method may have been pickled by value, with other globals than those of its class.
         roots = (getattr(self.teardown, "__func__", self.teardown), type(getattr(self.teardown, "__self__", None)))
-        lasting = Snapshot(roots, _MEMBERS_MAX, only_mentioned=True).contents()
+        persistent = Snapshot(roots, _MEMBERS_MAX, only_mentioned=True).contents()
         return any(
-            place in lasting and _has_other_data(place[1], content, self._contents.get(place, []))
-            for place, content in _reached_by(self.teardown).items()
+            location in persistent and _has_other_data(location[1], content, self._contents.get(location, []))
+            for location, content in _reached_by(self.teardown).items()
         )
 
 
 def _has_other_data(name: str, now: list[object], before: list[object]) -> bool:
-    """Whether a variable, or a container if the name is empty, has other values in which a job may have counted.
+    """Whether the accumulated data in a variable, or in a container if ``name`` is empty, has changed.
 
-    A new function in a registry, a loaded model or a closed connection is setup. So only the values count that can be
-    added or united, as numbers, texts, arrays and sets can. The user's own objects have their own contents.
+    Only values that support ``+`` or ``|`` count as data, such as numbers, strings, arrays and sets. A newly registered
+    function, a loaded model or a closed connection is setup. The contents of user objects are compared separately.
     """
-    if name.startswith("__"):  # which pickle and warnings set
+    if name.startswith("__"):  # set by the pickle and warnings modules
         return False
     is_data = {kind: _can_be_added(kind) for kind in dict.fromkeys(map(type, [*now, *before]))}
     is_data[types.NoneType] = not name  # a dict may serve as a set
@@ -87,7 +87,8 @@ def _reached_by(teardown: Any) -> dict[tuple[int, str], list[object]]:
     """Returns the state that a method reaches, also through the attributes of ``self`` that it names."""
     job = getattr(teardown, "__self__", None)
     holders = [] if job is None else [job, *type(job).__mro__]
-    names = {"__call__", "__getitem__", "__iter__"}  # which code calls without their names
+    names = {"__call__", "__getitem__", "__iter__"}  # called implicitly, so the code does not name them
+    # Iterate to a fixed point: a newly reached method may name further attributes.
     while True:
         attributes = {
             (address_of(holder), name): [value]
@@ -104,7 +105,7 @@ def _reached_by(teardown: Any) -> dict[tuple[int, str], list[object]]:
 
 
 class _WatchedTeardown:
-    """Calls a ``teardown``, and is the iterator of its elements."""
+    """Calls ``teardown`` and iterates over its elements, recording whether it emitted any or changed a counter."""
 
     def __init__(self, teardown: Callable[[Context], Any]) -> None:
         self._teardown = teardown
@@ -140,13 +141,16 @@ class _WatchedTeardown:
 
     @property
     def gi_frame(self) -> object:
-        """The frame of the user's generator, whose line the error about an invalid element names."""
+        """The frame of the user's generator, which supplies the line number for an error about an invalid element."""
         return getattr(self._elements, "gi_frame", None)
 
 
 @contextlib.contextmanager
 def globals_emitted_once(teardown: Any, definitions: LoadedDefinitions | None) -> Iterator[Callable[..., Any]]:
-    """Surrounds a task, and gives the function that it must call in place of ``teardown``."""
+    """Wraps a task, and yields the function that it must call instead of ``teardown``.
+
+    Global state is reset afterwards if the task failed or ``teardown`` emitted elements.
+    """
     definitions = definitions or LoadedDefinitions()
     owner = type(getattr(teardown, "__self__", None))
     if owner not in definitions.initial_states:
@@ -161,6 +165,6 @@ def globals_emitted_once(teardown: Any, definitions: LoadedDefinitions | None) -
     finally:
         if not has_ended_empty:
             definitions.reset()
-    # Counters mostly get their numbers from self, which is no reason to load a script's model again.
+    # Counters are usually fed from attributes of self, which does not justify reloading a script's model.
     if has_ended_empty and watched.has_counted and initial_state.would_be_emitted():
         definitions.load_again()

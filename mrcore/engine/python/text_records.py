@@ -1,4 +1,4 @@
-"""Gives the functions of a map task or a stream the records of a text: its lines, words or n-grams."""
+"""Feeds the records of a text (lines, words or n-grams) to the functions of a map task or a stream."""
 
 from __future__ import annotations
 
@@ -28,10 +28,10 @@ RECORD_SHARE = 4  # a record of text may take a quarter of the memory
 
 
 def record_feed(program: Program, keys: KeyExtraction, chain: Chain, cell: memoryview | None = None) -> TextFeed:
-    """Returns what runs the keys of a text through a chain, one by one or in batches.
+    """Returns the feed that splits text into records and runs them through a chain, singly or in batches.
 
     Args:
-        cell: as of :class:`mrcore.kernels.python.pairs.RecordFeed`.
+        cell: receives the offset of the current record; see :class:`mrcore.kernels.python.pairs.RecordFeed`.
     """
     if keys.delimiter:
         from mrcore.engine.text.delimited import DelimitedFeed
@@ -58,14 +58,15 @@ def record_steps(program: Program, ctx: Context) -> tuple[Step, ...]:
 
 
 def _is_signed(program: Program) -> bool:
+    """Whether the program's encoding is ``utf-8-sig``, whose files may start with a byte order mark."""
     return program.encoding is not None and is_signed(program.encoding)
 
 
 class RecordSink:
     """Gives a feed of records the interface that :class:`KeyFeed` expects of a sink.
 
-    The exact offsets of keys are lost when an expander writes them out. Such keys get approximate offsets, which ascend
-    from key to key of a file, so that each offset names one key.
+    With ``written_out``, an expander has copied the keys out of the text, so their exact offsets are lost. They get
+    approximate offsets that increase within a file, so that each offset still identifies one key.
     """
 
     window = WINDOW
@@ -76,8 +77,8 @@ class RecordSink:
         self.records = feed
         self.memory = memory
         self._written_out = written_out
-        self._path = b""  # of the current file
-        self._next = 0  # the first offset that no key of this file has yet
+        self._path = b""  # the current file
+        self._next = 0  # the first offset not yet assigned to a key of this file
 
     def open(self, path: bytes) -> None:
         """Sets the file of the text that is fed next."""
@@ -98,10 +99,10 @@ class RecordSink:
 
 
 class SteppedKeyFeed(KeyFeed):
-    """Feeds text in steps, and reports each one.
+    """Feeds text in slices, and reports progress after each slice.
 
     Args:
-        is_whole: each text is fed in one step, because a function of batches would see the cuts.
+        is_whole: whether to feed each text unsliced, because slicing would change the batches of a batch function.
     """
 
     def __init__(self, keys: KeyExtraction, sink: KeySink, progress: RecordProgress, *, is_whole: bool) -> None:
@@ -111,12 +112,12 @@ class SteppedKeyFeed(KeyFeed):
         self._base = 0
 
     def locate(self, base: int) -> None:
-        """See :meth:`mrcore.engine.text.keys.KeyFeed.locate`."""
+        """Sets the file offset of the text that is fed next."""
         self._base = base
         super().locate(base)
 
     def feed(self, data: Buffer, start: int, stop: int, final: bool) -> int:
-        """See :meth:`mrcore.engine.text.keys.KeyFeed.feed`."""
+        """Feeds ``data[start:stop]`` in slices, and returns the offset from which to continue."""
         step_bytes = stop - start if self._is_whole else self._progress.step_places
         window_bytes = step_bytes
         while True:

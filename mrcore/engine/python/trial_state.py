@@ -1,15 +1,14 @@
-"""Undoes what a trial call of a user's function stores, such as a model that the function loads on first use.
+"""Undoes the side effects of a trial call of a user function, such as a model that it loads on first use.
 
-``map_batches`` calls its function with an empty batch in the user's own process. What that call left in globals,
-attributes or closures would be pickled for the workers, and would be part of the job's fingerprint.
+``map_batches`` calls its function with an empty batch in the user's own process. Anything that this call left in
+globals, attributes or closures would be pickled for the workers, and would become part of the job's fingerprint.
 
-The state that is restored is what the function can reach through the user's own modules, classes, objects and
-functions, and through the standard containers and arrays. Objects of libraries are not entered, because their insides
-may have to agree with threads and native code. :mod:`mrcore.engine.python.task_globals` restores the same state after a
-task.
+The restored state is everything that the function can reach through user modules, classes, objects and functions, and
+through standard containers and arrays. Library objects are not traversed, because their internals may have to stay
+consistent with threads and native code. :mod:`mrcore.engine.python.task_globals` restores the same state after a task.
 
-The call does not run in a fork, which could deadlock on the threads of a library, nor in a worker, which would have to
-start first.
+The call runs neither in a fork, which could deadlock on a library's threads, nor in a worker, which would have to be
+started first.
 """
 
 from __future__ import annotations
@@ -32,12 +31,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
 _ATOMS = frozenset({int, float, complex, str, bytes, bool, type(None)})
-# These objects of libraries keep all their state in their attributes.
+# These library objects keep all their state in their attributes.
 _PLAIN_OBJECTS = (types.SimpleNamespace, collections.ChainMap, collections.UserDict, collections.UserList)
 _PLAIN_PACKAGES = ("argparse", "sortedcontainers")
 _MISSING = object()
-_MEMBERS_MAX = 1000  # a larger container is a table of data: it is restored, but its members are not entered
-_ARRAY_BYTES_MAX = 64 << 20  # a larger array is taken for the weights of a model, and is not copied
+_MEMBERS_MAX = 1000  # a larger container is assumed to be data: it is restored, but its members are not traversed
+_ARRAY_BYTES_MAX = 64 << 20  # a larger array is assumed to be model weights, and is not copied
 
 
 @contextlib.contextmanager
@@ -48,7 +47,8 @@ def state_restored(function: object) -> Iterator[None]:
     """
     snapshot = Snapshot(function)
     ctx = Context(0, "map", lambda kind, text: None)
-    ctx.input = RecordInput(lambda: 0, "")  # a name, so that what is made of it has the same type as in a task
+    # A path that is a str, so that derived values have the same type as in a task.
+    ctx.input = RecordInput(lambda: 0, "")
     try:
         with ctx.as_current():
             yield
@@ -57,24 +57,27 @@ def state_restored(function: object) -> Iterator[None]:
 
 
 class Snapshot:
-    """Walks from a function, and keeps for each mutable value the call that restores it.
+    """A restorable snapshot of the mutable state that is reachable from a function.
+
+    It traverses the object graph, and saves for each mutable value a call that restores its shallow content.
 
     Args:
-        members_max: of a container whose members are entered.
-        only_mentioned: globals whose names the code does not have stay as they are, as other threads may set them.
+        members_max: the size of the largest container whose members are traversed.
+        only_mentioned: whether to restore only the globals that the code names, since other threads may set the rest.
 
     Attributes:
-        names: all that the code mentions.
+        names: all global and attribute names that the visited code uses.
     """
 
     def __init__(self, root: object, members_max: int = _MEMBERS_MAX, *, only_mentioned: bool = False) -> None:
         self._members_max = members_max
         self._libraries = LibraryModules()
         self._restorers: list[functools.partial[None]] = []
-        self._visited: dict[int, object] = {}  # the values are held, so that no other gets one of their addresses
+        self._visited: dict[int, object] = {}  # keeps the values alive, so that their addresses are not reused
         self._pending: list[object] = [root]
         self.names: set[str] = set()
-        self._namespaces: dict[int, dict[str, Any]] = {}  # globals, of which only those names are followed
+        self._namespaces: dict[int, dict[str, Any]] = {}  # module globals, of which only ``names`` are followed
+        # Iterate to a fixed point: newly visited code may name further globals.
         while self._pending:
             while self._pending:
                 value = self._pending.pop()
@@ -89,12 +92,15 @@ class Snapshot:
             self._keep(_restore_globals, namespace, names, before)
 
     def restore(self) -> None:
-        """Gives every value its earlier content."""
+        """Restores every saved value to its content at the time of the snapshot."""
         for restorer in self._restorers:
             restorer()
 
     def contents(self) -> dict[tuple[int, str], list[object]]:
-        """Returns what each mutable value had, by its address. Globals and class attributes count one by one."""
+        """Returns the saved contents by ``(address, name)``.
+
+        Each global, class attribute and slot has its own entry. Other values have an empty name.
+        """
         contents: dict[tuple[int, str], list[object]] = {}
         for restorer in self._restorers:
             holder = restorer.args[0]
@@ -108,20 +114,23 @@ class Snapshot:
         return contents
 
     def _follow(self, values: Iterable[object]) -> None:
+        """Queues the values for a visit, except for scalars and those already visited."""
         self._pending += [
             value for value in values if type(value) not in _ATOMS and address_of(value) not in self._visited
         ]
 
     def _keep(self, restorer: Callable[..., None], *arguments: object) -> None:
-        """The first argument is the mutable value, and the last one its content."""
+        """Saves a call that restores one value. The value must be the first argument, and its content the last."""
         self._restorers.append(functools.partial(restorer, *arguments))
 
     def _is_users(self, module_name: object) -> bool:
-        # The __main__ of a worker has the file of mrcore's own program.
+        """Whether a module is user code rather than an installed library."""
+        # In a worker, __main__ points to a file of mrcore, and so would count as a library.
         return module_name == "__main__" or self._libraries.version(module_name) is None
 
     def _visit(self, value: Any) -> None:
-        kind = type(value)  # and not isinstance(), which a proxy answers for another object
+        """Saves a value's content if it is mutable, and queues the values that it refers to."""
+        kind = type(value)  # not isinstance(), which a proxy can fool
         if kind is types.FunctionType:
             self._visit_function(value)
         elif kind is types.CodeType:
@@ -158,7 +167,7 @@ class Snapshot:
                 self._visit_object(value)
 
     def _visit_function(self, function: types.FunctionType) -> None:
-        self._follow(function.__closure__ or ())  # also of a library's decorator, which holds the user's function
+        self._follow(function.__closure__ or ())  # even for a library's decorator, which holds the user function
         if self._is_users(function.__globals__.get("__name__")):
             self._visit_globals(function.__globals__)
             self._follow([function.__code__, function.__defaults__, function.__kwdefaults__, vars(function)])
@@ -186,6 +195,7 @@ class Snapshot:
             self._follow(members)
 
     def _visit_container(self, value: Any) -> None:
+        """Saves and traverses a standard container, using base class methods to bypass any overrides."""
         kind = type(value)
         if issubclass(kind, tuple | frozenset):
             self._follow_members([*(tuple.__iter__(value) if issubclass(kind, tuple) else frozenset.__iter__(value))])
@@ -204,7 +214,7 @@ class Snapshot:
                 self._follow_members(members)
 
     def _visit_array(self, value: Any) -> None:
-        if getattr(value, "base", None) is not None:  # NumPy's view of other memory, which may be a mapped file
+        if getattr(value, "base", None) is not None:  # a NumPy view of other memory, which may be a mapped file
             self._follow([value.base])
             return
         with contextlib.suppress(TypeError, ValueError), memoryview(value) as view:  # some types have no buffer
@@ -224,14 +234,16 @@ class Snapshot:
 
 
 def _cached_results(wrapper: Any) -> list[object]:
-    """Returns the results in a cache, which only the garbage collector can list, but not the cache's own table."""
+    """Returns the results in an ``lru_cache``, which only the garbage collector can list, without its own table."""
     referents = gc.get_referents(wrapper)
     tables = [value for value in referents if type(value) is dict]
     if wrapper.cache_info().maxsize is None:
         return [result for table in tables for result in table.values()]
-    # A bounded cache refers to its results itself, and its table has the links of a list.
-    own = [table for table in tables if all(type(link).__module__ == "functools" for link in table.values())]
-    return [value for value in referents if not any(value is table for table in own)]
+    # A bounded cache refers to its results directly, and its table holds linked list nodes.
+    internal_tables = [
+        table for table in tables if all(type(link).__module__ == "functools" for link in table.values())
+    ]
+    return [value for value in referents if not any(value is table for table in internal_tables)]
 
 
 def _content_of(cell: types.CellType) -> object:
@@ -295,7 +307,7 @@ def _restore_array(values: Any, content: bytes) -> None:
 
 
 def _restore_cache(wrapper: Any, misses: int) -> None:
-    """Empties a cache that has new entries: their calls may have set globals, which have their old values again."""
+    """Clears a cache that has new entries, because the cached calls may have set globals that were just restored."""
     if wrapper.cache_info().misses != misses:
         wrapper.cache_clear()
 

@@ -1,7 +1,7 @@
-"""Guards the calls of users' functions: turns what they raise into one error, with their traceback and the record.
+"""Guards calls of user functions, and converts their exceptions to one error with the traceback and the record.
 
-Only this module catches exceptions that are not mrcore's. An error that mrcore raised on purpose below the user's
-function, such as a full disk, passes unchanged.
+Only this module catches exceptions that are not mrcore's. An error that mrcore raised deliberately inside a user
+function, such as a full disk, passes through unchanged.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
 
 OURS = os.path.abspath(os.path.join(__file__, "../../..")) + os.sep
 TEXT_MAX = 500  # characters of an exception's text
-TRACEBACK_MAX = 20_000  # characters, of which the last ones are the exception's text
+TRACEBACK_MAX = 20_000  # characters; a longer traceback loses its middle, since it ends with the message
 _SECOND_LOOP = Kind(
     "second_loops",
     "a second loop over the values of a group continues where the first one stopped",
@@ -44,7 +44,7 @@ _SECOND_LOOP = Kind(
 
 
 class Enough(Exception):
-    """Raised when a task has made as many elements as are wanted."""
+    """Raised to stop a task early, once it has produced all the elements that are needed."""
 
 
 def no_record() -> Record | None:
@@ -53,14 +53,15 @@ def no_record() -> Record | None:
 
 
 class UserErrors:
-    """Turns what users' functions raise in the body into a UserCodeError that says ``where()`` and has ``record()``.
+    """A context manager that converts exceptions from user functions to UserCodeError.
 
-    A class and no generator, because some bodies run for each key. ``position()`` replaces ``where()`` in errors that
-    must read the same however the input is split into tasks.
+    The error includes the location ``where()`` and the record ``record()``. ``position()`` replaces ``where()`` in
+    errors whose text must not depend on how the input is split. This is a class rather than a generator for speed: some
+    callers enter it once per key.
 
     Raises:
         UserCodeError: a function raised, called ``sys.exit``, or yielded something that mrcore cannot use.
-        BudgetError: a record that it made does not fit into ``memory``.
+        BudgetError: a function produced a record that does not fit into ``memory``.
     """
 
     __slots__ = ("_memory", "_position", "_record", "_where")
@@ -85,28 +86,29 @@ class UserErrors:
             self._raise_for(error)
 
     def _raise_for(self, error: BaseException) -> None:
-        """Raises what the caller gets in place of an error; returns if that is the error itself."""
+        """Raises the translation of an exception, or returns if the exception should propagate unchanged."""
         where = self._where
         record = self._record
         match error:
             case Enough() | Interrupted():
                 return
-            case MrcoreError() if not isinstance(error, TypeError | AttributeError):  # these are mistakes in the code
+            # Those two indicate a bug in the user's code.
+            case MrcoreError() if not isinstance(error, TypeError | AttributeError):
                 if type(error).__module__.partition(".")[0] != "mrcore":  # the user derived its class from ours
                     raise _wrapped(error, _said(error), where, record) from error
             case KeyboardInterrupt():
                 if not _is_to_stop(error):
                     raise _wrapped(error, _said(error), where, record) from error
             case YieldError():
-                place = "" if error.place is None else " at {} line {}, in {}".format(*error.place)
-                at = self._position() if error.is_task_independent else where()
-                unfit = UserCodeError(f"{shown(str(error))}{place}: {at}")
-                unfit.record = record()
-                raise unfit from None
-            case RefusedValue():  # without a record, only this class tells a stream that the row may be skipped
-                refused = (UserCodeError if record() is None else BadRecordError)(f"{shown(str(error))}: {where()}")
-                refused.record = record()
-                raise refused from None
+                source_line = "" if error.place is None else " at {} line {}, in {}".format(*error.place)
+                location = self._position() if error.is_task_independent else where()
+                yield_error = UserCodeError(f"{shown(str(error))}{source_line}: {location}")
+                yield_error.record = record()
+                raise yield_error from None
+            case RefusedValue():  # without a record, only UserCodeError lets a stream skip the row
+                value_error = (UserCodeError if record() is None else BadRecordError)(f"{shown(str(error))}: {where()}")
+                value_error.record = record()
+                raise value_error from None
             case ValuesReadError():
                 raise _wrapped(error, str(error), where, record) from error
             case RecordTooLarge():
@@ -118,20 +120,20 @@ class UserErrors:
                 text = "out of memory in user code"
                 remedy = "request more in resources" if others_limit() else "lower -j"
                 raise _wrapped(error, text, where, record, f"{remedy}, or keep less in memory") from error
-            case OSError(errno=errno.ENOSPC | errno.EDQUOT):  # no fault of the record, and none to try again
+            case OSError(errno=errno.ENOSPC | errno.EDQUOT):  # not caused by the record, and not worth a retry
                 raise DiskFullError(f"no space left for user code: {_said(error)}: {where()}") from error
             case SystemExit():
-                what = f"user code called exit({shown_value(error.code)})"
-                raise _wrapped(error, what, where, record) from error
+                problem = f"user code called exit({shown_value(error.code)})"
+                raise _wrapped(error, problem, where, record) from error
             case _:
                 raise _wrapped(error, _said(error), where, record, _remedy(error, where())) from error
 
 
 class UserCode(UserErrors):
-    """Runs users' functions in the body, handles their errors as :class:`UserErrors` does, and cleans up after them.
+    """Like :class:`UserErrors`, but also cleans up after the user functions.
 
-    The current directory becomes what it was before. If a function forks, and the child process returns from it, the
-    child ends here, because the task belongs to its parent.
+    It restores the working directory. If a function forks and the child returns from it, the child exits here, because
+    the task belongs to the parent.
     """
 
     __slots__ = ("_here", "_own")
@@ -150,7 +152,7 @@ class UserCode(UserErrors):
 
 
 def report_second_loop() -> None:
-    """Tells the user of a loop that may miss values. The kernel calls it, so the frame above is that of the loop."""
+    """Warns about a second loop over a group's values. The kernel calls this, so the calling frame is the loop's."""
     frame = sys._getframe(1)
     report(_SECOND_LOOP, 0, f"{frame.f_code.co_filename}, line {frame.f_lineno}")
 
@@ -159,16 +161,16 @@ def set_up(setup: Callable[[Any], Any] | None, ctx: Context) -> None:
     """Calls a user's ``setup(ctx)``, if there is one.
 
     Raises:
-        YieldError: the function yields or awaits, so the call has run nothing of it.
+        YieldError: ``setup`` is a generator or a coroutine, so calling it did not run its body.
     """
-    made = None if setup is None else setup(ctx)
-    if isinstance(made, types.GeneratorType | types.CoroutineType | types.AsyncGeneratorType):
+    result = None if setup is None else setup(ctx)
+    if isinstance(result, types.GeneratorType | types.CoroutineType | types.AsyncGeneratorType):
         raise YieldError("setup() cannot yield or await: yield in map() or teardown()")
 
 
-def leave_if_forked(own: int, error: BaseException | None = None) -> None:
-    """Ends this process if its id is not ``own``, with the status that the error asks for."""
-    if os.getpid() == own:
+def leave_if_forked(task_pid: int, error: BaseException | None = None) -> None:
+    """Exits if this is a forked child of the process ``task_pid``, with an exit status derived from ``error``."""
+    if os.getpid() == task_pid:
         return
     status = 0 if error is None else 1
     if isinstance(error, SystemExit):
@@ -215,6 +217,7 @@ def _is_to_stop(error: BaseException) -> bool:
 
 
 def _remedy(error: BaseException, place: str) -> str:
+    """Returns the advice for a user's exception, with a specific remedy if it is a known mistake."""
     first = _first_of_user(error)
     remedy = remedy_for(_said(error), place, None if first is None else list(first.tb_frame.f_locals.values()))
     return "see its traceback" if remedy is None else f"{remedy}: see its traceback"
@@ -230,18 +233,19 @@ def _first_of_user(error: BaseException) -> TracebackType | None:
 
 def _traceback_of(error: BaseException) -> TracebackType | None:
     """Returns an exception's traceback, even if its class has an attribute of that name."""
-    found: TracebackType | None = BaseException.__dict__["__traceback__"].__get__(error)
-    return found
+    traceback: TracebackType | None = BaseException.__dict__["__traceback__"].__get__(error)
+    return traceback
 
 
 def _wrapped(
     error: BaseException,
-    what: str,
+    problem: str,
     where: Callable[[], str],
     record: Callable[[], Record | None],
     remedy: str = "see its traceback",
 ) -> UserCodeError:
-    wrapped = UserCodeError(f"{what}: {where()}: {remedy}")
+    """Returns a UserCodeError for an exception, with its location, its record and the user's traceback."""
+    wrapped = UserCodeError(f"{problem}: {where()}: {remedy}")
     wrapped.record = record()
     wrapped.user_traceback = user_traceback(error)
     wrapped.add_note(wrapped.user_traceback)
@@ -273,5 +277,6 @@ def raised_by_us(error: BaseException) -> bool:
 
 
 def _is_ours(frame: TracebackType) -> bool:
+    """Whether a traceback entry is in mrcore's code or in a Cython module."""
     name = frame.tb_frame.f_code.co_filename
     return name.startswith((OURS, "mrcore/")) or name.endswith(".pyx")

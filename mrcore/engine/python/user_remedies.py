@@ -1,7 +1,7 @@
-"""Recognizes common mistakes in the exceptions of users' functions, and says what to write instead.
+"""Recognizes common mistakes from the exceptions of user functions, and suggests a fix.
 
-Every library has its own words for a mix of bytes and str, and some name neither type. So the message is read together
-with the variables of the function that failed, which also tell whether it has bytes or str.
+Every library reports a mix of bytes and str differently, and some name neither type. The message is therefore combined
+with the local variables of the failing function, which show whether it had bytes or str.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-_FIELDS_MAX = 4  # of a tuple or list in a variable, that are looked at
+_FIELDS_MAX = 4  # leading items of a tuple or list variable that are inspected
 
 _NEEDS_ENCODING = "records are bytes without encoding='utf-8', in read_text() or in the job's class"
 _HAS_ENCODING = "text that is read with encoding= is str: leave out decode() and b'...', and call encode() for bytes"
@@ -24,13 +24,13 @@ _GOT_STR = (
     r"|bytes pattern on a string|for 'bytes' objects doesn't apply to a 'str')"
 )
 _GOT_BYTES = r"^(AttributeError: 'bytes' object has no attribute '(\w+)'|TypeError: .*str and non-str)"
-_NAMES_BOTH = r"^(TypeError|Error): (?=.*\bbytes\b).*\b(str|strings?|unicode|JSON|Decimal)\b"  # Error is that of csv
+_NAMES_BOTH = r"^(TypeError|Error): (?=.*\bbytes\b).*\b(str|strings?|unicode|JSON|Decimal)\b"  # "Error" is csv.Error
 _LIKELY_WITH_BYTES = (
     r"^TypeError: .*\b(str|strings?|unicode|bytes-like)\b"  # also for the ints that a loop over bytes gives
     r"|^AttributeError: ('bytes' object|'int' object has no attribute '(is[a-z]+|lower|upper|casefold)')"
     r"|^KeyError: \(?b?['\"]"
     r"|^ValueError: .* not in (list|tuple)"
-    r"|^\w*ValueError: b['\"].* (is not a valid|does not appear to be)"  # of enum and ipaddress
+    r"|^\w*ValueError: b['\"].* (is not a valid|does not appear to be)"  # from enum and ipaddress
 )
 _CONTEXT_AS_TEXT = (
     rf"'Context' object has no attribute '({'|'.join([*dir(str), 'decode'])})'"
@@ -63,7 +63,7 @@ _REMEDIES = {
         for method, signature in _SIGNATURES.items()
     },
 }
-"""By a pattern for a ``TypeError`` or an ``AttributeError``, which is followed by its place."""
+"""Remedies by pattern. A pattern matches a ``TypeError`` or ``AttributeError`` message followed by its location."""
 
 _WRONG_PARAMETERS = {
     r"missing \d+ required positional": "a pair is one argument: write lambda pair: f(*pair)",
@@ -72,16 +72,16 @@ _WRONG_PARAMETERS = {
         "reduce(self, key, values, ctx)"
     ),
 }
-"""The same for a function that could not be called."""
+"""Further remedies by pattern, for a function that was called with the wrong number of arguments."""
 
 
 def remedy_for(message: str, place: str, variables: Iterable[object] | None) -> str | None:
-    """Returns what to do about an exception; None if it is no known mistake.
+    """Returns advice for an exception, or None if it is not a known mistake.
 
     Args:
-        message: its type and text, as in ``KeyError: b'red'``.
+        message: the exception's type and text, as in ``KeyError: b'red'``.
         place: the step and the record.
-        variables: the local values of the function that failed; None if it is built in, or has not begun.
+        variables: the local values of the failing function, or None if it is built in or was never entered.
     """
     if message.startswith(("TypeError: ", "AttributeError: ")):
         remedies = _REMEDIES | _WRONG_PARAMETERS if variables is None else _REMEDIES

@@ -1,10 +1,10 @@
-"""``verify=True``: looks for values with which a combiner or an aggregate breaks what it promises.
+"""Implements ``verify=True``: searches for values on which a combiner or aggregate violates its declared laws.
 
 The test combines the first values of a key in several groupings, which must all give the same result. The error shows
-the first values that do not. A map task tests the groups that it folds, and writes the tested values before the states.
-So a reduce task can test the values of several map tasks together, because with small data each map task may have only
-one value of a key. A test that finds nothing proves nothing: it covers some values, not all, and a key with one value
-shows little.
+the first counterexample. A map task tests the groups that it folds, and writes the tested values before the states. A
+reduce task can then test the values of several map tasks together, which matters for small data, where each map task
+may have only one value per key. Passing proves nothing: only some values are tested, and a key with one value shows
+little.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ SHOWN_MAX = 300  # characters of a value in a counterexample
 
 
 def is_tried(shuffle: Shuffle) -> bool:
-    """Whether there is an aggregate or a combiner of the user's, whose promises can be tested."""
+    """Whether the shuffle has a user-defined aggregate or combiner that can be verified."""
     aggregate: object = shuffle.aggregate  # mrcore's own aggregates need no test
     return isinstance(aggregate, Aggregate | Reduce) or shuffle.combine is not None
 
@@ -42,84 +42,88 @@ def is_tried(shuffle: Shuffle) -> bool:
 def tried(
     shuffle: Shuffle, key: Any, values: Iterable[Any], ctx: Context, fold: Callable[[Iterator[Any]], Iterable[Any]]
 ) -> Iterator[Any]:
-    """Tests the first values of a map task's group; yields them as a sample, then what ``fold`` makes of all values.
+    """Verifies the combiner on a group's first values. Yields them as a sample, then ``fold`` of all values.
 
     Raises:
-        UserCodeError: with a counterexample.
+        UserCodeError: the test failed; the message has the counterexample.
     """
-    each = iter(values)
-    some = list(itertools.islice(each, VALUES_MAX))
-    _check(shuffle, key, some, ctx)
-    yield State(some)  # encoded before the next line runs, so that the fold may change the values
-    yield from fold(values_from(itertools.chain(some, each)))
+    remaining = iter(values)
+    sample = list(itertools.islice(remaining, VALUES_MAX))
+    _check(shuffle, key, sample, ctx)
+    yield State(sample)  # encoded before the next line runs, so that the fold may change the values
+    yield from fold(values_from(itertools.chain(sample, remaining)))
 
 
 def tried_again(shuffle: Shuffle, key: Any, values: Iterable[Any], ctx: Context) -> Iterator[Any]:
-    """Tests the first samples of several map tasks together; returns a reduce task's values without the samples.
+    """Verifies the combiner on the samples of several map tasks, and returns the group's values without samples.
 
     Raises:
-        UserCodeError: with a counterexample.
+        UserCodeError: the test failed; the message has the counterexample.
     """
-    each = iter(values)
-    some = list[Any]()
-    passed = list[Any]()
-    samples = 0
-    for value in each:
+    remaining = iter(values)
+    sample = list[Any]()
+    states = list[Any]()
+    sample_count = 0
+    for value in remaining:
         if type(value) is State:
-            some.extend(value)
-            samples += 1
+            sample.extend(value)
+            sample_count += 1
         else:
-            passed.append(value)
-        if len(some) >= VALUES_MAX or len(passed) == STATES_MAX:
+            states.append(value)
+        if len(sample) >= VALUES_MAX or len(states) == STATES_MAX:
             break
-    if samples > 1:  # its map task has tested a single one
-        _check(shuffle, key, some[:VALUES_MAX], ctx)
-    return itertools.chain(passed, (value for value in each if type(value) is not State))
+    if sample_count > 1:  # a single sample was already tested by its map task
+        _check(shuffle, key, sample[:VALUES_MAX], ctx)
+    return itertools.chain(states, (value for value in remaining if type(value) is not State))
 
 
-def _check(shuffle: Shuffle, key: Any, some: list[Any], ctx: Context) -> None:
+def _check(shuffle: Shuffle, key: Any, sample: list[Any], ctx: Context) -> None:
+    """Tests the shuffle's aggregate or combiner on sample values, in a trial context."""
     aggregate: object = shuffle.aggregate
     with ctx.on_trial().as_current() as trial_ctx:
         if isinstance(aggregate, Aggregate | Reduce):
-            _check_aggregate(aggregate, key, some)
+            _check_aggregate(aggregate, key, sample)
         elif shuffle.combine is not None:
-            _check_combine(shuffle, key, some, trial_ctx)
+            _check_combine(shuffle, key, sample, trial_ctx)
 
 
-def _check_combine(shuffle: Shuffle, key: Any, some: list[Any], ctx: Context) -> None:
+def _check_combine(shuffle: Shuffle, key: Any, sample: list[Any], ctx: Context) -> None:
+    """Checks that the result is the same if ``combine`` runs on any two halves first, or on its own output."""
+
     def combined(values: list[Any]) -> list[Any]:
         assert shuffle.combine is not None
         pairs = shuffle.combine(key, iter(copy.deepcopy(values)), ctx)
         return [value for _, value in elements_of_group(pairs, key, "combine", None)]
 
     def reduced(values: list[Any]) -> list[Any]:
-        made = combined(values)
+        combined_values = combined(values)
         if shuffle.reduce is None:
-            return made
-        return list(elements_of_group(shuffle.reduce(key, iter(made), ctx), key, "reduce", None))
+            return combined_values
+        return list(elements_of_group(shuffle.reduce(key, iter(combined_values), ctx), key, "reduce", None))
 
-    whole = reduced(some)
-    for cut in range(1, len(some)):
-        apart = reduced(combined(some[:cut]) + combined(some[cut:]))
-        if not _same(whole, apart, exact=True):
+    expected = reduced(sample)
+    for cut in range(1, len(sample)):
+        split_result = reduced(combined(sample[:cut]) + combined(sample[cut:]))
+        if not _same(expected, split_result, exact=True):
             raise _broken(
                 "combine() is not associative",
                 key,
-                f"the values {_show(some)} give {_show(whole)} at once, but {_show(some[:cut])} and "
-                f"{_show(some[cut:])} combined separately give {_show(apart)}",
+                f"the values {_show(sample)} give {_show(expected)} at once, but {_show(sample[:cut])} and "
+                f"{_show(sample[cut:])} combined separately give {_show(split_result)}",
             )
-    once = combined(some)
-    if not _same(whole, twice := reduced(once), exact=True):
+    once = combined(sample)
+    if not _same(expected, twice := reduced(once), exact=True):
         raise _broken(
             "combine() is not associative",
             key,
-            f"the values {_show(some)} give {_show(whole)}, but its own output for them, {_show(once)}, gives "
+            f"the values {_show(sample)} give {_show(expected)}, but its own output for them, {_show(once)}, gives "
             f"{_show(twice)}",
         )
 
 
-def _check_aggregate(aggregate: Aggregate | Reduce, key: Any, some: list[Any]) -> None:
-    end = aggregate.finish
+def _check_aggregate(aggregate: Aggregate | Reduce, key: Any, sample: list[Any]) -> None:
+    """Checks on sample values that an aggregate is associative, and commutative or idempotent if it claims so."""
+    finish = aggregate.finish
 
     def state(values: list[Any]) -> Any:
         return functools.reduce(aggregate.add, copy.deepcopy(values), aggregate.zero())
@@ -127,58 +131,62 @@ def _check_aggregate(aggregate: Aggregate | Reduce, key: Any, some: list[Any]) -
     def merge(a: Any, b: Any) -> Any:
         return aggregate.merge(copy.deepcopy(a), copy.deepcopy(b))
 
-    whole = end(state(some))
-    for cut in range(1, len(some)):
-        a = state(some[:cut])
-        b = state(some[cut:])
-        apart = end(merge(a, b))
-        if not _same(whole, apart, exact=aggregate.exact):
+    expected = finish(state(sample))
+    for cut in range(1, len(sample)):
+        a = state(sample[:cut])
+        b = state(sample[cut:])
+        split_result = finish(merge(a, b))
+        if not _same(expected, split_result, exact=aggregate.exact):
             raise _broken(
                 "the aggregate is not associative",
                 key,
-                f"the values {_show(some)} give {_show(whole)} at once, but {_show(some[:cut])} and "
-                f"{_show(some[cut:])} merge to {_show(apart)}",
+                f"the values {_show(sample)} give {_show(expected)} at once, but {_show(sample[:cut])} and "
+                f"{_show(sample[cut:])} merge to {_show(split_result)}",
             )
-        if aggregate.commutative and not _same(apart, turned := end(merge(b, a)), exact=aggregate.exact):
+        if aggregate.commutative and not _same(
+            split_result, swapped_result := finish(merge(b, a)), exact=aggregate.exact
+        ):
             raise _broken(
                 "the aggregate is not commutative",
                 key,
-                f"{_show(a)} and {_show(b)} merge to {_show(apart)}, but in reverse order to {_show(turned)}",
+                f"{_show(a)} and {_show(b)} merge to {_show(split_result)}, but in reverse order to "
+                f"{_show(swapped_result)}",
             )
-    if len(some) > 2:
-        _check_one_by_one(aggregate, key, some, whole, end, merge, [state([value]) for value in some])
-    if aggregate.idempotent and not _same(end(merge(state(some), state(some))), whole, exact=aggregate.exact):
+    if len(sample) > 2:
+        _check_one_by_one(aggregate, key, sample, expected, finish, merge, [state([value]) for value in sample])
+    if aggregate.idempotent and not _same(finish(merge(state(sample), state(sample))), expected, exact=aggregate.exact):
         raise _broken(
             "the aggregate is not idempotent",
             key,
-            f"{_show(state(some))} merged with itself gives {_show(end(merge(state(some), state(some))))}, but alone "
-            f"it gives {_show(whole)}",
+            f"{_show(state(sample))} merged with itself gives {_show(finish(merge(state(sample), state(sample))))}, "
+            f"but alone it gives {_show(expected)}",
         )
 
 
 def _check_one_by_one(
     aggregate: Aggregate | Reduce,
     key: Any,
-    some: list[Any],
-    whole: Any,
-    end: Callable[[Any], Any],
+    sample: list[Any],
+    expected: Any,
+    finish: Callable[[Any], Any],
     merge: Callable[[Any, Any], Any],
     states: list[Any],
 ) -> None:
-    """Tests the states of single values, merged from the first on, as a reduce task does, and from the last on."""
-    first_on = functools.reduce(merge, states)
-    last_on = functools.reduce(lambda later, state: merge(state, later), reversed(states))
-    for order, merged in (("first", first_on), ("last", last_on)):
-        if not _same(whole, apart := end(merged), exact=aggregate.exact):
+    """Checks that single-value states merge to the expected result from the left (as in a reducer) and the right."""
+    left_fold = functools.reduce(merge, states)
+    right_fold = functools.reduce(lambda later, state: merge(state, later), reversed(states))
+    for order, merged in (("first", left_fold), ("last", right_fold)):
+        if not _same(expected, actual := finish(merged), exact=aggregate.exact):
             raise _broken(
                 "the aggregate is not associative",
                 key,
-                f"the values {_show(some)} give {_show(whole)} at once, but merged one by one from the {order} they "
-                f"give {_show(apart)}",
+                f"the values {_show(sample)} give {_show(expected)} at once, but merged one by one from the {order} "
+                f"they give {_show(actual)}",
             )
 
 
 def _same(a: Any, b: Any, *, exact: bool) -> bool:
+    """Whether two results are equal. NaN equals NaN, and unless ``exact``, close floats are equal."""
     if isinstance(a, float) and isinstance(b, float):
         return a == b or (a != a and b != b) or (not exact and math.isclose(a, b))
     if type(a) is type(b) and isinstance(a, list | tuple):
@@ -193,5 +201,5 @@ def _show(value: Any) -> str:
     return text if len(text) <= SHOWN_MAX else text[:SHOWN_MAX] + "..."
 
 
-def _broken(what: str, key: Any, how: str) -> UserCodeError:
-    return UserCodeError(f"{what}: key {_show(key)}: {how}: fix it, or remove it")
+def _broken(problem: str, key: Any, counterexample: str) -> UserCodeError:
+    return UserCodeError(f"{problem}: key {_show(key)}: {counterexample}: fix it, or remove it")

@@ -1,4 +1,4 @@
-"""The sets of characters that the patterns of Polars can name, as predicates."""
+"""The character classes of Polars' regular expressions, as predicates on a character."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ from collections.abc import Callable
 
 Test = Callable[[str], object]
 
+# The highest code point that has a case mapping.
 _LAST_CASED = 0x1E943
 _ENCLOSED_LETTERS = re.compile("[\u24b6-\u24e9\U0001f130-\U0001f149\U0001f150-\U0001f169\U0001f170-\U0001f189]")
 _CATEGORIES = re.compile("l[ultmo]?|m[nce]?|n[dlo]?|p[cdseifo]?|s[mcko]?|z[slp]?|c[cfon]?")
@@ -21,7 +22,7 @@ _LONG_NAMES = {
 
 
 def is_word(character: str) -> bool:
-    """``\\w`` of Unicode Technical Standard #18. Unlike that of ``re``, it has marks, and no fractions."""
+    """Whether a character matches ``\\w`` per Unicode TS #18. Unlike in ``re``, marks match and fractions do not."""
     category = unicodedata.category(character)
     if category[0] in "LM" or category in ("Nd", "Nl", "Pc"):
         return True
@@ -51,10 +52,10 @@ POSIX: dict[str, Test] = {
 
 
 def of_property(name: str) -> Test | None:
-    """Returns the characters of ``\\p{name}``, a general category or a script; None if it is neither.
+    """Returns the predicate for ``\\p{name}``, a general category or a script; None if it is neither.
 
     Raises:
-        UsageError: it may be a script, and pyarrow is missing.
+        UsageError: the name may be a script, but pyarrow, which is needed to look it up, is missing.
     """
     name = re.sub(r"(?i)^(?:gc|general_category|sc|script)[=:]", "", name)
     short = re.sub("[ _-]", "", name).lower()
@@ -66,11 +67,12 @@ def of_property(name: str) -> Test | None:
 
 
 def in_any_case(test: Test) -> Test:
-    """Returns a set together with the characters that Unicode's simple case folding makes equal to its members."""
+    """Returns a case-insensitive version of a predicate, by Unicode's simple case folding."""
     return lambda character: any(map(test, _cases_of(character)))
 
 
 def _cases_of(character: str) -> str:
+    """Returns the characters that equal ``character`` under case folding."""
     if character.isascii():
         return character + character.swapcase() + {"k": "\u212a", "s": "\u017f"}.get(character.lower(), "")
     folded = character.casefold()
@@ -79,8 +81,9 @@ def _cases_of(character: str) -> str:
 
 @functools.cache
 def _by_fold() -> dict[str, str]:
-    found: dict[str, str] = {}
+    """Maps each case-folded string to the other characters that fold to it."""
+    variants: dict[str, str] = {}
     for character in map(chr, range(_LAST_CASED + 1)):
         if (folded := character.casefold()) != character:
-            found[folded] = found.get(folded, "") + character
-    return found
+            variants[folded] = variants.get(folded, "") + character
+    return variants
