@@ -136,19 +136,19 @@ class UserCode(UserErrors):
     the task belongs to the parent.
     """
 
-    __slots__ = ("_here", "_own")
+    __slots__ = ("_directory", "_pid")
 
     def __enter__(self) -> None:
-        self._own = os.getpid()
-        self._here = open_directory()
+        self._pid = os.getpid()
+        self._directory = open_directory()
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
         try:
-            leave_if_forked(self._own, error)
+            leave_if_forked(self._pid, error)
             if error is not None:
                 self._raise_for(error)
         finally:
-            return_to(self._here)
+            return_to(self._directory)
 
 
 def report_second_loop() -> None:
