@@ -286,7 +286,7 @@ def _parsed(value: Any, time_format: str, kind: str) -> Any:
         parsed = read_time(kind, text, time_format.encode()) if time_format else read_value(kind, text)
         if parsed is not None:
             return parsed
-    raise OverflowError(f"value is not of type {kind}: {value!r}: state another type, or name it with nulls=")
+    raise OverflowError(f"a value that is not of type {kind}: {value!r}: state another type, or name it with nulls=")
 
 
 def _unpickled(value: bytes | list[bytes], _: str) -> Any:
