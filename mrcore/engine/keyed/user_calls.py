@@ -98,7 +98,7 @@ def refuse_state(shown: str, key: Any, error: Exception, is_loading: bool) -> No
     """Raises the error for a state that cannot be pickled, or unpickled."""
     state = f"the state of key {shown_value(key)} in {shown}"
     reason = str(error) if isinstance(error, MrcoreError) else f"{type(error).__name__}: {error}"
-    # That advice applies only to jobs.
+    # Strip the generic prefix, and the advice that applies only to a job's functions.
     reason = reason.removeprefix("cannot be pickled: ").partition(": create it inside")[0]
     if is_loading:
         raise SerializationError(
