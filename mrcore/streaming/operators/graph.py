@@ -1,9 +1,9 @@
 """Connects the operators of a stream's program in one worker.
 
-Rows are pushed. A batch that a source reads goes through the stateless operators at once, up to the stateful ones and
-the sinks. At the end of an epoch the stateful operators close one after the other, and their rows go on in the same
-way. Between the two halves of each, :meth:`OperatorGraph.close` and :meth:`OperatorGraph.emit`, workers exchange
-records.
+Execution is push-based. A batch from a source passes through the stateless operators immediately, until it reaches a
+stateful operator or a sink. At the end of an epoch the stateful operators run in order, and their rows are pushed on in
+the same way. Each runs in two phases, :meth:`OperatorGraph.close` and :meth:`OperatorGraph.emit`, between which the
+workers exchange records.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from mrcore.streaming.operators.sort_keys import PendingKeys
 
     Functions = Mapping[str, Any]
-    """What operators call, by their names: functions of the user, and those that do what native code cannot."""
+    """The Python code of each operator, by operator name: user functions, and fallbacks for native code."""
 
 LEAST_BYTES = 8 << 20
 RESERVED_BYTES = 16 << 20
@@ -51,21 +51,21 @@ RESERVED_BYTES = 16 << 20
 readers and the merges, so they take less: 20 MiB of 64."""
 
 KEYED_RESERVED_BYTES = 32 << 20
-"""Keyed operators count their merges themselves. So they get three quarters of what this leaves."""
+"""Keyed operators account for their own merges, so they get three quarters of the memory beyond this reserve."""
 
 EPOCH_ROW_BITS = 30
-"""The rows that an operator makes are numbered by their epoch and their place in it."""
+"""An operator's output rows are numbered by epoch, with this many bits for the row's index within the epoch."""
 
 
 class Sink(Protocol):
     """Takes the rows of a :class:`mrcore.streaming.program.Sink`."""
 
     def input(self, number: int, *, is_read: bool) -> Take:
-        """Returns what takes the batches or lines of an input, which may be rows as they are read."""
+        """Returns the consumer for input ``number``. ``is_read`` means that the rows come straight from a source."""
 
 
 class State(Protocol):
-    """Has a part of a checkpoint; see :class:`mrcore.streaming.operators.base.StatefulOperator`."""
+    """An object with checkpointed state; see :class:`mrcore.streaming.operators.base.StatefulOperator`."""
 
     def write(self, path: bytes) -> Iterable[StateRun | None]: ...
 
@@ -73,22 +73,22 @@ class State(Protocol):
 
 
 class OperatorGraph:
-    """The operators of one worker, or of one of its parts.
+    """The running operators of one worker, or of one of its key groups (parts).
 
     Args:
-        sinks: by their names.
-        memory: bytes of the worker, or of that part.
-        folder: takes what does not fit.
-        key_takers: for each sink whose parts are merged, by its name: takes the number of an input and sort keys.
+        sinks: the sinks, by name.
+        memory: the memory budget in bytes.
+        folder: the spill directory.
+        key_takers: by name of each sink whose parts are merged, a function that receives an input number and sort keys.
 
     Attributes:
-        entries: take what is read, by the numbers of the sources.
-        stateful: by their names, in the order in which they close.
-        states: all that has a part of a checkpoint, by the name that its runs have there.
-        fed: the functions that make rows of what a source reads, by their names.
-        watermarks: up to which each stateful operator has closed.
-        made: how many rows each operator has given to the steps behind it; the worker resets it.
-        taken: how many each stateful one has got, likewise.
+        entries: the entry point of each source, by source number.
+        stateful: the stateful operators by name, in the order in which they close.
+        states: all checkpointed objects, by their name in checkpoints.
+        fed: the function operators that turn a source's elements into rows, by name.
+        watermarks: the watermark up to which each stateful operator has closed.
+        made: the number of rows that each stateful operator has emitted. The worker resets it.
+        taken: the number of rows that each stateful operator has received. The worker resets it.
     """
 
     def __init__(
@@ -107,15 +107,15 @@ class OperatorGraph:
         self._readers: dict[str, list[Take]] = {operator.name: [] for operator in program.operators}
         self._steps: list[NativeSteps] = []
         self._lines: list[PassedLines] = []
-        self._later_clocks: list[Any] = []  # that give the rows of operators new times
-        self._tied_inputs: list[tuple[KeyedRows, int]] = []  # whose rows may be equal in time and order
-        self._is_ordered = True  # of the epoch at its end
+        self._later_clocks: list[Any] = []  # clocks that assign new event times to operator results
+        self._tied_inputs: list[tuple[KeyedRows, int]] = []  # inputs whose rows may tie in time and order
+        self._is_ordered = True  # applies to the epoch that is being closed
         self._key_readers: dict[str, list[TakeKeys]] = {}  # by the name of the stateful operator
         self._keys_of_steps: dict[tuple[str, int], PendingKeys] = {}  # by the operator and the number of its input
         self._keys_of_functions: dict[str, PendingKeys] = {}
         for name, take_keys in key_takers.items():
-            for number, given in enumerate(program.named[name].inputs):
-                if program.source_of(given) is None:
+            for number, edge in enumerate(program.named[name].inputs):
+                if program.source_of(edge) is None:
                     self._connect_keys(program.named[name], number, functools.partial(take_keys, number))
         self.entries = {source.number: SourceEntry(source, program) for source in program.sources}
         self.stateful: dict[str, StatefulOperator] = {}
@@ -124,12 +124,14 @@ class OperatorGraph:
         self.watermarks = dict.fromkeys([operator.name for operator in program.stateful], TIME_MIN)
         self.made = dict.fromkeys(self.watermarks, 0)
         self.taken = dict.fromkeys(self.watermarks, 0)
-        with_ids = [(source, *timed) for source in program.sources if (timed := program.clock_of_ids(source))]
-        self._ids_memory = memory // 2 // IDS_SHARE if with_ids else 0
+        deduplicated_sources = [
+            (source, *edge_and_clock) for source in program.sources if (edge_and_clock := program.clock_of_ids(source))
+        ]
+        self._ids_memory = memory // 2 // IDS_SHARE if deduplicated_sources else 0
         for operator in program.operators:
             if isinstance(operator, spec.Sink):
-                for number, given in enumerate(operator.inputs):
-                    is_read = program.source_of(given) is not None
+                for number, edge in enumerate(operator.inputs):
+                    is_read = program.source_of(edge) is not None
                     self._connect(operator, number, sinks[operator.name].input(number, is_read=is_read))
             elif isinstance(operator, spec.Functions):
                 self._add_functions(operator)
@@ -137,9 +139,11 @@ class OperatorGraph:
                 self.stateful[operator.name] = self._add_stateful(operator)
                 self.states[operator.name] = self.stateful[operator.name]
         self._sort_keys = {name: self._sort_keys_of(name) for name in self._key_readers}
-        for source, _, clock in with_ids:
+        for source, _, clock in deduplicated_sources:
             entry = self.entries[source.number]
-            self.states[source.ids_name] = entry.keep_ids(clock.within, self._ids_memory // len(with_ids), folder)
+            self.states[source.ids_name] = entry.keep_ids(
+                clock.within, self._ids_memory // len(deduplicated_sources), folder
+            )
         for source in program.sources:
             self.entries[source.number].connect(self._readers[source.name])
         # The entries come first, because they take the counts of the clocks that operators run.
@@ -154,11 +158,11 @@ class OperatorGraph:
 
     @property
     def due(self) -> int:
-        """The least watermark of the sources at which rows may come out; ``TIME_MAX``: none will."""
-        least = TIME_MAX
+        """The lowest source watermark at which any operator may emit rows, or ``TIME_MAX`` if none are pending."""
+        earliest = TIME_MAX
         for operator, delay in self._delays:
-            least = min(least, add(operator.due, delay) if delay else operator.due)
-        return least
+            earliest = min(earliest, add(operator.due, delay) if delay else operator.due)
+        return earliest
 
     def use_tables(self, tables: Sequence[LookupTable]) -> None:
         """Joins later rows with these tables."""
@@ -166,7 +170,7 @@ class OperatorGraph:
             steps.use_tables(tables)
 
     def counters(self) -> dict[str, int]:
-        """Returns what was counted since the last call, such as ``rows_late``."""
+        """Returns the counts since the last call, such as ``rows_late``."""
         totals: dict[str, int] = {}
         for counter in self._counters:
             for name, count in counter().items():
@@ -174,10 +178,10 @@ class OperatorGraph:
         return totals
 
     def end_reading(self, watermark: int, latest: Mapping[int, int], *, is_ordered: bool = True) -> None:
-        """Notes that the rows of an epoch were read, with the sources' watermark and their greatest event times.
+        """Ends an epoch's read phase, given the sources' watermark and the greatest event time of each source.
 
         Args:
-            is_ordered: as of :class:`mrcore.storage.epochs.epoch_records.Epoch`.
+            is_ordered: as in :class:`mrcore.storage.epochs.epoch_records.Epoch`.
         """
         self._is_ordered = is_ordered
         for keyed, number in self._tied_inputs if is_ordered else ():
@@ -188,21 +192,23 @@ class OperatorGraph:
             lines.end_epoch()
         for name, operator in self.stateful.items() if latest else ():
             if hasattr(operator, "last_event"):
-                operator.last_event = max([latest.get(one, TIME_MIN) for one in self._program.sources_before(name)])
+                operator.last_event = max(
+                    [latest.get(source, TIME_MIN) for source in self._program.sources_before(name)]
+                )
 
     def close(self, name: str, watermark: int, *, is_early: bool) -> Sequence[Iterable[Any]]:
-        """Closes an operator, given the watermark of the sources. Those before it must have emitted their rows."""
+        """Closes an operator at the sources' watermark. All upstream operators must have emitted their rows."""
         if watermark not in (TIME_MIN, TIME_MAX):
             watermark = add(watermark, -self._program.delays[name])
         self.watermarks[name] = max(self.watermarks[name], watermark)  # an upgrade may have added to its delay
         operator = self._program.named[name]
         if self._is_ordered and isinstance(operator, spec.Aggregate) and not operator.panes:
-            # Another operator wants the early rows. Epochs of 0.11.0 had them here too, so their replay must.
+            # The early firing is for another operator. Epochs of 0.11.0 fired here too, so their replay still does.
             is_early = False
         return self.stateful[name].close(self.watermarks[name], is_early=is_early)
 
     def emit(self, name: str, closed: Sequence[Sequence[Iterable[Any]]], epoch: int) -> None:
-        """Has an operator make the rows of what the workers have closed, and hands them on."""
+        """Computes an operator's results from the records that the workers closed, and pushes them downstream."""
         readers = self._readers[name]
         sort_keys = self._sort_keys.get(name)
         count = 0
@@ -217,7 +223,7 @@ class OperatorGraph:
         self.made[name] += count
 
     def restore(self, name: str, path: bytes, segment: int, watermark: int) -> None:
-        """Takes back a run of a checkpoint, given the watermark of its operator."""
+        """Loads one run of a checkpoint, given the watermark of its operator."""
         if name in self.watermarks:
             self.watermarks[name] = max(self.watermarks[name], watermark)
         self.states[name].restore(path, segment, watermark)
@@ -225,43 +231,44 @@ class OperatorGraph:
     # ---- building
 
     def _connect(self, operator: spec.OperatorSpec, number: int, take: Take) -> None:
-        """Has the rows of an input go through its steps to a function."""
-        given = operator.inputs[number]
+        """Routes the rows of an operator's input ``number`` through that input's steps to ``take``."""
+        edge = operator.inputs[number]
         if operator.name in self.taken:
             take = functools.partial(_count, self.taken, operator.name, take)
-        if self._program.adds_rows(operator, given):
+        if self._program.adds_rows(operator, edge):
             numbering = RowNumbers(take)
             self.states[f"numbers of {operator.name} {number}"] = numbering
             take = numbering.take
-        if given.steps:
-            columns = self._program.columns_of(given.origin)
+        if edge.steps:
+            columns = self._program.columns_of(edge.origin)
             assert columns is not None
             if (keys := self._keys_of_steps.get((operator.name, number))) is None:
-                steps = NativeSteps(columns, given.steps, are_tried=self._is_tried(given))
+                steps = NativeSteps(columns, edge.steps, are_tried=self._is_tried(edge))
             else:
                 from mrcore.streaming.operators.sort_keys import TracedSteps
 
-                steps = TracedSteps(columns, given.steps, keys)
+                steps = TracedSteps(columns, edge.steps, keys)
             self._steps.append(steps)
-            self._note_clock(given, steps.clock)
-            moves_first = isinstance(operator, spec.Aggregate)
-            take = functools.partial(_run_steps, steps, take, moves_first)
-        self._readers[given.origin].append(take)
+            self._note_clock(edge, steps.clock)
+            advances_first = isinstance(operator, spec.Aggregate)
+            take = functools.partial(_run_steps, steps, take, advances_first)
+        self._readers[edge.origin].append(take)
 
     def _connect_keys(self, operator: spec.OperatorSpec, number: int, take_keys: TakeKeys) -> None:
-        """Has the sort keys of the stateful operator before an input follow its rows to a function."""
+        """Routes the upstream stateful operator's sort keys along an input, in step with its rows, to ``take_keys``."""
         from mrcore.streaming.operators.sort_keys import PendingKeys, keeps_rows
 
-        given = operator.inputs[number]
-        origin = self._program.named[given.origin]
-        if not all(map(keeps_rows, given.steps)):
+        edge = operator.inputs[number]
+        origin = self._program.named[edge.origin]
+        if not all(map(keeps_rows, edge.steps)):
             self._keys_of_steps[operator.name, number] = PendingKeys(take_keys)
             take_keys = self._keys_of_steps[operator.name, number].add
         if isinstance(origin, spec.Functions):
-            assert origin.name not in self._keys_of_functions, "functions behind an operator have one reader"
+            assert origin.name not in self._keys_of_functions, "expected only one reader of these functions' results"
             self._keys_of_functions[origin.name] = PendingKeys(take_keys)
             self._connect_keys(origin, 0, self._keys_of_functions[origin.name].add)
-        elif not isinstance(origin, spec.PythonAggregate):  # all of whose rows are in one part
+        # A Python aggregate emits all rows in one part, so needs no keys.
+        elif not isinstance(origin, spec.PythonAggregate):
             self._key_readers.setdefault(origin.name, []).append(take_keys)
 
     def _sort_keys_of(self, name: str) -> SortKeys:
@@ -272,47 +279,49 @@ class OperatorGraph:
             return aggregate_keys(operator, self._program.columns_of(name) or ())
         return self.stateful[name].sort_keys()
 
-    def _may_tie(self, given: spec.Input) -> bool:
-        """Whether an input may make several rows of one row of an operator, or give two of them one time."""
-        has_functions = isinstance(self._program.named[given.origin], spec.Functions)
-        has_steps = any(isinstance(step, Explode | Lookup | Clock) for step in given.steps)
-        return self._program.source_of(given) is None and (has_functions or has_steps)
+    def _may_tie(self, edge: spec.Input) -> bool:
+        """Whether an input may expand an operator's row into several, or give two of its rows the same time."""
+        has_functions = isinstance(self._program.named[edge.origin], spec.Functions)
+        has_steps = any(isinstance(step, Explode | Lookup | Clock) for step in edge.steps)
+        return self._program.source_of(edge) is None and (has_functions or has_steps)
 
-    def _is_tried(self, given: spec.Input) -> bool:
-        """Whether the rows on which an input's first steps fail are found before these get them."""
-        return isinstance(self._program.named[given.origin], spec.Source) or given.origin in self.fed
+    def _is_tried(self, edge: spec.Input) -> bool:
+        """Whether the rows on which an input's first steps would fail are detected before they reach those steps."""
+        return isinstance(self._program.named[edge.origin], spec.Source) or edge.origin in self.fed
 
-    def _note_clock(self, given: spec.Input, clock: Any) -> None:
-        """Has a source turn a clock to its partitions, unless the rows have their times from another operator."""
-        source = self._program.source_of(given)
+    def _note_clock(self, edge: spec.Input, clock: Any) -> None:
+        """Registers an input's event-time clock: with its source if it reads one, and otherwise only for counters."""
+        source = self._program.source_of(edge)
         if clock is not None and source is not None:
             self.entries[source.number].add_clock(clock)
         elif clock is not None:
             self._later_clocks.append(clock)
 
-    def _read_by(self, given: spec.Input, reader: Any) -> None:
-        """Gives a source's batches to an operator that runs the steps of its input itself."""
-        source = self._program.named[given.origin]
+    def _read_by(self, edge: spec.Input, reader: Any) -> None:
+        """Connects a source directly to an operator that runs its input's steps itself."""
+        source = self._program.named[edge.origin]
         assert isinstance(source, spec.Source)
         self.entries[source.number].add_named(reader)
-        self._readers[given.origin].append(reader.take)
+        self._readers[edge.origin].append(reader.take)
 
-    def _rows_read(self, given: spec.Input) -> RowSource | None:
-        """Returns the rows of a source with an input's steps. They have the columns with which the stream began."""
-        source = self._program.named[given.origin]
+    def _rows_read(self, edge: spec.Input) -> RowSource | None:
+        """Returns an input's row source with its steps, using the stored columns of the stream's first start."""
+        source = self._program.named[edge.origin]
         assert isinstance(source, spec.Source)
-        return None if source.rows is None else replace(source.rows, steps=given.steps)
+        return None if source.rows is None else replace(source.rows, steps=edge.steps)
 
     def _with_rows_read(self, operator: spec.OperatorSpec) -> Any:
+        """Returns an operator's functions, bound to the row source of the stored program."""
         functions = self._functions[operator.name]
         return functions._replace(reading=functions.reading._replace(source=self._rows_read(operator.inputs[0])))
 
     def _add_functions(self, operator: spec.Functions) -> None:
-        (given,) = operator.inputs
+        """Creates and connects an operator that runs Python functions."""
+        (edge,) = operator.inputs
         functions = self._functions[operator.name]
         forward = functools.partial(_give, self._readers[operator.name])
         if isinstance(functions, ResultFunctions):
-            mapped = MappedResults(functions, self._program.columns_in(given), operator.columns, forward)
+            mapped = MappedResults(functions, self._program.columns_in(edge), operator.columns, forward)
             mapped.keys = self._keys_of_functions.get(operator.name)
             self._connect(operator, 0, mapped.take)
             return
@@ -320,36 +329,43 @@ class OperatorGraph:
         functions = self._with_rows_read(operator)
         if operator.columns is None:
             self._lines.append(PassedLines(functions, forward, self._memory // 2))
-            self._read_by(given, self._lines[-1])
+            self._read_by(edge, self._lines[-1])
             return
-        readers = [one for one in self._program.operators if any(its.origin == operator.name for its in one.inputs)]
+        readers = [
+            other
+            for other in self._program.operators
+            if any(other_edge.origin == operator.name for other_edge in other.inputs)
+        ]
         numbers_rows = any(isinstance(reader, spec.Aggregate) for reader in readers)
         fed = FedRows(functions, operator.columns, forward, self._memory // 2, numbers_rows=numbers_rows)
         self.fed[operator.name] = fed
         self.states[operator.name] = fed
-        self._read_by(given, fed)
+        self._read_by(edge, fed)
 
     def _add_stateful(self, operator: spec.Stateful) -> StatefulOperator:
-        share = len(self._program.stateful)
-        whole = self._memory // 2 - self._ids_memory
-        memory = min(whole, max(LEAST_BYTES, (whole - RESERVED_BYTES) * 5 // 4))
+        """Creates and connects a stateful operator, with its share of the memory budget."""
+        stateful_count = len(self._program.stateful)
+        half_budget = self._memory // 2 - self._ids_memory
+        memory = min(half_budget, max(LEAST_BYTES, (half_budget - RESERVED_BYTES) * 5 // 4))
         if isinstance(operator, spec.Keyed):
-            keyed_count = sum([isinstance(one, spec.Keyed) for one in self._program.stateful])
-            of_all = (self._memory - self._ids_memory - KEYED_RESERVED_BYTES) * 3 // 4
-            of_others = memory // share * (share - keyed_count)
-            of_keyed = (of_all if of_all > 2 * KEYED_RESERVED_BYTES else memory) - of_others
-            return self._add_keyed(operator, of_keyed // keyed_count)
+            keyed_count = sum([isinstance(other, spec.Keyed) for other in self._program.stateful])
+            stateful_budget = (self._memory - self._ids_memory - KEYED_RESERVED_BYTES) * 3 // 4
+            aggregate_budget = memory // stateful_count * (stateful_count - keyed_count)
+            keyed_budget = (
+                stateful_budget if stateful_budget > 2 * KEYED_RESERVED_BYTES else memory
+            ) - aggregate_budget
+            return self._add_keyed(operator, keyed_budget // keyed_count)
         if isinstance(operator, spec.Aggregate):
-            return self._add_aggregate(operator, memory // share)
-        made = self._python_aggregate(operator, memory // share)
-        self._read_by(operator.inputs[0], made)
-        self._note_clock(operator.inputs[0], made.clock)
-        return made
+            return self._add_aggregate(operator, memory // stateful_count)
+        aggregate = self._python_aggregate(operator, memory // stateful_count)
+        self._read_by(operator.inputs[0], aggregate)
+        self._note_clock(operator.inputs[0], aggregate.clock)
+        return aggregate
 
     def _add_keyed(self, operator: spec.Keyed, memory: int) -> StatefulOperator:
         from mrcore.streaming.operators.keyed import KeyedRows
 
-        columns = [self._program.columns_in(given) for given in operator.inputs]
+        columns = [self._program.columns_in(edge) for edge in operator.inputs]
         keyed = KeyedRows(operator.step, self._functions.get(operator.name), columns, memory, self._folder)
         for number in range(len(operator.inputs)):
             self._connect(operator, number, functools.partial(keyed.take_input, number))
@@ -358,37 +374,41 @@ class OperatorGraph:
         return keyed
 
     def _add_aggregate(self, operator: spec.Aggregate, memory: int) -> StatefulOperator:
-        """An aggregate runs the steps of a single input itself, because its kernel can then be fused with the clock."""
+        """Creates and connects a native aggregate.
+
+        Where possible, the aggregate runs the steps of its single input itself, so that its kernel can be fused with
+        the event-time clock.
+        """
         from mrcore.streaming.operators.native_sessions import NativeSessions
         from mrcore.streaming.operators.native_windows import NativeWindows
         from mrcore.streaming.operators.running_groups import RunningGroups
         from mrcore.streaming.operators.window_changes import WindowChanges
 
-        kind: type[RunningGroups | NativeSessions | NativeWindows | WindowChanges] = RunningGroups
+        operator_class: type[RunningGroups | NativeSessions | NativeWindows | WindowChanges] = RunningGroups
         if isinstance(operator.windows, Pieces):
-            kind = NativeSessions
+            operator_class = NativeSessions
         elif operator.windows is not None:
-            kind = WindowChanges if operator.panes else NativeWindows
-        given = operator.inputs[0]
-        has_join = any(isinstance(step, Lookup) for step in given.steps)
-        is_alone = len(operator.inputs) == 1 and not self._program.adds_rows(operator, given)
+            operator_class = WindowChanges if operator.panes else NativeWindows
+        edge = operator.inputs[0]
+        has_join = any(isinstance(step, Lookup) for step in edge.steps)
+        has_simple_input = len(operator.inputs) == 1 and not self._program.adds_rows(operator, edge)
         if (
-            is_alone
-            and self._is_tried(given)
+            has_simple_input
+            and self._is_tried(edge)
             and not has_join
-            and sum(isinstance(one, Clock) for one in given.steps) < 2
+            and sum(isinstance(step, Clock) for step in edge.steps) < 2
         ):
-            columns = self._program.columns_of(given.origin)
+            columns = self._program.columns_of(edge.origin)
             assert columns is not None
-            fused = kind(operator, columns, given.steps, memory, self._folder)
-            self._note_clock(given, fused.clock)
-            self._readers[given.origin].append(fused.take)
-            del self.taken[operator.name]  # a call to count them would show in its throughput
+            fused = operator_class(operator, columns, edge.steps, memory, self._folder)
+            self._note_clock(edge, fused.clock)
+            self._readers[edge.origin].append(fused.take)
+            del self.taken[operator.name]  # an extra call to count the input rows would reduce throughput
             return fused
-        made = kind(operator, self._program.columns_in(given), (), memory, self._folder)
+        aggregate = operator_class(operator, self._program.columns_in(edge), (), memory, self._folder)
         for number in range(len(operator.inputs)):
-            self._connect(operator, number, made.take)
-        return made
+            self._connect(operator, number, aggregate.take)
+        return aggregate
 
     def _python_aggregate(self, operator: spec.Count | spec.PythonAggregate, memory: int) -> StatefulOperator:
         if isinstance(operator, spec.Count):
@@ -410,7 +430,7 @@ class OperatorGraph:
 
 
 class RowNumbers:
-    """Numbers rows of which several may come of one record, so that they keep their order in each partition."""
+    """Gives rows increasing numbers, so that they keep their order when one record expands into several rows."""
 
     def __init__(self, take: Take) -> None:
         self._take = take
@@ -428,12 +448,16 @@ class RowNumbers:
         self._next = max(self._next, int(read_state(path)))
 
 
-def _run_steps(steps: NativeSteps, take: Take, moves_first: bool, batch: Any, partition: int, first: int) -> None:
+def _run_steps(steps: NativeSteps, take: Take, advances_first: bool, batch: Any, partition: int, first: int) -> None:
+    """Runs native steps on a batch and passes the non-empty results to ``take``.
+
+    With ``advances_first``, the row number passed along advances by the size of each result.
+    """
     try:
-        for made in steps.run(batch):
-            if rows := made.rows:
-                take(made, partition, first)
-                first += rows if moves_first else 0
+        for result in steps.run(batch):
+            if rows := result.rows:
+                take(result, partition, first)
+                first += rows if advances_first else 0
     except OverflowError as error:
         raise MrcoreError(str(error)) from error
 
@@ -444,6 +468,7 @@ def _give(readers: list[Take], batch: Any, partition: int, first: int) -> None:
 
 
 def _take_untimed(clock: Any) -> dict[str, int]:
+    """Returns and resets a clock's count of the rows that it dropped for lack of an event time."""
     count = clock.left_out
     clock.left_out = 0
     return {"rows_untimed": count} if count else {}

@@ -1,10 +1,10 @@
 """``process()`` and the joins of two streams, as operators of a stream; :mod:`mrcore.engine.keyed` does the work.
 
-Each worker sorts the rows that it reads by time. At the end of an epoch, those up to the watermark go to the workers
-that have their keys.
+Each worker sorts the rows that it reads by event time. At the end of an epoch, the rows up to the watermark are sent to
+the workers that own their keys.
 
-A full sort buffer ends the epoch if all sinks are files, because its rows would be spilled and read again a moment
-later. Other sinks pay too much for a commit.
+If all sinks are files, a full sort buffer ends the epoch, because its rows would otherwise be spilled only to be read
+back a moment later. For other sinks, an extra commit costs too much.
 """
 
 from __future__ import annotations
@@ -38,16 +38,16 @@ if TYPE_CHECKING:
 
 
 class KeyedRows(StatefulOperator):
-    """The operator; see :class:`mrcore.streaming.operators.base.StatefulOperator`.
+    """The stateful operator for ``process()`` and for joins of two streams.
 
     Args:
         function: the user's :class:`mrcore.KeyedProcess`, if the step has one.
-        columns: of each input.
-        memory: bytes that it may hold.
-        folder: of the stream's runs.
+        columns: the columns of each input.
+        memory: the memory budget in bytes.
+        folder: the directory of the stream's runs.
 
     Attributes:
-        last_event: the greatest event time that the sources before it have read.
+        last_event: the greatest event time that the upstream sources have read.
     """
 
     keeps_keys = True
@@ -81,11 +81,11 @@ class KeyedRows(StatefulOperator):
         return self._buffer.is_full
 
     def take_input(self, number: int, batch: Columns, partition: int, first: int) -> None:
-        """Takes a batch of one input."""
+        """Adds a batch from input ``number`` to the sort buffer."""
         self._buffer.add(number, batch, (partition << ROW_BITS) + first)
 
     def break_ties(self, number: int) -> None:
-        """See :meth:`mrcore.engine.keyed.operators.SortBuffer.break_ties`."""
+        """Enables tie-breaking for an input; see :meth:`mrcore.engine.keyed.operators.SortBuffer.break_ties`."""
         self._buffer.break_ties(number)
 
     def sort_keys(self) -> SortKeys:
@@ -128,10 +128,10 @@ class KeyedRows(StatefulOperator):
 
 
 class _Skips:
-    """Decides about the calls of a function that have failed.
+    """Applies the stream's bad-row policy to failed calls of a user function.
 
     Attributes:
-        calls: the kernel, whose count of calls a rate of bad rows refers to.
+        calls: the kernel that makes the calls. Its call count is the denominator of the bad-row rate.
     """
 
     def __init__(self) -> None:

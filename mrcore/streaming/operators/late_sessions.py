@@ -1,7 +1,7 @@
-"""Finds the rows of a stream that come too late for the sessions of their key, within a budget.
+"""Finds the rows that arrive too late for their key's sessions, within a memory budget.
 
-The rules are those of :mod:`mrcore.windowing.sessions`. Rows wait for their turn in sorted runs, by the watermark that
-their partition had, and each key keeps the bounds of its sessions until no row can join them.
+It follows the rules of :mod:`mrcore.windowing.sessions`. Pending rows are kept in sorted runs, ordered by their
+partition's watermark at arrival. Each key keeps the bounds of its sessions until no row can join them.
 """
 
 from __future__ import annotations
@@ -41,24 +41,25 @@ if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import StateRun
 
 WAITING = b"-waiting.run"
-"""Ends the name of the run in a snapshot with the rows whose turn has not come."""
-CHUNK_BYTES = 256 << 10  # of rows that are sorted, or decided, at a time
+"""The suffix of the checkpoint run that holds the pending rows."""
+CHUNK_BYTES = 256 << 10  # the bytes of rows that are sorted or processed at a time
 _A_LATE_ROW = "a late row"
-_TURN = struct.Struct(">Q12sQQ")  # the watermark from TIME_MIN on, the partition, and the two halves of the position
+# A pending row's sort key: watermark - TIME_MIN, partition, and the two halves of the position.
+_TURN = struct.Struct(">Q12sQQ")
 
 
 class LateFunctions(NamedTuple):
-    """What becomes of rows.
+    """The functions and settings with which :class:`LateSessionRows` processes rows.
 
     Attributes:
-        reading: has the functions that make rows of what is read.
-        clock: gives them their times.
-        between: makes the rows that the sessions get.
+        reading: the input, and the functions that turn it into rows.
+        clock: assigns event times to the rows.
+        between: runs the steps between the clock and the sessions.
         key_of: returns the key of a row.
-        gap, grace: microseconds. Only the time at which a session is forgotten decides which rows are late, so its
-            close delay counts as grace.
-        after: makes the rows that come out of a late one.
-        line: makes the text of one of them.
+        gap, grace: in microseconds. Lateness depends only on when a session is dropped, so ``grace`` includes the close
+            delay.
+        after: returns the output rows for a late row.
+        line: formats an output row as text.
     """
 
     reading: Reading
@@ -72,11 +73,11 @@ class LateFunctions(NamedTuple):
 
 
 class LateSessionRows(StatefulOperator):
-    """The operator; see :class:`mrcore.streaming.operators.base.StatefulOperator`.
+    """The stateful operator that emits the rows which arrive too late for their sessions.
 
     Args:
-        memory: bytes that it may hold.
-        folder: takes what does not fit.
+        memory: the memory budget in bytes.
+        folder: the spill directory.
     """
 
     def __init__(self, functions: LateFunctions, memory: int, folder: bytes) -> None:
@@ -86,11 +87,12 @@ class LateSessionRows(StatefulOperator):
             None if bound < 0 else bound for bound in (functions.clock.disorder, functions.clock.future)
         ]
         self._clock = PartitionClock(disorder, future)
-        self._input = ElementInput(functions.reading, Sink(), memory, (("filter", self._take),))  # which keeps none
+        # The filter consumes every row.
+        self._input = ElementInput(functions.reading, Sink(), memory, (("filter", self._take),))
         self._untimed = 0
         self._partition = ""
-        self._number = 0  # of the element at work
-        self._made = 0  # rows of that element
+        self._number = 0  # the position of the current input element
+        self._made = 0  # the rows produced from that element so far
 
     @property
     def clock(self) -> PartitionClock:
@@ -105,6 +107,7 @@ class LateSessionRows(StatefulOperator):
         self._input.take(batch, self.source, first)
 
     def _take(self, row: Any) -> None:
+        """Assigns a row its event time, runs the steps before the sessions, and queues the results."""
         functions = self._functions
         time = time_of(value_of_column(row, functions.clock.time), functions.clock)
         if time is None:
@@ -115,11 +118,13 @@ class LateSessionRows(StatefulOperator):
         if self._input.number != self._number:
             self._number = self._input.number
             self._made = 0
-        for made in functions.between({**row, TIMES[0]: time, TIMES[1]: watermark}):
-            at, before = map(made.pop, TIMES)
-            place = self._number << 32 | self._made  # because functions may make several rows of one
+        for result in functions.between({**row, TIMES[0]: time, TIMES[1]: watermark}):
+            event_time, arrival_watermark = map(result.pop, TIMES)
+            position = self._number << 32 | self._made  # unique even if an element yields several rows
             self._made += 1
-            self._store.take(Queued(before, self._partition, place, (functions.key_of(made), at, made)))
+            self._store.take(
+                Queued(arrival_watermark, self._partition, position, (functions.key_of(result), event_time, result))
+            )
 
     def counters(self) -> dict[str, int]:
         counts = {"rows_untimed": self._untimed} if self._untimed else {}
@@ -135,7 +140,7 @@ class LateSessionRows(StatefulOperator):
             bad.results += 1
             try:
                 with UserCode(lambda: _A_LATE_ROW):
-                    lines = [self._functions.line(made) for made in self._functions.after(visible(row))]
+                    lines = [self._functions.line(result) for result in self._functions.after(visible(row))]
             except UserCodeError as error:
                 bad.skip_result(row, error, bad_rows.reason_of(error, _A_LATE_ROW))
                 continue
@@ -152,16 +157,16 @@ class LateSessionRows(StatefulOperator):
             store.bounds.restore(path, segment)
         elif path.endswith(WAITING):
             store.waiting.runs.append(run_of(path, segment))
-            store.due = TIME_MIN + 1  # nobody knows; the next epoch does
-        else:  # up to version 3, a snapshot is a pickle
-            old, _ = loads(read_state(path))  # the file is ours
+            store.due = TIME_MIN + 1  # unknown until the next epoch computes it
+        else:  # up to version 3, a checkpoint is a pickle
+            old, _ = loads(read_state(path))  # safe: the stream wrote this file
             store.bounds.migrate(old._sessions._sessions, _packed)
             for row in old._queue._waiting:
                 store.take(row)
 
 
 class _Sessions:
-    """The rows that wait for their turn, and the bounds of the sessions of each key."""
+    """Holds the pending rows and the bounds of each key's sessions."""
 
     def __init__(self, gap: int, grace: int, memory: int, folder: bytes) -> None:
         self._gap = gap
@@ -177,29 +182,33 @@ class _Sessions:
         return bool(array.array("q", packed)[-1] - 1 + self._grace <= self._closed)
 
     def take(self, row: Queued[tuple[Any, int, Any]]) -> None:
-        turn = _TURN.pack(row.watermark - TIME_MIN, row.partition.encode(), *divmod(row.position, 1 << 32))
-        self._new.append((turn, event := dumps_by_name(row.event)))
-        self._size = self._size + len(turn) + len(event)
+        """Buffers a row until the stream's watermark passes the watermark at which the row arrived."""
+        sort_key = _TURN.pack(row.watermark - TIME_MIN, row.partition.encode(), *divmod(row.position, 1 << 32))
+        self._new.append((sort_key, event := dumps_by_name(row.event)))
+        self._size = self._size + len(sort_key) + len(event)
         self.due = min(self.due, row.watermark + 1)
         if self._size >= CHUNK_BYTES:
             self._sort()
 
     def _sort(self) -> None:
-        new = sorted(self._new)
+        """Moves the buffered rows into a sorted run of pending rows."""
+        records = sorted(self._new)
         self._new = []
         self._size = 0
-        if new:
-            self.waiting.add(b"".join([record_of(turn, event) for turn, event in new]))
+        if records:
+            self.waiting.add(b"".join([record_of(sort_key, event) for sort_key, event in records]))
 
     def _take_before(self, border: bytes | None) -> Merge:
+        """Removes and merges the pending rows whose sort key is below ``border``, or all of them if it is None."""
         self._sort()
         return Merge([run.take(border) for run in self.waiting.runs], "records", room=BLOCK_SIZE, kind="values")
 
     def advance(self, watermark: int) -> Iterator[Any]:
+        """Adds the pending rows that arrived before ``watermark`` to their sessions, and yields the late ones."""
         border = None if watermark == TIME_MAX else (watermark - TIME_MIN).to_bytes(8)
         for block in self._take_before(border):
             events = read_groups([block])
-            rows = [(_TURN.unpack(turn)[0] + TIME_MIN, *loads(event)) for turn, (event,) in events]
+            rows = [(_TURN.unpack(sort_key)[0] + TIME_MIN, *loads(event)) for sort_key, (event,) in events]
             for number in self._late_among(rows):
                 yield rows[number][3]
         self.waiting.runs = [run for run in self.waiting.runs if not run.is_empty]
@@ -207,27 +216,34 @@ class _Sessions:
         self.due = watermark + 1 if self.waiting.runs else TIME_MAX
 
     def _late_among(self, rows: list[tuple[Any, ...]]) -> list[int]:
-        """Adds rows to their sessions, each a watermark, a key and a time. Returns the indices of the late ones."""
-        of_key = dict[bytes, list[int]]()
+        """Adds rows of (watermark, key, time, value) to their sessions, and returns the indexes of the late rows."""
+        rows_by_key = dict[bytes, list[int]]()
         late = list[int]()
         for number, row in enumerate(rows):
-            of_key.setdefault(row[1], []).append(number)
+            rows_by_key.setdefault(row[1], []).append(number)
 
         def with_rows(key: bytes, before: Any, _: bytes) -> bytes | None:
             times = array.array("q", before or b"")
             sessions = list(map(Window, times[::2], times[1::2]))
-            for number in of_key[key]:
+            for number in rows_by_key[key]:
                 watermark, _, time, _ = rows[number]
-                sessions = [one for one in sessions if one.end - 1 + self._grace > watermark]
-                met = [one for one in sessions if one.end >= time and one.start <= time + self._gap]
-                if met or time + self._gap - 1 + self._grace > watermark:
-                    starts, ends = zip((time, time + self._gap), *met, strict=True)
-                    sessions = sorted([Window(min(starts), max(ends)), *[one for one in sessions if one not in met]])
+                sessions = [session for session in sessions if session.end - 1 + self._grace > watermark]
+                overlapping = [
+                    session for session in sessions if session.end >= time and session.start <= time + self._gap
+                ]
+                if overlapping or time + self._gap - 1 + self._grace > watermark:
+                    starts, ends = zip((time, time + self._gap), *overlapping, strict=True)
+                    sessions = sorted(
+                        [
+                            Window(min(starts), max(ends)),
+                            *[session for session in sessions if session not in overlapping],
+                        ]
+                    )
                 else:
                     late.append(number)
             return _packed(sessions) or None
 
-        for _ in self.bounds.update([(key, b"") for key in sorted(of_key)], with_rows):
+        for _ in self.bounds.update([(key, b"") for key in sorted(rows_by_key)], with_rows):
             pass
         return sorted(late)
 

@@ -1,4 +1,4 @@
-"""Sessions and their groups, in native code; see :class:`mrcore.streaming.operators.base.StatefulOperator`."""
+"""Aggregates rows by session window in native code."""
 
 from __future__ import annotations
 
@@ -27,12 +27,15 @@ if TYPE_CHECKING:
 
 
 class NativeSessions(StatefulOperator):
-    """The operator. Its arguments are as of :class:`mrcore.streaming.operators.native_windows.WindowedRows`."""
+    """The stateful operator that aggregates rows by session window.
+
+    It takes the same arguments as :class:`mrcore.streaming.operators.native_windows.WindowedRows`.
+    """
 
     keeps_keys = True
 
     is_prompt = False
-    """See :meth:`mrcore.streaming.state.session_state.SessionState.look`. Only the driver of a test sets it."""
+    """The ``prompt`` argument of :meth:`mrcore.streaming.state.session_state.SessionState.look`. Set only in tests."""
 
     def __init__(
         self, aggregate: Aggregate, columns: tuple[Column, ...], steps: tuple[RowStep, ...], memory: int, folder: bytes
@@ -43,7 +46,7 @@ class NativeSessions(StatefulOperator):
         self._pieces = self._pipeline.pieces
         self._state = SessionState(aggregate, row_spec.columns_after(columns, steps), memory, spill_path(folder))
         self.key_columns = len(aggregate.by) - len(BOUNDS)
-        # of the last close
+        # The arguments of the last call to close().
         self._watermark = TIME_MIN
         self._is_early = False
         self._pace = Pace()
@@ -54,17 +57,17 @@ class NativeSessions(StatefulOperator):
 
     @property
     def due(self) -> int:
-        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other methods.
+        """The lowest watermark at which sessions may emit rows.
 
-        A look takes as long as there are open sessions, so there is a rest behind it.
+        Emitting scans all open sessions, so nothing is due during a cool-down period after each scan.
         """
         return TIME_MAX if self._pace.rests else min(self._pieces.due, self._state.due)
 
     def take(self, batch: Columns, partition: int, first: int) -> None:
         self._pieces.begin(partition, first)
         try:
-            for made in self._pipeline.run(batch):
-                self._state.add(made)
+            for pieces in self._pipeline.run(batch):
+                self._state.add(pieces)
         except OverflowError as error:
             raise MrcoreError(str(error)) from error
 

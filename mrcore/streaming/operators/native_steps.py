@@ -1,8 +1,8 @@
 """Runs the native steps between two operators of a stream, and skips the rows on which an expression fails.
 
-The worker finds the failing rows of a source beforehand (:mod:`mrcore.engine.rows.failing_rows`), so that it can name
-their place in the file. It cannot do so behind a join, a test for lateness or another operator. There the steps
-themselves find them, and the dead letter has the row.
+The worker detects a source's failing rows in advance (:mod:`mrcore.engine.rows.failing_rows`), so that it can report
+their position in the file. That is impossible after a join, a lateness test or another operator. There the steps detect
+failures themselves, and the dead letter contains the row.
 """
 
 from __future__ import annotations
@@ -26,36 +26,36 @@ if TYPE_CHECKING:
 
 
 def is_plain(step: RowStep) -> bool:
-    """Whether a step needs nothing but the row."""
+    """Whether a step is stateless and depends only on the current row."""
     return isinstance(step, Where | Select | Explode)
 
 
 class NativeSteps:
-    """Some steps.
+    """Runs a sequence of native steps on batches of rows.
 
     Args:
-        columns: of the rows before them.
-        are_tried: the worker tries the first steps on these rows.
+        columns: the columns of the input rows.
+        are_tried: the worker checks the input in advance for rows on which the first steps fail.
 
     Attributes:
-        timed: the pipeline with the first clock among them, if there is one.
+        timed: the pipeline that contains the first event-time clock, if any.
     """
 
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], *, are_tried: bool) -> None:
         self._stages: list[RowPipeline | ResultSteps | TableJoin] = []
         self.timed: RowPipeline | None = None
         for plain, group in itertools.groupby(steps, is_plain):
-            for some in [tuple(group)] if plain else [(step,) for step in group]:
+            for stage_steps in [tuple(group)] if plain else [(step,) for step in group]:
                 stage: RowPipeline | ResultSteps | TableJoin
-                if isinstance(some[0], Lookup):
-                    stage = TableJoin(columns, some[0])
+                if isinstance(stage_steps[0], Lookup):
+                    stage = TableJoin(columns, stage_steps[0])
                 elif plain and (self._stages or not are_tried):
-                    stage = ResultSteps(columns, some)
+                    stage = ResultSteps(columns, stage_steps)
                 else:
-                    stage = RowPipeline(columns, some)
-                    self.timed = self.timed or (stage if isinstance(some[0], Clock) else None)
+                    stage = RowPipeline(columns, stage_steps)
+                    self.timed = self.timed or (stage if isinstance(stage_steps[0], Clock) else None)
                 self._stages.append(stage)
-                columns = columns_after(columns, some)
+                columns = columns_after(columns, stage_steps)
 
     @property
     def clock(self) -> windows.Clock | None:
@@ -69,7 +69,7 @@ class NativeSteps:
                 stage.use(tables)
 
     def run(self, batch: Columns) -> Iterable[Columns]:
-        """Returns the new rows of a batch, each batch valid until the next one."""
+        """Runs the steps on a batch and returns the resulting batches, each valid until the next."""
         batches: Iterable[Columns] = (batch,)
         for stage in self._stages:
             batches = itertools.chain.from_iterable(map(stage.run, batches))
@@ -92,7 +92,7 @@ class TableJoin:
 
 
 class ResultSteps:
-    """Takes steps on rows that are in no file, and skips those on which an expression fails if it may."""
+    """Runs steps on computed rows, skipping the rows on which an expression fails if the stream allows that."""
 
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...]) -> None:
         self._columns = columns
@@ -107,32 +107,34 @@ class ResultSteps:
         return self._run_counting(batch)
 
     def _run_counting(self, batch: Columns) -> Iterator[Columns]:
+        """Runs steps that can fail, skipping the failing rows and counting all rows for the bad-row rate."""
         bad = bad_rows.current()
         before = bad.results
-        if (made := _made_of(batch, self._pipeline)) is None:
-            made = itertools.chain.from_iterable(map(self._pipeline.run, self._without_failing(batch, bad)))
-        yield from made
+        if (results := _made_of(batch, self._pipeline)) is None:
+            results = itertools.chain.from_iterable(map(self._pipeline.run, self._without_failing(batch, bad)))
+        yield from results
         bad.results = before + batch.rows
 
     def _without_failing(self, batch: Columns, bad: bad_rows.BadRows) -> Iterator[Columns]:
+        """Yields the slices of a batch between its failing rows, and reports each failing row to ``bad``."""
         failing = FailingRows(self._columns, self._steps)
         names = tuple([column.name for column in self._columns])
         start = 0
         before = bad.results
-        for at, reason in failing.find(batch):
-            yield failing.rows_of(batch, start, at)
-            start = at + 1
-            bad.results = before + at + 1
-            bad.skip_result(batch.dicts(names, at, at + 1)[0], bad_rows.expression_error(reason), reason)
+        for index, reason in failing.find(batch):
+            yield failing.rows_of(batch, start, index)
+            start = index + 1
+            bad.results = before + index + 1
+            bad.skip_result(batch.dicts(names, index, index + 1)[0], bad_rows.expression_error(reason), reason)
         yield failing.rows_of(batch, start, batch.rows)
 
 
 def _made_of(batch: Columns, pipeline: RowPipeline) -> Iterable[Columns] | None:
-    """Returns the new rows of a batch; None if a step fails on it."""
+    """Runs a pipeline on a batch and returns the results, or None if a step fails on any row."""
     if pipeline.fails_late:
         return None if pipeline.fails_on(batch) else pipeline.run(batch)
     try:
-        made = pipeline.run(batch)
-        return itertools.chain(list(itertools.islice(made, 1)), made)
+        results = pipeline.run(batch)
+        return itertools.chain(list(itertools.islice(results, 1)), results)
     except OverflowError:
         return None

@@ -1,4 +1,4 @@
-"""Windows of a fixed size and their groups, in native code; see :class:`StatefulOperator`."""
+"""Aggregates rows by fixed-size window in native code."""
 
 from __future__ import annotations
 
@@ -28,13 +28,13 @@ if TYPE_CHECKING:
 
 
 class WindowedRows(StatefulOperator):
-    """The part of an operator that groups rows by window.
+    """The base class of the fixed-size window operators, which groups incoming rows by window.
 
     Args:
-        columns, steps: of the rows that it takes, and what it does with them before their windows. Without a clock
-            among the steps, the rows have their times already.
-        memory: bytes that it may hold.
-        folder: takes what does not fit, in a file that has no name once it is written.
+        columns: the columns of the input rows.
+        steps: the steps to run before assigning windows. If they include no clock, the rows already have event times.
+        memory: the memory budget in bytes.
+        folder: the spill directory. Spill files are unlinked once written.
     """
 
     def __init__(
@@ -57,13 +57,14 @@ class WindowedRows(StatefulOperator):
         if aggregate.is_order_sensitive:
             self._numbers = Numbers([column.type for column in columns])
             columns = (*columns, Column(NUMBER, "int"))
-        self._columns = columns  # of rows that have times
+        self._columns = columns  # the columns after event times are assigned
         self.key_columns = len(grouping.by) if layout_of(grouping).series else -1
         self._windows = RowPipeline(columns, (windows,), together=overlap != (0, 0))
         self._places = None if self._state.panes is None else _places_of(columns, windows)
+        # The fast path: a kernel that fuses the event-time clock with grouping by pane.
         self._near = None
-        is_next_to_windows = self._clock is not None and self._clock.seen is None and at == len(steps) - 1
-        if self._state.panes is not None and self._numbers is None and is_next_to_windows:
+        clock_is_last_step = self._clock is not None and self._clock.seen is None and at == len(steps) - 1
+        if self._state.panes is not None and self._numbers is None and clock_is_last_step:
             self._near = self._state.panes.near(self._timed.clock)
 
     @property
@@ -71,35 +72,38 @@ class WindowedRows(StatefulOperator):
         return self._clock
 
     def take(self, batch: Columns, partition: int, first: int) -> None:
-        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other method."""
+        """Runs the steps on a batch and adds the rows to their windows."""
         try:
-            for made in (batch,) if self._before is None else self._before.run(batch):
-                near = None if self._near is None else self._near.take(made)
-                if near != ():  # nearly all batches end here if the key is a number
-                    self._take_rest(made, near, partition, first)
-                first += made.rows
+            for rows in (batch,) if self._before is None else self._before.run(batch):
+                leftovers = None if self._near is None else self._near.take(rows)
+                if leftovers != ():  # with a numeric key, the fast path handles nearly all batches completely
+                    self._take_rest(rows, leftovers, partition, first)
+                first += rows.rows
         except OverflowError as error:
             raise MrcoreError(str(error)) from error
         except MemoryError as error:
             raise BudgetError(f"{error}: give the stream more memory") from error
 
     def _take_rest(
-        self, batch: Columns, near: Iterable[tuple[int, Columns]] | None, partition: int, first: int
+        self, batch: Columns, leftovers: Iterable[tuple[int, Columns]] | None, partition: int, first: int
     ) -> None:
-        """Takes the rows of each pane that the native path has left; None: all rows have yet to meet the clock."""
-        if near is not None:
+        """Groups the rows that the fast path did not handle, and spills if the state is full.
+
+        ``leftovers`` has those rows by pane. If it is None, the whole batch has yet to pass the event-time clock.
+        """
+        if leftovers is not None:
             assert self._state.panes is not None
-            for pane, columns in near:
+            for pane, columns in leftovers:
                 self._state.panes.add(pane, columns)
         else:
-            for made in self._timed.run(batch):
-                self._group(made if self._numbers is None else self._numbers.run(made, partition, first))
-                first += made.rows
+            for timed in self._timed.run(batch):
+                self._group(timed if self._numbers is None else self._numbers.run(timed, partition, first))
+                first += timed.rows
         if self._state.is_full:
             self._state.spill(self._paths)
 
     def _group(self, timed: Columns) -> None:
-        """Groups rows that have times."""
+        """Groups rows that have event times: by pane where possible, and otherwise by window."""
         panes = self._state.panes
         places = self._places
         if panes is None or places is None:
@@ -112,19 +116,19 @@ class WindowedRows(StatefulOperator):
                 panes.add(pane, columns)
 
     def _group_by_window(self, timed: Columns) -> None:
-        for made in self._windows.run(timed):
-            self._state.add(made)
+        for windowed in self._windows.run(timed):
+            self._state.add(windowed)
 
     def counters(self) -> dict[str, int]:
         return dict((*self._timed.counters(), *self._windows.counters()))
 
 
 class NativeWindows(WindowedRows):
-    """The operator of windows whose rows never change."""
+    """The operator for fixed-size windows that emit each result once, without early or late updates."""
 
     @property
     def due(self) -> int:
-        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other methods."""
+        """The lowest watermark at which an open window closes."""
         return self._state.due
 
     def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
@@ -142,13 +146,14 @@ class NativeWindows(WindowedRows):
 
 
 def _places_of(columns: tuple[Column, ...], step: Windows) -> Places:
+    """Returns the kernel that splits a batch of rows by pane, given their event times."""
     names = [column.name for column in columns]
-    kept = [at for at, name in enumerate(names) if name not in (*TIMES, *BOUNDS)]
+    data_columns = [index for index, name in enumerate(names) if name not in (*TIMES, *BOUNDS)]
     lattice = Lattice(step.size, step.every, step.offset)
     return Places(
         [column.type for column in columns],
         [names.index(name) for name in TIMES],
-        kept,
+        data_columns,
         step.size,
         step.every,
         step.offset,

@@ -1,7 +1,7 @@
-"""Groups without windows by Python functions; see :class:`mrcore.streaming.operators.base.StatefulOperator`.
+"""Maintains running aggregates per group, without windows, in Python.
 
-It does what native code does not: functions of the user, and aggregates that need all values of a group, such as a
-median. A group keeps the states of its aggregates for each partition, because the order of values may matter.
+This covers the cases that native code does not: user functions, and aggregates that need all values of a group, such as
+a median. A group keeps separate aggregate states for each partition, because the order of values may matter.
 """
 
 from __future__ import annotations
@@ -36,15 +36,15 @@ if TYPE_CHECKING:
 
 
 class GroupFunctions(NamedTuple):
-    """What becomes of rows.
+    """The functions with which :class:`PythonGroups` processes rows.
 
     Attributes:
-        before: makes rows of what is read.
+        before: returns the rows to group for an input row.
         key_of: returns the key of a row.
-        kept: returns what a group keeps of a row.
-        aggregate: makes a row of what a group has kept.
-        after: makes the rows that come out of that one.
-        line: makes the text of one of them.
+        kept: returns the values of a row that the aggregates need.
+        aggregate: computes a group's result row from those values.
+        after: returns the output rows for a result row.
+        line: formats an output row as text.
     """
 
     before: Callable[[Any], Iterable[Any]]
@@ -56,12 +56,12 @@ class GroupFunctions(NamedTuple):
 
 
 class PythonGroups(StatefulOperator):
-    """The operator of any such program.
+    """The stateful operator that aggregates groups in Python, and emits the changed groups in each epoch.
 
     Args:
-        source: has the columns that are read, and steps of native code before the functions.
-        memory: bytes that it may hold.
-        folder: takes what does not fit.
+        source: the input columns, and the native steps that run before the functions.
+        memory: the memory budget in bytes.
+        folder: the spill directory.
     """
 
     def __init__(self, functions: GroupFunctions, source: RowSource, memory: int, folder: bytes) -> None:
@@ -72,14 +72,14 @@ class PythonGroups(StatefulOperator):
         self._groups = RunningValues(memory // 2, folder)
         self._has_steps = bool(source.steps)
         self._has_clock = any(isinstance(step, row_spec.Clock) for step in source.steps)
-        self._states: dict[int, list[Any]] = {}  # of the group at work, by partition
+        self._states: dict[int, list[Any]] = {}  # the current group's aggregate states, by partition
 
     @property
     def clock(self) -> Clock | None:
         return self._pipeline.clock if self._has_clock else None
 
     def take(self, batch: Columns, partition: int, first: int) -> None:
-        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other methods."""
+        """Groups a batch and adds its partial aggregate states to the epoch's changes."""
         functions = self._functions
         groups = dict[bytes, list[Any]]()
         number = first
@@ -103,9 +103,9 @@ class PythonGroups(StatefulOperator):
         for number, rows in enumerate(self._each_row(batch), first):
             try:
                 with guard:
-                    wanted = () if number in bad.history.known else itertools.chain(*map(functions.before, rows))
-                    made = [(functions.key_of(row), functions.kept(row)) for row in wanted]
-                    self._fold([kept for _, kept in made])  # an aggregate may refuse a value
+                    results = () if number in bad.history.known else itertools.chain(*map(functions.before, rows))
+                    keyed_values = [(functions.key_of(row), functions.kept(row)) for row in results]
+                    self._fold([values for _, values in keyed_values])  # an aggregate may refuse a value
             except UserCodeError as error:
                 reason = bad_rows.reason_of(error, f"{self.source}, row ")
                 if not bad_rows.is_of_row(error):
@@ -113,22 +113,22 @@ class PythonGroups(StatefulOperator):
                 if not bad.skip_failed(number - bad.first, error, reason):
                     return
             else:
-                for key, kept in made:
-                    groups.setdefault(key, []).append(kept)
+                for key, values in keyed_values:
+                    groups.setdefault(key, []).append(values)
 
     def _each_row(self, batch: Columns) -> Iterator[list[dict[str, Any]]]:
-        """Yields for each row of a batch what the native steps leave of it."""
+        """Yields the results of the native steps separately for each row of a batch."""
         if not self._has_steps:
             yield from ([row] for row in batch.dicts(self._names))
             return
-        part = Columns(batch.types)
-        for at in range(batch.rows):
-            part.copy_rows(batch, at, at + 1)
-            yield list(self._rows_of(part))
+        single_row = Columns(batch.types)
+        for index in range(batch.rows):
+            single_row.copy_rows(batch, index, index + 1)
+            yield list(self._rows_of(single_row))
 
     def _rows_of(self, batch: Columns) -> Iterator[dict[str, Any]]:
-        for made in self._pipeline.run(batch):
-            yield from made.dicts(self._names)
+        for result in self._pipeline.run(batch):
+            yield from result.dicts(self._names)
 
     def _fold(self, rows: list[Any]) -> list[Any]:
         return list(self._functions.aggregate.fold(rows))
@@ -153,14 +153,16 @@ class PythonGroups(StatefulOperator):
             if lines:
                 yield len(lines), b"".join(lines)
 
-    def _with(self, key: bytes, before: Any, new: list[bytes]) -> bytes:
-        """Returns the states of a group that has got rows, and leaves them in ``_states``."""
-        states: dict[int, list[Any]] = {} if before is None else loads(before)
-        for part in new:
-            for partition, later in loads(part).items():
+    def _with(self, key: bytes, stored: Any, updates: list[bytes]) -> bytes:
+        """Merges new partial states into a group's stored states. Returns them pickled, and sets ``_states``."""
+        states: dict[int, list[Any]] = {} if stored is None else loads(stored)
+        for update in updates:
+            for partition, later in loads(update).items():
                 states.setdefault(partition, []).extend(later)
         with UserErrors(_of_a_group):
-            self._states = {partition: self._functions.aggregate.merge(one, []) for partition, one in states.items()}
+            self._states = {
+                partition: self._functions.aggregate.merge(partials, []) for partition, partials in states.items()
+            }
         return dumps_by_name(self._states)
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
@@ -169,12 +171,13 @@ class PythonGroups(StatefulOperator):
     def restore(self, path: bytes, segment: int, watermark: int) -> None:
         if path.endswith(VALUES):
             self._groups.restore(path, segment)
-        else:  # up to version 3, a snapshot has all rows, each with its partition and its number there
-            self._groups.migrate(loads(read_state(path)), self._of_rows)  # the file is ours
+        else:  # up to version 3, a checkpoint holds all rows, each with its partition and row number
+            self._groups.migrate(loads(read_state(path)), self._of_rows)  # safe: the stream wrote this file
 
     def _of_rows(self, rows: list[tuple[tuple[int, int], Any]]) -> bytes:
-        by_partition = itertools.groupby(sorted(rows, key=lambda placed: placed[0]), lambda placed: placed[0][0])
-        return dumps_by_name({partition: self._fold([row for _, row in placed]) for partition, placed in by_partition})
+        """Converts a group's rows from a legacy checkpoint to pickled aggregate states, by partition."""
+        by_partition = itertools.groupby(sorted(rows, key=lambda entry: entry[0]), lambda entry: entry[0][0])
+        return dumps_by_name({partition: self._fold([row for _, row in entry]) for partition, entry in by_partition})
 
 
 def _of_a_group() -> str:

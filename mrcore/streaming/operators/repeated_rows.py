@@ -1,8 +1,8 @@
-"""Streams that leave out events that come again: the ids that they know outlive a restart.
+"""Checkpoints the event ids that ``distinct(within=)`` has seen, so that they survive a restart.
 
-The clock of the rows does the work (:class:`mrcore.kernels.streaming.seen.SeenIds`). Here are its changes, in blocks as
-they came. A block is written when it is full, so a snapshot only writes the last one, and names all that have an id
-which is still known. After a restart, the same ids are in the table.
+The event-time clock does the deduplication (:class:`mrcore.kernels.streaming.seen.SeenIds`). This module stores its
+changes as a log of blocks. Each block is written when it is full, so a checkpoint writes only the last block, and lists
+all blocks that still contain an unexpired id. A restart rebuilds the same table from them.
 """
 
 from __future__ import annotations
@@ -35,16 +35,16 @@ class _Block(NamedTuple):
 
 
 class KnownIds:
-    """The state of the clocks of a source.
+    """The checkpointed ids that a source's clocks use to drop repeated events.
 
-    It is that of the only worker: whoever reads a partition must know its ids, and it may be another worker when the
-    partition is found again.
+    This requires a single worker: the reader of a partition needs its ids, and with several workers a rediscovered
+    partition could be assigned to a different one.
 
     Args:
-        clocks: of the source. All see the same rows.
-        within: for how many microseconds an id is known.
-        memory: bytes that the ids may take.
-        folder: takes what does not fit.
+        clocks: the source's event-time clocks, which all see the same rows.
+        within: the microseconds for which an id is remembered.
+        memory: the memory budget for the ids, in bytes.
+        folder: the spill directory.
     """
 
     def __init__(self, clocks: Sequence[Clock], within: int, memory: int, folder: bytes) -> None:
@@ -55,25 +55,25 @@ class KnownIds:
             ids.memory = memory // len(clocks)
             ids.store = functools.partial(map_out, folder=folder)
         self._blocks: list[_Block] = []
-        self._last = b"", b""  # the file with the block that is not full, and what is in it
+        self._last = b"", b""  # the path and the contents of the last partial block written
         self._closed = TIME_MIN
 
     def turn(self, partition: str) -> None:
-        """Says which partition is read next."""
+        """Selects the partition that is read next."""
         for ids in self._ids:
             ids.turn(partition.encode(errors="surrogateescape"))
 
     def write_full_blocks(self) -> None:
         """Writes the blocks that the last batch has filled."""
         for block, greatest in self._ids[0].full:
-            path = spill_path(self._folder)  # until the snapshot names it
+            path = spill_path(self._folder)  # a temporary name until the next checkpoint
             write_state(path, block)
             self._blocks.append(_Block(path, greatest))
         for ids in self._ids:
             ids.full = []
 
     def counters(self) -> dict[str, int]:
-        """Returns what was counted since the last call."""
+        """Returns the counts of late and repeated rows since the last call."""
         counts = {"rows_late": self._ids[0].late, "rows_repeated": self._ids[0].repeated}
         for ids in self._ids:
             ids.late = 0
@@ -87,20 +87,20 @@ class KnownIds:
             ids.forget(watermark)
 
     def write(self, path: bytes) -> list[StateRun]:
-        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the next method."""
+        """Writes the partial block, gives new full blocks permanent names, and returns all unexpired blocks."""
         stem = os.path.splitext(path)[0]
-        self._blocks = [one for one in self._blocks if one.greatest + self._within > self._closed]
+        self._blocks = [block for block in self._blocks if block.greatest + self._within > self._closed]
         for number, block in enumerate(self._blocks):
             if os.path.basename(block.path).startswith(b"999999999999-"):
                 name = b"%s-%d.ids" % (stem, number)
                 os.rename(block.path, name)
                 self._blocks[number] = block._replace(path=name)
-        left = self._ids[0].changes_left()
-        if left != self._last[1]:
-            self._last = b"%s-last.ids" % stem, left
+        partial_block = self._ids[0].changes_left()
+        if partial_block != self._last[1]:
+            self._last = b"%s-last.ids" % stem, partial_block
             write_state(*self._last)
-        files = [*[one.path for one in self._blocks], *([self._last[0]] if left else [])]
-        return [StateRun(os.path.basename(one).decode(), 0) for one in files]
+        files = [*[block.path for block in self._blocks], *([self._last[0]] if partial_block else [])]
+        return [StateRun(os.path.basename(file).decode(), 0) for file in files]
 
     def restore(self, path: bytes, segment: int, watermark: int) -> None:
         block = read_state(path)

@@ -1,7 +1,7 @@
-"""Windows of a stream that keep their rows: for what native code does not do, and for tests of users.
+"""Stream windows that store their rows in Python, for cases that native code lacks and for users' tests.
 
-They take rows one at a time, each with its event time and the watermark that its partition had before it, and return
-rows of windows as soon as these are due. :mod:`mrcore.windowing` decides all of that.
+They take one row at a time, with its event time and its partition's watermark before the row, and return a window's
+rows as soon as they are due. The rules are in :mod:`mrcore.windowing`.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ if TYPE_CHECKING:
 
 
 class Due(NamedTuple):
-    """The rows of a window and key that are due.
+    """The rows to emit for one window and key.
 
     Attributes:
         kind: ``early``, ``on_time`` or ``late``; see :class:`mrcore.windowing.panes.Firing`.
-        replaces: windows of earlier rows whose place this one takes, because a session has grown.
+        replaces: the windows of earlier results that this one supersedes, because a session has grown.
     """
 
     window: Window
@@ -35,7 +35,7 @@ class Due(NamedTuple):
 
 
 class FixedWindows:
-    """Windows of all keys, at places that do not depend on the rows.
+    """The windows of all keys, with bounds that do not depend on the data.
 
     Attributes:
         late: rows that came too late for all of their windows.
@@ -50,11 +50,11 @@ class FixedWindows:
 
     @property
     def due(self) -> int:
-        """The least watermark at which :meth:`advance` may return something; ``TIME_MAX``: there are no rows."""
+        """The lowest watermark at which :meth:`advance` may return results, or ``TIME_MAX`` if there are no rows."""
         return self._panes.due
 
     def take(self, row: Queued[tuple[Any, int, Any]]) -> None:
-        """Takes a row: its key, its time, and itself."""
+        """Adds a row, whose event is (key, event time, value), to its pane or to ``late``."""
         key, time, value = row.event
         place = place_of(self._layout, self._grace, time, row.watermark)
         if place is None:
@@ -63,32 +63,33 @@ class FixedWindows:
             self._rows.setdefault(self._panes.put(place), {}).setdefault(key, []).append((row[1:3], value))
 
     def look(self) -> list[Due]:
-        """Returns what has changed in open windows since their last rows."""
+        """Fires early: returns the open windows that have changed since they were last emitted."""
         return self._due(self._panes.look())
 
     def advance(self, watermark: int, slowest: str = "") -> list[Due]:
-        """Moves the watermark of all partitions on, and returns what is due.
+        """Advances the combined watermark and returns the window results that are due.
 
         Args:
             slowest: the partition whose watermark it is; see :meth:`mrcore.windowing.sessions.Queue.take`.
         """
-        found = self._due(self._panes.advance(watermark))
-        gone = {*self._panes.forget()}
-        if gone:
-            self._rows = {place: rows for place, rows in self._rows.items() if place.pane not in gone}
-        return found
+        results = self._due(self._panes.advance(watermark))
+        expired_panes = {*self._panes.forget()}
+        if expired_panes:
+            self._rows = {place: rows for place, rows in self._rows.items() if place.pane not in expired_panes}
+        return results
 
     def _due(self, firings: list[Firing]) -> list[Due]:
-        found = []
+        """Returns the rows of each changed key in each fired window."""
+        results = []
         for firing in firings:
             for key in sorted({key for place in firing.changed for key in self._rows[place]}):
-                rows = [one for place in firing.places for one in self._rows[place].get(key, ())]
-                found.append(Due(firing.window, key, _in_order(rows), firing.kind))
-        return found
+                rows = [row for place in firing.places for row in self._rows[place].get(key, ())]
+                results.append(Due(firing.window, key, _in_order(rows), firing.kind))
+        return results
 
 
 class SessionWindows:
-    """Windows that grow. Rows of several partitions wait until it is their turn."""
+    """The session windows of all keys. Rows from several partitions are queued and applied in watermark order."""
 
     def __init__(self, gap: int, grace: int = 0, close_delay: int = CLOSE_DELAY) -> None:
         self.late: list[Any] = []
@@ -98,52 +99,62 @@ class SessionWindows:
 
     @property
     def due(self) -> int:
-        """See :class:`FixedWindows`."""
+        """The lowest watermark at which :meth:`advance` may return results, or ``TIME_MAX`` if there are no rows."""
         return min(self._queue.due, self._sessions.due)
 
     def take(self, row: Queued[tuple[Any, int, Any]]) -> None:
-        """See :class:`FixedWindows`."""
+        """Queues a row, whose event is (key, event time, value)."""
         self._queue.put(row)
 
     def look(self) -> list[Due]:
-        """See :class:`FixedWindows`."""
+        """Fires early: returns the open sessions that have changed since they were last emitted."""
         return self._due(self._sessions.look())
 
     def advance(self, watermark: int, slowest: str = "") -> list[Due]:
-        """See :class:`FixedWindows`."""
-        found = []
+        """Applies the queued rows up to the new watermark and returns the sessions that are due."""
+        results = []
         for row in self._queue.take(watermark, slowest):
-            found += self._pass(row.watermark, row.watermark)
+            results += self._pass(row.watermark, row.watermark)
             key, time, value = row.event
             change = self._sessions.take(key, time, row.watermark)
             if change is None:
                 self.late.append(value)
                 continue
-            rows = [one for before in change.before for one in self._rows.pop((key, before))]
+            rows = [entry for before in change.before for entry in self._rows.pop((key, before))]
             self._rows[key, change.session] = [*rows, (row[1:3], value)]
-        return found + self._pass(watermark, TIME_MAX)
+        return results + self._pass(watermark, TIME_MAX)
 
     def _pass(self, watermark: int, corrected: int) -> list[Due]:
-        """Closes and forgets sessions. Those that late rows have changed give a new row at last, or when they go."""
-        found = self._due([*self._sessions.advance(watermark), *self._sessions.correct(corrected)])
-        for one in self._sessions.forget(watermark):
-            del self._rows[one]
-        return found
+        """Closes and expires sessions up to a watermark, and returns their results.
+
+        A session changed by late rows is emitted again when it expires, or at the end of :meth:`advance`, which passes
+        ``TIME_MAX`` as ``corrected``.
+        """
+        results = self._due([*self._sessions.advance(watermark), *self._sessions.correct(corrected)])
+        for expired in self._sessions.forget(watermark):
+            del self._rows[expired]
+        return results
 
     def _due(self, firings: list[sessions.SessionFiring[Any]]) -> list[Due]:
         return sorted(
             [
-                Due(one.window, one.key, _in_order(self._rows[one.key, one.window]), one.kind, one.replaces)
-                for one in firings
+                Due(
+                    firing.window,
+                    firing.key,
+                    _in_order(self._rows[firing.key, firing.window]),
+                    firing.kind,
+                    firing.replaces,
+                )
+                for firing in firings
             ],
             key=lambda due: (due.window.end, due.key, due.window.start),
         )
 
 
 class LateForSessions(SessionWindows):
-    """Stands for :mod:`mrcore.streaming.operators.late_sessions` in a program, and is in snapshots up to version 3."""
+    """A marker for :mod:`mrcore.streaming.operators.late_sessions` in plans, also in checkpoints up to version 3."""
 
 
 def _in_order(rows: list[Any]) -> tuple[Any, ...]:
     """Returns rows in the order of their partitions and positions."""
-    return tuple([row for _, row in sorted(rows, key=lambda placed: placed[0])])
+    return tuple([row for _, row in sorted(rows, key=lambda entry: entry[0])])

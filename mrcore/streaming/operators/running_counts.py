@@ -1,4 +1,4 @@
-"""Counts words of a stream that has no windows: each epoch gives the words whose numbers have changed."""
+"""Counts the words of a stream without windows. Each epoch emits the words whose counts have changed."""
 
 from __future__ import annotations
 
@@ -24,15 +24,15 @@ if TYPE_CHECKING:
 
 
 class RunningCounts(StatefulOperator):
-    """The operator of a word count; see :class:`mrcore.streaming.operators.base.StatefulOperator`.
+    """The stateful operator for a running word count.
 
-    The words of an epoch are counted as a map task counts them. So text costs as much as in a batch job, and each
-    different word of an epoch is looked up once.
+    An epoch's words are counted with the combiner of a map task. Text therefore costs the same as in a batch job, and
+    each distinct word is looked up in the totals once per epoch.
 
     Args:
-        least: words that occur fewer times give no rows.
-        memory: bytes that it may hold.
-        folder: takes what does not fit.
+        least: the minimum count at which a word is emitted.
+        memory: the memory budget in bytes.
+        folder: the spill directory.
     """
 
     keeps_keys = True
@@ -48,14 +48,16 @@ class RunningCounts(StatefulOperator):
         self._totals = RunningTotals(memory * 5 // 8, folder, least=least)
 
     def take(self, batch: memoryview, partition: int, first: int) -> None:
-        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other methods."""
+        """Adds the words in a block of text to the epoch's counts."""
         self._feed.locate(first)
         try:
             self._feed.feed(batch, 0, len(batch), True)
         except UndecodableText as error:
             raise error.located(self.source, ", with a new --state") from error
         except TokenTooLong as error:
-            raise BudgetError(f"a word of {error.size:,} bytes or more: does the input have no white space?") from error
+            raise BudgetError(
+                f"a word of {error.size:,} bytes or more does not fit in memory: does the input have no white space?"
+            ) from error
         self._changes.fit()
 
     def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
