@@ -44,10 +44,10 @@ class WindowedRows(StatefulOperator):
         assert isinstance(windows, Windows)
         self._spill = spill_path(folder)
         self._paths = SpillPaths(folder)
-        at = next((at for at, step in enumerate(steps) if isinstance(step, Clock)), len(steps))
-        self._before = RowPipeline(columns, steps[:at]) if at else None
-        self._timed = RowPipeline(columns_after(columns, steps[:at]), steps[at:])
-        self._clock = self._timed.clock if at < len(steps) else None
+        clock_index = next((index for index, step in enumerate(steps) if isinstance(step, Clock)), len(steps))
+        self._before = RowPipeline(columns, steps[:clock_index]) if clock_index else None
+        self._timed = RowPipeline(columns_after(columns, steps[:clock_index]), steps[clock_index:])
+        self._clock = self._timed.clock if clock_index < len(steps) else None
         columns = columns_after(columns, steps)
         grouping = aggregate.grouping(columns)
         self._grouping = grouping
@@ -63,7 +63,7 @@ class WindowedRows(StatefulOperator):
         self._places = None if self._state.panes is None else _places_of(columns, windows)
         # The fast path: a kernel that fuses the event-time clock with grouping by pane.
         self._near = None
-        clock_is_last_step = self._clock is not None and self._clock.seen is None and at == len(steps) - 1
+        clock_is_last_step = self._clock is not None and self._clock.seen is None and clock_index == len(steps) - 1
         if self._state.panes is not None and self._numbers is None and clock_is_last_step:
             self._near = self._state.panes.near(self._timed.clock)
 

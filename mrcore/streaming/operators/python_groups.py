@@ -177,7 +177,9 @@ class PythonGroups(StatefulOperator):
     def _of_rows(self, rows: list[tuple[tuple[int, int], Any]]) -> bytes:
         """Converts a group's rows from a legacy checkpoint to pickled aggregate states, by partition."""
         by_partition = itertools.groupby(sorted(rows, key=lambda entry: entry[0]), lambda entry: entry[0][0])
-        return dumps_by_name({partition: self._fold([row for _, row in entry]) for partition, entry in by_partition})
+        return dumps_by_name(
+            {partition: self._fold([row for _, row in entries]) for partition, entries in by_partition}
+        )
 
 
 def _of_a_group() -> str:
