@@ -1,4 +1,7 @@
-"""Groups rows of a stream that has no windows: each epoch gives the groups to which rows have come, as they are now."""
+"""Maintains running aggregates without windows.
+
+Each epoch emits the current totals of the groups that received rows.
+"""
 
 from __future__ import annotations
 
@@ -30,14 +33,15 @@ if TYPE_CHECKING:
 
 
 class RunningGroups(StatefulOperator):
-    """The operator of groups whose aggregates have states; see :class:`StatefulOperator`.
+    """The stateful operator for running native aggregates whose states can be merged.
 
-    The rows of an epoch are grouped as a map task groups them.
+    An epoch's rows are grouped as in a map task, and then merged into the totals.
 
     Args:
-        columns, steps: of the rows that it takes, and what it does with them first.
-        memory: bytes that it may hold.
-        folder: takes what does not fit.
+        columns: the columns of the input rows.
+        steps: the steps to run before grouping.
+        memory: the memory budget in bytes.
+        folder: the spill directory.
     """
 
     keeps_keys = True
@@ -65,11 +69,11 @@ class RunningGroups(StatefulOperator):
         return self._pipeline.clock if self._has_clock else None
 
     def take(self, batch: Columns, partition: int, first: int) -> None:
-        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other methods."""
+        """Runs the steps on a batch and adds the rows to the epoch's groups."""
         try:
-            for made in self._pipeline.run(batch):
-                rows = made.rows
-                self._grouper.add(made if self._numbers is None else self._numbers.run(made, partition, first))
+            for result in self._pipeline.run(batch):
+                rows = result.rows
+                self._grouper.add(result if self._numbers is None else self._numbers.run(result, partition, first))
                 first += rows
         except OverflowError as error:
             raise MrcoreError(str(error)) from error
@@ -85,7 +89,7 @@ class RunningGroups(StatefulOperator):
     def _groups(self, changes: Iterable[Buffer]) -> Iterator[Columns]:
         """Yields the groups that have changed."""
         for block in changes:
-            if not self._has_results:  # such a group never changes: it comes once
+            if not self._has_results:  # a group without aggregates never changes, so it is emitted only once
                 block = self._totals.leave_out_known(block)
             for _, totals in self._totals.add(block):
                 yield from self._reader.read(totals)

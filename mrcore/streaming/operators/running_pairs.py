@@ -1,11 +1,11 @@
-"""Pairs of a stream that has no windows, by Python functions: each epoch gives the keys to which values have come.
+"""Reduces key-value pairs with Python functions, without windows. Each epoch emits the keys that received values.
 
-The pairs of an epoch are collected and folded as a map task of a batch job does it, and the results are made as by its
-reduce tasks. So both are the same, errors included. What aggregates store of the keys is in a
+An epoch's pairs are collected and combined as in the map task of a batch job, and the results are computed as in a
+reduce task, so results and errors match those of a batch job. The aggregate state of each key is kept in a
 :class:`mrcore.streaming.state.running_values.RunningValues`.
 
-Every worker runs the functions on its partitions and folds their pairs. The first one keeps all keys and makes the
-results, because the first values of an epoch decide how all its lines are spelled.
+Every worker runs the functions on its partitions and combines their pairs. The first worker keeps all keys and computes
+the results, because the first values of an epoch determine how all of its lines are formatted.
 """
 
 from __future__ import annotations
@@ -49,18 +49,17 @@ if TYPE_CHECKING:
     from mrcore.streaming.state.running_values import Stored
 
 PLACE_BYTES = 4
-"""A key begins with the number of its partition until its values are with those of before. From then on, what an
-aggregate has stored of each partition does."""
+"""The size of a partition number. It prefixes the key in an epoch's changes, and each value in the stored state."""
 GROUPS_A_CALL = 1000
 
 
 class PairFunctions(NamedTuple):
-    """What becomes of text or rows.
+    """The functions and settings with which :class:`RunningPairs` processes its input.
 
     Attributes:
-        reading: has the functions of the only stage of a batch job that does the same.
-        is_once: a key comes out once.
-        types: of the columns of the text that comes out, if the first values of an epoch are not to decide.
+        reading: the input, and the functions of the equivalent single-stage batch job.
+        is_once: each key is emitted only once.
+        types: the column types of the output lines. If empty, the first values of each epoch determine them.
     """
 
     reading: Reading
@@ -69,15 +68,15 @@ class PairFunctions(NamedTuple):
 
 
 class _Summary(bytes):
-    """What a worker tells all others at a cut: a pickle of the type of its keys, and of the partitions with pairs."""
+    """A worker's broadcast at the end of an epoch: a pickle of its key type and the partitions that had pairs."""
 
 
 class RunningPairs(StatefulOperator):
-    """The operator of any such program; see :class:`mrcore.streaming.operators.base.StatefulOperator`.
+    """The stateful operator that reduces pairs by key in Python, and emits the changed keys in each epoch.
 
     Args:
-        memory: bytes that it may hold.
-        folder: takes what does not fit.
+        memory: the memory budget in bytes.
+        folder: the spill directory.
     """
 
     is_in_first_part = True
@@ -94,16 +93,16 @@ class RunningPairs(StatefulOperator):
         self._shuffle = self._program.shuffle
         self._aggregate = cast("Any", self._program.shuffle.aggregate)
         self._folder = None if self._aggregate is None else folder_of(self._aggregate, self._values)
-        # The order of values means nothing to sums. To others it may, so those of several files stay apart.
+        # Sums do not depend on the order of values. Other aggregates may, so their partitions are kept apart.
         self._has_order = self._aggregate is None or self._aggregate.native not in ("sum", "mean")
         self._place = b""
-        self._places: dict[bytes, None] = {}  # of the epoch
+        self._places: dict[bytes, None] = {}  # the partitions with pairs in this epoch
         self._begin("")
 
     def _begin(self, key_type: str) -> None:
-        """Makes what collects pairs, whose keys are of this type; empty: the first key decides."""
+        """Creates the pair collector for keys of ``key_type``. If that is empty, the first key determines it."""
         ctx = Context(0, "map", lambda kind, text: None)
-        # A sample would be outside of the budget.
+        # Sampling is off, because the sample would not count against the memory budget.
         self._collector = Collector(
             self._store, self._program, ctx, self, lambda: self._input.where(), key_type, is_sampled=False
         )
@@ -112,11 +111,11 @@ class RunningPairs(StatefulOperator):
     # ---- reading ------------------------------------------------------------------------------------
 
     def take(self, batch: Any, partition: int, first: int) -> None:
-        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other methods."""
-        place = (partition if self._has_order else 0).to_bytes(PLACE_BYTES, "big")
-        if place != self._place:
+        """Runs the functions on a batch and collects their pairs, flushing first if the partition has changed."""
+        prefix = (partition if self._has_order else 0).to_bytes(PLACE_BYTES, "big")
+        if prefix != self._place:
             self._collect()
-            self._place = place
+            self._place = prefix
         self._input.take(batch, self.source, first)
 
     def _collect(self) -> None:
@@ -135,13 +134,14 @@ class RunningPairs(StatefulOperator):
         return self._changes.take(), [summary]
 
     def divide(self, block: Buffer, parts: int, segment_partition: int | None = None) -> tuple[bytes, list[int]]:
+        """Sends a summary to every part, and all records to part 0."""
         if isinstance(block, _Summary):
             return block * parts, [len(block)] * parts
         records = bytes(block)
         return records, [len(records)] + [0] * (parts - 1)
 
     def _widen_keys(self, key_type: str) -> None:
-        """Makes the type of the keys include another one. No pairs may be waiting in the collector."""
+        """Widens the key type to include ``key_type``. The collector must be empty."""
         own_type = self._collector.keys.type
         try:
             common_type = common_kinds(own_type, key_type)
@@ -157,23 +157,23 @@ class RunningPairs(StatefulOperator):
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[tuple[int, Buffer]]:
         changes, summaries = closed
-        places: dict[bytes, None] = {}
-        for key_type, worker_places in map(pickle.loads, itertools.chain.from_iterable(summaries)):
+        partitions: dict[bytes, None] = {}
+        for key_type, worker_partitions in map(pickle.loads, itertools.chain.from_iterable(summaries)):
             self._widen_keys(key_type)
-            places |= worker_places
+            partitions |= worker_partitions
         if not changes:
             return
         program = self._program
-        made = list[bytes]()
+        chunks = list[bytes]()
         output = Output(
-            lambda text: made.append(bytes(text)),
+            lambda text: chunks.append(bytes(text)),
             self._values,
             columns=program.columns,
             literal=literal,
             types=self._functions.types,
         )
         reducer = Reducer(
-            blocks_of(self._records(self._changes.merged(changes), len(places))),
+            blocks_of(self._records(self._changes.merged(changes), len(partitions))),
             KeyCodec(self._collector.keys.type),
             self._values,
             Chain(program.after, output, self._input.ctx),
@@ -182,18 +182,18 @@ class RunningPairs(StatefulOperator):
             each=self._shuffle.each,
         )
         has_more = True
-        told = 0
+        rows_yielded = 0
         while has_more:
             has_more = self._reduce(reducer)
             if not has_more:
                 output.finish()
-            if made:
-                yield output.records - told, b"".join(made)
-                told = output.records
-                made.clear()
+            if chunks:
+                yield output.records - rows_yielded, b"".join(chunks)
+                rows_yielded = output.records
+                chunks.clear()
 
     def _reduce(self, reducer: Reducer) -> bool:
-        """Makes the results of some keys, or skips one on which a function fails. Returns whether there are more."""
+        """Reduces the next batch of keys, or skips a key on which a function fails. Returns whether any remain."""
         bad = bad_rows.current()
         before = reducer.records
         try:
@@ -209,49 +209,52 @@ class RunningPairs(StatefulOperator):
         bad.results += reducer.records - before
         return has_more
 
-    def _by_key(self, changes: Iterable[Buffer], place_count: int) -> Iterator[tuple[bytes, list[bytes]]]:
-        """Yields the keys that have got values, in their order, with those of each partition behind its number."""
-        placed = ((key[PLACE_BYTES:], [key[:PLACE_BYTES] + values]) for key, values in read_stored(changes))
-        if place_count < 2:
-            yield from placed
+    def _by_key(self, changes: Iterable[Buffer], partition_count: int) -> Iterator[tuple[bytes, list[bytes]]]:
+        """Yields each changed key in order, with its new values per partition, prefixed by the partition number."""
+        entries = ((key[PLACE_BYTES:], [key[:PLACE_BYTES] + values]) for key, values in read_stored(changes))
+        if partition_count < 2:
+            yield from entries
             return
-        for _, of_place in itertools.groupby(placed, lambda one: one[1][0][:PLACE_BYTES]):
-            for block in blocks_of(record_of(key, parts[0]) for key, parts in of_place):
+        # The changes are sorted by partition first, so merge the partitions by key.
+        for _, partition_entries in itertools.groupby(entries, lambda entry: entry[1][0][:PLACE_BYTES]):
+            for block in blocks_of(record_of(key, parts[0]) for key, parts in partition_entries):
                 self._changes.add(block)
         yield from read_groups(self._changes.take())
 
-    def _with(self, key: bytes, before: Stored | None, new: list[bytes]) -> Stored | None:
-        """Returns what is stored of a key that has got values; None: it has no result."""
-        if before is None:
-            return new[0] if len(new) == 1 else tuple(new)
+    def _with(self, key: bytes, stored: Stored | None, updates: list[bytes]) -> Stored | None:
+        """Merges a key's new values into its stored state. Returns the new state, or None to emit nothing."""
+        if stored is None:
+            return updates[0] if len(updates) == 1 else tuple(updates)
         if self._functions.is_once:
             return None
-        held = {part[:PLACE_BYTES]: part[PLACE_BYTES:] for part in _parts_of(before)}
-        for part in new:
-            place = part[:PLACE_BYTES]
+        by_partition = {part[:PLACE_BYTES]: part[PLACE_BYTES:] for part in _parts_of(stored)}
+        for part in updates:
+            prefix = part[:PLACE_BYTES]
             values = part[PLACE_BYTES:]
-            held[place] = self._merged(key, held[place] + values) if place in held else values
-        made = tuple([one + held[one] for one in sorted(held)])
-        return made if len(made) > 1 else made[0]
+            by_partition[prefix] = (
+                self._merged(key, by_partition[prefix] + values) if prefix in by_partition else values
+            )
+        parts = tuple([partition + by_partition[partition] for partition in sorted(by_partition)])
+        return parts if len(parts) > 1 else parts[0]
 
     def _merged(self, key: bytes, values: bytes) -> bytes:
-        """Returns what an aggregate stores in the place of several stored values."""
+        """Combines several concatenated aggregate states into one."""
         aggregate = self._aggregate
         if self._folder is not None:
             return self._folder.fold(values)
-        if aggregate is None or type(aggregate) in (Collect, Quantile):  # which store all values
+        if aggregate is None or type(aggregate) in (Collect, Quantile):  # these keep all values
             return values
         with UserCode(lambda: f"{aggregate!r} of key {shown_value(key)}", self._memory):
-            found: bytes = aggregate.encode(aggregate.decode(values))
-        return found
+            state: bytes = aggregate.encode(aggregate.decode(values))
+        return state
 
-    def _records(self, changes: Iterable[Buffer], place_count: int) -> Iterator[bytes]:
-        """Adds new values to those of before. Yields records with all that is stored of the keys that have results."""
-        for key, held in self._stored.update(self._by_key(changes, place_count), self._with):
-            for part in _parts_of(held):
+    def _records(self, changes: Iterable[Buffer], partition_count: int) -> Iterator[bytes]:
+        """Merges the epoch's changes into the state, and yields the full state of each key to emit, as records."""
+        for key, state in self._stored.update(self._by_key(changes, partition_count), self._with):
+            for part in _parts_of(state):
                 yield encode_bytes_record(key, part[PLACE_BYTES:])
 
-    # ---- snapshots ----------------------------------------------------------------------------------
+    # ---- checkpoints
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
         write_state(path, pickle.dumps((self._collector.keys.type, {}), pickle.HIGHEST_PROTOCOL))
@@ -262,8 +265,9 @@ class RunningPairs(StatefulOperator):
         if path.endswith(VALUES):
             self._stored.restore(path, segment)
             return
-        key_type, stored = pickle.loads(read_state(path))  # the file is ours; up to version 3, it has all keys
-        self._stored.migrate(stored, lambda held: held)
+        # safe: the stream wrote this file; up to version 3, it holds all keys.
+        key_type, stored = pickle.loads(read_state(path))
+        self._stored.migrate(stored, lambda state: state)
         self._widen_keys(key_type)
 
     def restore_types(self, path: bytes) -> None:

@@ -1,8 +1,8 @@
 """Carries the sort keys of an operator's rows through the steps before a sink.
 
-The keys travel beside the rows, so that neither the stored program nor a user's function sees them. A step gets the
-keys of some rows before these rows, and each of its results inherits the key of the row of which it was made.
-See :mod:`mrcore.streaming.sinks.part_merge` for their use.
+The keys are passed separately from the rows, so that neither the stored program nor a user function sees them. A step
+receives a batch's keys before the batch, and each result inherits the key of its input row. See
+:mod:`mrcore.streaming.sinks.part_merge` for their use.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 
 def aggregate_keys(aggregate: Aggregate, columns: tuple[Column, ...]) -> SortKeys:
-    """Returns the function that gives the sort keys of an aggregate's rows, which have these columns."""
+    """Returns a function that computes the sort keys of an aggregate's result rows, which have ``columns``."""
     names = [column.name for column in columns]
     by = [names.index(name) for name in aggregate.by]
     pane_position = -1
@@ -44,12 +44,15 @@ def aggregate_keys(aggregate: Aggregate, columns: tuple[Column, ...]) -> SortKey
 
 
 def keeps_rows(step: RowStep) -> bool:
-    """Whether a step gives exactly one row for each. One that computes may fail on a row, which is then skipped."""
+    """Whether a step emits exactly one row per input row.
+
+    A computation does not qualify: it may fail and skip a row.
+    """
     return isinstance(step, Select) and all(isinstance(value, Col) for _, value in step.columns)
 
 
 class PendingKeys:
-    """The keys of the rows that a step has not finished yet."""
+    """Holds the sort keys of the rows that a step has not finished yet."""
 
     def __init__(self, forward: TakeKeys) -> None:
         self._forward = forward
@@ -57,7 +60,7 @@ class PendingKeys:
         self.add: TakeKeys = self._keys.extend
 
     def pass_on(self, origins: list[int]) -> None:
-        """Hands on the keys of some results, given the index of the row in its batch of which each was made."""
+        """Forwards the sort key of each result, given the index of its input row in the current batch."""
         for start in range(0, len(origins), BATCH):
             self._forward(list(map(self._keys.__getitem__, origins[start : start + BATCH])))
 
@@ -67,7 +70,7 @@ class PendingKeys:
 
 
 class TracedSteps(NativeSteps):
-    """Native steps that hand sort keys on. A hidden column tells them of which row each result was made."""
+    """Native steps that propagate sort keys, using a hidden column to trace each result to its input row."""
 
     def __init__(self, columns: tuple[Column, ...], steps: tuple[RowStep, ...], keys: PendingKeys) -> None:
         numbered = (*columns, Column(BATCH_INDEX, "int"))
@@ -87,6 +90,7 @@ class TracedSteps(NativeSteps):
 
 
 def _keeping_index(step: RowStep) -> RowStep:
+    """Returns the step, modified if necessary to keep the hidden row index column."""
     if isinstance(step, Select) and not step.keeps:
         return replace(step, columns=(*step.columns, (BATCH_INDEX, Col(BATCH_INDEX))))
     return step

@@ -1,4 +1,4 @@
-"""Where the batches of a source enter the graph of operators."""
+"""The entry point of a source's batches into the operator graph."""
 
 from __future__ import annotations
 
@@ -19,14 +19,15 @@ if TYPE_CHECKING:
 
 
 class SourceEntry:
-    """Gives a source's batches to all of its readers, and turns their clocks to one partition at a time.
+    """Passes a source's batches to all of its readers, and switches their event-time clocks between partitions.
 
     Each reader runs its own native steps, and so may have its own clock. All clocks of a source see the same rows.
 
     Attributes:
-        take: takes a batch of rows, or lines of text; see
+        take: consumes a batch of rows or lines of text; see
             :meth:`mrcore.streaming.operators.base.StatefulOperator.take`.
-        is_forked: whether it has several readers, so that one cannot stop before a row which another has taken.
+        is_forked: whether there are several readers. One reader then cannot stop before a row that another has already
+            consumed.
     """
 
     def __init__(self, source: Source, program: Program) -> None:
@@ -36,32 +37,32 @@ class SourceEntry:
         self._named: list[Any] = []
         self._readers: list[Take] = []
         self._ids: KnownIds | None = None
-        self._times: tuple[int, ...] = (TIME_MIN, TIME_MIN, TIME_MIN)  # of a source without a clock
+        self._times: tuple[int, ...] = (TIME_MIN, TIME_MIN, TIME_MIN)  # used if the source has no clock
         self.take: Take = self._take
         self.is_forked = False
 
     # ---- building
 
     def add_clock(self, clock: Clock | PartitionClock) -> None:
-        """Takes the clock of a reader."""
+        """Registers a reader's event-time clock."""
         if isinstance(clock, Clock):
             clock.tracks_latest = self._program.has_timers
         self._clocks.append(clock)
 
     def add_named(self, reader: Any) -> None:
-        """Takes a reader whose attribute ``source`` is to have the name of the partition."""
+        """Registers a reader whose ``source`` attribute must be set to the current partition's name."""
         self._named.append(reader)
 
     def keep_ids(self, within: int, memory: int, folder: bytes) -> KnownIds:
-        """Returns the state of the clocks, which leave out events that come again."""
+        """Creates and returns the checkpointed state with which the clocks drop repeated events."""
         self._ids = KnownIds([clock for clock in self._clocks if isinstance(clock, Clock)], within, memory, folder)
         return self._ids
 
     def connect(self, readers: list[Take]) -> None:
-        """Takes all readers."""
+        """Sets the functions that receive the source's batches."""
         self._readers = readers
         self.is_forked = len(readers) > 1
-        if len(readers) == 1 and self._ids is None:  # each call shows in the throughput of native windows
+        if len(readers) == 1 and self._ids is None:  # avoid an extra call, which measurably slows native windows
             self.take = readers[0]
 
     # ---- reading
@@ -79,16 +80,16 @@ class SourceEntry:
 
     @property
     def watermark(self) -> int:
-        """Of the same partition: no row up to this time is expected any more."""
+        """The watermark of the partition that is being read."""
         return self._clocks[0].watermark if self._clocks else TIME_MIN
 
     @property
     def latest(self) -> int:
-        """The greatest time of a row that was too far ahead of the others to move the watermark, or of any other."""
+        """The greatest event time seen, including rows that were too far ahead to advance the watermark."""
         return max([clock.latest for clock in self._clocks if isinstance(clock, Clock)], default=TIME_MIN)
 
     def turn(self, partition: str) -> None:
-        """Says which partition is read next, by the name that it has again when it is found again."""
+        """Selects the partition that is read next, by its name, which stays the same if it is rediscovered."""
         for reader in self._named:
             reader.source = partition
         if self._ids is not None:
@@ -101,20 +102,22 @@ class SourceEntry:
             self._ids.write_full_blocks()
 
     def failing_rows(self, batch: Columns) -> list[tuple[int, str]]:
-        """Returns the index of each row on which the first steps of a reader fail, ascending, and the error's text."""
-        return sorted({at: reason for failing in self.failing for at, reason in failing.find(batch)}.items())
+        """Returns (index, error text) for each row on which a reader's first steps fail, in row order."""
+        return sorted({index: reason for failing in self.failing for index, reason in failing.find(batch)}.items())
 
     @functools.cached_property
     def failing(self) -> list[FailingRows]:
-        """What finds these rows, for each reader that can have any."""
+        """A detector of failing rows for each reader whose first steps can fail."""
         rows = self._source.rows
         if rows is None:
             return []
-        inputs = [given for one in self._program.operators for given in one.inputs if given.origin == self._source.name]
-        return [failing for given in inputs if (failing := FailingRows(rows.columns, given.steps)).is_possible]
+        inputs = [
+            edge for operator in self._program.operators for edge in operator.inputs if edge.origin == self._source.name
+        ]
+        return [failing for edge in inputs if (failing := FailingRows(rows.columns, edge.steps)).is_possible]
 
     def counters(self) -> dict[str, int]:
-        """Returns what the first clock has counted since the last call, and resets all clocks."""
+        """Returns the first clock's counts since the last call, and resets the counts of all clocks."""
         counts = {} if self._ids is None else self._ids.counters()
         for clock in reversed(self._clocks):
             if isinstance(clock, Clock) and clock.left_out:

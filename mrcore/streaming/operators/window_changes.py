@@ -1,9 +1,8 @@
-"""Windows of a fixed size whose rows may change, in native code; see :mod:`mrcore.streaming.operators.base`.
+"""Aggregates fixed-size windows with early or late updates, in native code.
 
-Rows that are on time are grouped as in windows whose rows never change, and rows that are late but kept are grouped
-apart. So the first row of a window does not depend on the order in which files are read
-(:mod:`mrcore.windowing.panes`). What readers have seen is kept as long as it may change. A row that changes is made of
-that and of what is new.
+On-time rows are grouped as in windows without updates. Rows within the allowed lateness are grouped separately, so a
+window's first result does not depend on the order in which files are read (:mod:`mrcore.windowing.panes`). The state of
+an emitted result is kept for as long as it can change, and an update merges that state with the new rows.
 """
 
 from __future__ import annotations
@@ -35,12 +34,12 @@ if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import StateRun
     from mrcore.streaming.program import Aggregate
 
-SHARES = 4  # of the memory: two for rows that are on time, one for late ones, and one for what readers have seen
-ON_TIME, LATE, SEEN = range(3)  # the partitions of a snapshot
+SHARES = 4  # memory shares: two for on-time rows, one for late rows, and one for emitted results
+ON_TIME, LATE, SEEN = range(3)  # the partitions of a checkpoint's run file
 
 
 class WindowChanges(WindowedRows):
-    """The operator of windows with early or late rows. Its rows have one more column, which says their kind."""
+    """The operator for windows with early or late updates. Its results have an extra column, ``pane``."""
 
     keeps_keys = True
 
@@ -58,7 +57,7 @@ class WindowChanges(WindowedRows):
         self._late = LateGroups(self._columns, step, self._grouping, self._groups(), share)
         self._seen = self._groups()
         self._borders: tuple[bytes | None, ...] = (None, None, None)  # see close()
-        self._has_early = False  # whether windows are open that have given early rows
+        self._has_early = False  # whether any open window has fired early
         self._with_pane = {
             kind: RowPipeline(self._grouping.results, (Select(((PANES[0].name, Lit(kind)),), keeps=True),))
             for kind in ("on_time", "late", "early")
@@ -69,7 +68,7 @@ class WindowChanges(WindowedRows):
 
     @property
     def due(self) -> int:
-        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the other methods."""
+        """The lowest watermark at which a window closes or a late update is emitted."""
         due = self._state.next_due if self._has_early else self._state.due
         return min(due, TIME_MAX if self._pace.rests else self._late.due)
 
@@ -79,30 +78,31 @@ class WindowChanges(WindowedRows):
             self._late.add(timed)
 
     def counters(self) -> dict[str, int]:
-        found = super().counters()
+        counts = super().counters()
         if self._grace:
-            found.pop("rows_late", None)  # some of these were kept
-        return found | dict(self._late.counters())
+            counts.pop("rows_late", None)  # includes rows within the allowed lateness
+        return counts | dict(self._late.counters())
 
     def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Buffer]]:
         state = self._state
         last = state.border(watermark)
-        kept = last if last is None else state.border(max(watermark - self._grace, EVENT_MIN))
-        self._borders = state.border(state.closed), last, kept  # of the windows that close, and of what is kept
+        retain_from = last if last is None else state.border(max(watermark - self._grace, EVENT_MIN))
+        # The key range of the closing windows, and the first key to retain.
+        self._borders = state.border(state.closed), last, retain_from
         return state.close(watermark), self._late_records(last), self._open_records(is_early)
 
     def _late_records(self, last: bytes | None) -> Iterator[Buffer]:
-        """Yields the late rows of closed windows. By then, those that are due have closed."""
+        """Yields the late records of closed windows. Runs lazily, after this epoch's windows have closed."""
         yield from self._merge(self._late.take(last, self._state.next_due).read(b"", last))
 
     def _open_records(self, is_early: bool) -> Iterator[Buffer]:
-        """Yields the rows of open windows that came since the last time, if they are wanted."""
+        """For an early firing, yields the records that open windows have received since the previous firing."""
         if is_early:
             yield from self._state.empty()
 
     def rows(self, closed: Sequence[Sequence[Iterable[Buffer]]]) -> Iterator[Columns]:
         (on_time, late, early) = closed
-        (first, last, kept) = self._borders
+        (first, last, retain_from) = self._borders
         seen = self._seen
         with self._pace:
             if self._grace:
@@ -112,21 +112,21 @@ class WindowChanges(WindowedRows):
                 yield from self._rows_of("on_time", self._merge([*seen.read(first, last), *on_time]))
             yield from self._changed("late", late, last)
             yield from self._changed("early", early, None)
-            seen.forget(kept)
+            seen.forget(retain_from)
         self._has_early = last is not None and any(block for run in seen.read(last, None) for block in run)
 
     def _changed(self, kind: str, parts: Sequence[Iterable[Buffer]], high: bytes | None) -> Iterator[Columns]:
-        """Yields the rows of groups that have new parts, with what readers have seen of them, and keeps the new parts.
+        """Yields updated results by merging new partial states with the emitted state, and retains the new states.
 
         Args:
-            high: a key behind all of them; None: they may have any.
+            high: an upper bound on the keys in ``parts``, or None if they are unbounded.
         """
-        new = self._groups()
-        new.add(self._one(parts))
-        if not new.is_empty:
-            runs = self._seen.read(new.start, high)
-            yield from self._rows_of(kind, self._merge([*runs, *new.read(b"", None)], changed_from=len(runs)))
-            self._seen.add(self._merge(new.read(b"", None)))
+        updates = self._groups()
+        updates.add(self._one(parts))
+        if not updates.is_empty:
+            runs = self._seen.read(updates.start, high)
+            yield from self._rows_of(kind, self._merge([*runs, *updates.read(b"", None)], changed_from=len(runs)))
+            self._seen.add(self._merge(updates.read(b"", None)))
 
     def _rows_of(self, kind: str, records: Merge) -> Iterator[Columns]:
         for batch in self._state.rows([records]):
@@ -151,10 +151,10 @@ class WindowChanges(WindowedRows):
                 (SEEN, self._merge(self._seen.read(b"", None))),
             ):
                 run.segment(partition, merge, lambda merge=merge: merge.records_out)  # type: ignore[misc]
-        found = runs_in(path, run.segments)
-        if found and _partition(path, 0) == ON_TIME:  # the others were only copied
+        runs = runs_in(path, run.segments)
+        if runs and _partition(path, 0) == ON_TIME:  # writing emptied the on-time state, but only copied the rest
             self._state.restore([run_of(path, 0)], self._state.closed)
-        return found
+        return runs
 
     def restore(self, path: bytes, segment: int, watermark: int) -> None:
         partition = _partition(path, segment)
@@ -162,7 +162,7 @@ class WindowChanges(WindowedRows):
         if partition == ON_TIME:
             return
         (self._seen if partition == SEEN else self._late.groups).add(run_of(path, segment).take(None))
-        self._late.due = TIME_MIN + 1  # nobody knows; the next epoch does
+        self._late.due = TIME_MIN + 1  # unknown until the next epoch computes it
 
 
 def _partition(path: bytes, segment: int) -> int:

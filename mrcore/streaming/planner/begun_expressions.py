@@ -1,8 +1,8 @@
-"""Gives the plan of a stream that goes on the expressions with which an earlier release began it.
+"""Rewrites a resumed stream's expressions to behave as in the release that first started the stream.
 
-Up to mrcore 0.10.0, durations with different units were plain numbers, casts checked no range, and nested values were
-text after a batch function. The state and the output of such a stream have those results, and the state knows the
-stream's steps by their text.
+Up to mrcore 0.10.0, durations with different units were plain numbers, casts did not check ranges, and nested values
+became text after a batch function. The state and output of such a stream reflect those semantics, and the state
+identifies the stream's steps by their text.
 """
 
 from __future__ import annotations
@@ -28,15 +28,17 @@ if TYPE_CHECKING:
     from mrcore.engine.expr.expressions import Expression
     from mrcore.plan.nodes import End, Node
 
-_ADDED = ("dt.days_as_seconds", "math.check_range", "math.in_range")  # around what those releases used as it is
+# Wrappers that releases up to 0.10.0 did not insert.
+_ADDED = ("dt.days_as_seconds", "math.check_range", "math.in_range")
 _SECONDS_A_DAY = Lit(86_400.0)
 
 
-def with_begun_expressions(end: End, begun_steps: str | None) -> End:
-    """Returns an end as an earlier release has planned it.
+def with_begun_expressions(end: End, stored_steps: str | None) -> End:
+    """Returns the plan with its expressions as mrcore 0.10.0 or older planned them.
 
     Args:
-        begun_steps: the text of the stream's steps. None: an upgrade replaces them, so only the types of columns stay.
+        stored_steps: the text of the steps in the stream's state. None if an upgrade replaces the steps, so that only
+            the column types must be preserved.
 
     Raises:
         UsageError: a later step needs the nested values of a batch function.
@@ -45,7 +47,7 @@ def with_begun_expressions(end: End, begun_steps: str | None) -> End:
     def change(node: Node) -> Node:
         if isinstance(node, RowBatches):
             return _with_nested_text(node)
-        return node if begun_steps is None else _begun_step(node, begun_steps)
+        return node if stored_steps is None else _begun_step(node, stored_steps)
 
     rows = rebuild(end.input, change)
     columns = columns_of(rows) or ()
@@ -54,18 +56,18 @@ def with_begun_expressions(end: End, begun_steps: str | None) -> End:
     return replace(end, input=rows)
 
 
-def with_begun_comparisons(end: End, begun_steps: str) -> End:
-    """Returns an end that compares times as text where the stream has done so, as all did up to mrcore 0.11.0."""
+def with_begun_comparisons(end: End, stored_steps: str) -> End:
+    """Returns a plan that compares times as text wherever the stored steps do, as mrcore did up to 0.11.0."""
     from mrcore.plan.text_times import as_compared_before
 
     def change(node: Node) -> Node:
-        return _with_expressions(node, lambda expression, _: as_compared_before(expression, begun_steps))
+        return _with_expressions(node, lambda expression, _: as_compared_before(expression, stored_steps))
 
     return replace(end, input=rebuild(end.input, change))
 
 
 def with_begun_periods(rows: Node) -> Node:
-    """Returns a plan that moves times as mrcore 0.11.0 did, which took 24 hours for a day and rounded on the clock."""
+    """Returns a plan with the time arithmetic of mrcore 0.11.0: 24-hour days, and rounding in local wall-clock time."""
 
     def as_begun(expression: Expression, _: bool) -> Expression:
         return compact(fold(expression, lambda leaf: leaf, _begun_move))
@@ -74,6 +76,7 @@ def with_begun_periods(rows: Node) -> Node:
 
 
 def _begun_move(call: Call, arguments: list[Any]) -> Expression:
+    """Rewrites one call that shifts or rounds times to the form that mrcore 0.11.0 used."""
     times, *options = arguments
     if call.operation == "dt.offset_by":
         period = parse_period(options[0].value, "by").with_whole_days()
@@ -102,32 +105,34 @@ def _is_call(expression: Expression, operation: str) -> TypeGuard[Call]:
 
 
 def with_unrounded_literals(end: End) -> End:
-    """Returns an end that compares narrow floats with literals of 64 bits, as all did up to mrcore 0.11.0."""
+    """Returns a plan that compares narrow floats with 64-bit literals, as mrcore did up to 0.11.0."""
     change = functools.partial(_with_expressions, change=lambda expression, _: as_written(expression))
     return replace(end, input=rebuild(end.input, change))
 
 
-def _begun_step(node: Node, begun_steps: str) -> Node:
+def _begun_step(node: Node, stored_steps: str) -> Node:
     def as_begun(expression: Expression, is_typed: bool) -> Expression:
-        return compact(fold(expression, lambda leaf: leaf, functools.partial(_begun_call, begun_steps, is_typed)))
+        return compact(fold(expression, lambda leaf: leaf, functools.partial(_begun_call, stored_steps, is_typed)))
 
     return _with_expressions(node, as_begun)
 
 
 def _with_expressions(node: Node, change: Callable[[Expression, bool], Expression]) -> Node:
-    """Returns a step with other expressions. The function gets each one, and whether it has been typed already."""
+    """Returns a plan node with each expression replaced by ``change(expression, is_already_typed)``."""
     if isinstance(node, Select):
         return replace(node, columns=tuple([(name, change(value, False)) for name, value in node.columns]))
     if isinstance(node, Apply) and isinstance(code := node.code, FunctionColumns):
-        made = [(name, one if isinstance(one, Function) else change(one, True)) for name, one in code.made]
-        if tuple(made) != code.made:
-            return replace(node, code=FunctionColumns(tuple(made), code.keeps, code.columns, code.inner))
+        columns = [(name, value if isinstance(value, Function) else change(value, True)) for name, value in code.made]
+        if tuple(columns) != code.made:
+            return replace(node, code=FunctionColumns(tuple(columns), code.keeps, code.columns, code.inner))
     return replace(node, condition=change(node.condition, False)) if isinstance(node, Where) else node
 
 
-def _begun_call(begun_steps: str, is_typed: bool, call: Call, arguments: list[Expression]) -> Expression:
+def _begun_call(stored_steps: str, is_typed: bool, call: Call, arguments: list[Expression]) -> Expression:
+    """Rewrites one call to its form in mrcore 0.10.0, unless the stored steps contain its current form."""
+
     def is_known(candidate: Call) -> bool:
-        return show(candidate, SHOWN_WHOLE) in begun_steps
+        return show(candidate, SHOWN_WHOLE) in stored_steps
 
     rebuilt = Call(call.operation, tuple(arguments))
     first = call.arguments[0]
@@ -137,9 +142,9 @@ def _begun_call(begun_steps: str, is_typed: bool, call: Call, arguments: list[Ex
         return rebuilt if is_known(rebuilt) else arguments[0]  # an upgrade may have added it
     if call.operation not in ("dt.total", "dt.total_of_seconds") or is_known(rebuilt):
         return rebuilt
-    # Which unit those releases took for a total depended on the steps before it, so the text must tell.
+    # In those releases the unit of a total depended on earlier steps, so look for each variant in the stored text.
     duration, *options = arguments
-    if call.operation == "dt.total_of_seconds" and isinstance(duration, Call):  # which is a product
+    if call.operation == "dt.total_of_seconds" and isinstance(duration, Call):  # unwrap the multiplication
         duration = duration.arguments[0]
     products = [Call("multiply", (duration, factor)) for factor in (_SECONDS_A_DAY, Lit(1.0))]
     totals = [Call("dt.total_of_seconds", (seconds, *options)) for seconds in products]
@@ -147,7 +152,10 @@ def _begun_call(begun_steps: str, is_typed: bool, call: Call, arguments: list[Ex
 
 
 def extracting_in_python(node: Node) -> Node:
-    """Returns a step whose patterns end with an empty comment, which leaves them to ``re``, as in mrcore 0.9.0."""
+    """Returns a node whose ``extract`` calls run in ``re``, as in mrcore 0.9.0.
+
+    Appending an empty comment to each pattern makes it fall back from the native engine.
+    """
 
     def of_call(call: Call, arguments: list[Any]) -> Expression:
         if call.operation == "extract":
@@ -159,15 +167,17 @@ def extracting_in_python(node: Node) -> Node:
         return compact(fold(expression, lambda leaf: leaf, of_call))
 
     if isinstance(node, Select):
-        return replace(node, columns=tuple([(name, changed(one)) for name, one in node.columns]))
+        return replace(node, columns=tuple([(name, changed(expression)) for name, expression in node.columns]))
     return replace(node, condition=changed(node.condition)) if isinstance(node, Where) else node
 
 
 def _with_nested_text(node: RowBatches) -> RowBatches:
     """Returns a batch function whose nested columns stay text, as it returns them."""
-    names = {kept.name for kept in node.code.kept if kept.given.type == "json"}
+    names = {column.name for column in node.code.kept if column.given.type == "json"}
     if not names or node.code.as_stored:
         return node
-    made = tuple([Column(column.name, "string") if column.name in names else column for column in node.code.made])
+    output_columns = tuple(
+        [Column(column.name, "string") if column.name in names else column for column in node.code.made]
+    )
     kept = tuple([kept for kept in node.code.kept if kept.name not in names])
-    return replace(node, code=node.code._replace(made=made, kept=kept), inner=())
+    return replace(node, code=node.code._replace(made=output_columns, kept=kept), inner=())

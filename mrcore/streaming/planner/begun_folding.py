@@ -1,4 +1,4 @@
-"""Keeps the case folding of a stream that mrcore 0.11.0 or older began, whose state has words with U+0130."""
+"""Preserves the case folding of streams started by mrcore 0.11.0 or older, whose state has words with U+0130."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ NodeT = TypeVar("NodeT", bound=Node)
 _FOLDS_DOTTED_I_SINCE = 7  # the version of the state
 
 
-def with_begun_folding(plan: NodeT, begun: Identity) -> NodeT:
-    """Returns the plan of a stream, or of the batch part of its view, with the folding that the stream began with."""
-    if (begun.began or begun.version) >= _FOLDS_DOTTED_I_SINCE:
+def with_begun_folding(plan: NodeT, identity: Identity) -> NodeT:
+    """Returns the plan of a stream, or of its view's batch job, with the case folding of the stream's first start."""
+    if (identity.began or identity.version) >= _FOLDS_DOTTED_I_SINCE:
         return plan
     changed = rebuild(plan, _keeping_dotted_i)
     assert isinstance(changed, type(plan))

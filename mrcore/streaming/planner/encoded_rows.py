@@ -1,4 +1,4 @@
-"""Lets native windows group rows whose columns only Python functions know, or whose values only Python has.
+"""Lets native windows group rows whose columns are unknown at planning time, or whose values are Python objects.
 
 Such rows become the hidden columns of :mod:`mrcore.engine.functions.untyped_columns`.
 """
@@ -31,7 +31,7 @@ _ID = f"{HIDDEN}id"
 
 
 class _TypedGroups:
-    """Takes the place of ``UntypedGroups`` for a state whose columns have types. A row with another one is bad."""
+    """Replaces ``UntypedGroups`` when the stored state has typed columns. A row with other types is a bad row."""
 
     def __init__(self, by: tuple[str, ...], aggregates: tuple[RowAggregate, ...], types: Mapping[str, str]) -> None:
         self.by = by
@@ -46,15 +46,15 @@ class _TypedGroups:
 
 
 class EncodedRows:
-    """The rows of a stream as hidden columns: the time, the id, whether steps keep the row, and what groups need.
+    """Encodes rows as hidden columns: event time, id, whether the row passed the filters, and the grouped values.
 
     Args:
-        between: the steps from the clock to the windows; None: there are none.
-        types: of the columns that a stored state has grouped; None: values may have any type.
+        between: runs the steps between the event-time clock and the windows, if there are any.
+        types: the types of the grouped columns in the stored state, or None if values may have any type.
 
     Attributes:
-        steps: that native code takes on the columns.
-        by, shown, aggregates: by which it groups them.
+        steps: the native steps to run on the encoded columns.
+        by, shown, aggregates: the native grouping of the encoded columns.
     """
 
     def __init__(self, clock: Clock, between: Run | None, groups: GroupBy, types: Mapping[str, str] | None) -> None:
@@ -76,16 +76,16 @@ class EncodedRows:
         self.aggregates = self._groups.aggregates
 
     def encode(self, row: dict[str, Any], number: int) -> tuple[Any, ...]:
-        """See :class:`mrcore.streaming.operators.functions.Encoder`, as for the next method."""
+        """Returns a row's hidden column values, after extracting its event time and id and running the steps."""
         clock = self._clock
         value = row[clock.time] if clock.time in row else value_of_column(row, clock.time)
         time = value * clock.multiply // clock.divide if type(value) is int else time_of(value, clock)
         if time is None or not EVENT_MIN <= time <= EVENT_MAX:
             return self.encode_timed(None, None, None, number)
         event = id_of(row, clock) if clock.ids else None
-        if self._between is not None:  # which only hand the times on
-            made = self._between({**row, **dict.fromkeys(TIMES, time)})
-            return self.encode_timed(time, event, made[0] if made else None, number)
+        if self._between is not None:  # these steps only pass the time columns through
+            results = self._between({**row, **dict.fromkeys(TIMES, time)})
+            return self.encode_timed(time, event, results[0] if results else None, number)
         return self._groups.encode(row, number, (time, event, True))
 
     def encode_timed(self, time: int | None, event: bytes | None, row: Any, number: int) -> tuple[Any, ...]:
@@ -94,6 +94,6 @@ class EncodedRows:
         return self._groups.encode(row, number, (time, event, True))
 
     def decode(self, group: dict[str, Any]) -> dict[str, Any]:
-        """Returns the row that the native row of a group stands for."""
+        """Converts a group's native result row back to the user's columns."""
         start, end = BOUNDS
         return {start: group[start], end: group[end], **self._groups.decode(group)}
