@@ -1,7 +1,8 @@
-"""Decides the dialect, the columns and the types of CSV files before a job reads them, by the beginning of each file.
+"""Infers the dialect, columns and types of CSV files from the start of each file, before a job reads them.
 
-It reads these beginnings, leaves the decisions to :mod:`mrcore.formats.csv.csv_dialect`,
-:mod:`mrcore.formats.csv.csv_separators` and :mod:`mrcore.formats.csv.csv_sample`, and tells the user about them.
+This module reads the samples and reports the results to the user. The inference itself is in
+:mod:`mrcore.formats.csv.csv_dialect`, :mod:`mrcore.formats.csv.csv_separators` and
+:mod:`mrcore.formats.csv.csv_sample`.
 """
 
 from __future__ import annotations
@@ -51,16 +52,17 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.row_form import Csv
 
-SAMPLE_BYTES = 1 << 20  # of each file
-FILES_MAX = 64  # of which values are read; of all others only the header
-DIALECT_FILES_MAX = 8  # of which the dialect is detected
+SAMPLE_BYTES = 1 << 20  # sampled from each file
+FILES_MAX = 64  # files whose values are sampled; only the header is read from the others
+DIALECT_FILES_MAX = 8  # files used to detect the dialect
 COLUMNS_MAX = 100_000
 
 _JSON = rb'(?:\[\s*)?\{\s*"(?:[^"\\\n]|\\.)*"\s*:'
 _HTTP_ERROR = rb"(?i)(?:[45]\d\d:? )?(?:(?:entry |page )?not found|forbidden|unauthorized|access denied|bad gateway)\.?"
-# In the manifest of counts, pairs or lines, which have neither a header nor quotes.
+# Matches the manifest of an output of counts, pairs or lines, which has neither a header nor quotes.
 _OF_LINES = rb'"verb": "(?:wordcount|ngrams|index|sort)"|"types": \['
-_MANIFEST_HEAD_BYTES = 16 << 10  # with the job and its first part
+_MANIFEST_HEAD_BYTES = 16 << 10  # enough for the job description and the first part
+# The bytes sampled to detect spaces after delimiters.
 _SPACED_BYTES = 16 << 10
 _TOTAL = rb'(?i)[,;\t]*"?(?:grand total|totals?|sum|summe|gesamt):?"?[,;\t].*\d'
 
@@ -68,12 +70,12 @@ _TOTAL = rb'(?i)[,;\t]*"?(?:grand total|totals?|sum|summe|gesamt):?"?[,;\t].*\d'
 def find_dialect(
     inputs: Sequence[Input], form: Csv, options: CsvOptions, types: Mapping[str, str], *, may_grow: bool = False
 ) -> Csv:
-    """Returns the form of files, with what the user does not state detected. A note says what that is.
+    """Returns the dialect of CSV files, detecting each setting that the user left open. Prints notes on the result.
 
     Args:
-        form: as stated.
-        types: by name, those that the user states.
-        may_grow: somebody writes to the files.
+        form: the dialect from the user's options.
+        types: the types that the user declared, by column name.
+        may_grow: another process may still be writing the files.
     """
     with expect_heads(sorted(inputs, key=lambda source: source.path)[:DIALECT_FILES_MAX], SAMPLE_BYTES):
         return _find_dialect(inputs, form, options, types, may_grow=may_grow)
@@ -82,10 +84,16 @@ def find_dialect(
 def _find_dialect(
     inputs: Sequence[Input], form: Csv, options: CsvOptions, types: Mapping[str, str], *, may_grow: bool
 ) -> Csv:
-    if options.detect and not may_grow and inputs and _ends_lines_in_cr(min(inputs, key=lambda one: one.path), form):
+    """Samples the first non-empty files by name, detects their dialect and number separators, and prints notes."""
+    if (
+        options.detect
+        and not may_grow
+        and inputs
+        and _ends_lines_in_cr(min(inputs, key=lambda source: source.path), form)
+    ):
         form = with_detected(form, encoding=form.encoding + CR_LINES)
     texts = list[Text]()
-    for source in sorted(inputs, key=lambda source: source.path):  # whatever the order in which they are given
+    for source in sorted(inputs, key=lambda source: source.path):  # independent of the argument order
         with open_head(source, SAMPLE_BYTES, form.encoding) as text, reading(source.path):
             head = read_at(text.fd, min(SAMPLE_BYTES, text.size), 0)
             if len(head) == SAMPLE_BYTES and (end := read_header(text.fd, source.path, _any_names(form)).end) > 4096:
@@ -119,44 +127,44 @@ def _find_dialect(
 
 
 def with_later_decimal_commas(inputs: Sequence[Input], form: Csv, columns: Sequence[Column]) -> Csv:
-    """Returns a form with a decimal comma for the columns that only a value such as ``12,5`` has made text.
+    """Returns the dialect with a decimal comma for columns that are text only because of a value such as ``12,5``.
 
-    Separators are detected in the first rows, which may have only ints. ``columns`` are those of all rows.
+    Separators are detected from the first rows, which may hold only integers. ``columns`` were inferred from all rows.
     """
-    known = dict(form.separators)
+    current_separators = dict(form.separators)
     names = [
         column.name
         for column in columns
         if column.type == "string" and column.markers and number_option(column.markers[0]) == "--decimal ','"
     ]
-    later = {name: "," for name in names if name not in known}
-    if not later or form.delimiter == "," or _are_own_parts([source.path for source in inputs]):
+    new_separators = {name: "," for name in names if name not in current_separators}
+    if not new_separators or form.delimiter == "," or _are_own_parts([source.path for source in inputs]):
         return form
-    note(f"{show_input(inputs[0].path)}: detected {show_separators(later)}: --no-detect turns that off")
-    return with_detected(form, separators=tuple((known | later).items()))
+    note(f"{show_input(inputs[0].path)}: detected {show_separators(new_separators)}: --no-detect turns that off")
+    return with_detected(form, separators=tuple((current_separators | new_separators).items()))
 
 
 def _decisions(detection: Detection, options: CsvOptions, separators: Separators) -> Iterator[str]:
     """Yields a note for each way in which files are not read as plain CSV."""
     form = detection.form
     text = detection.text
-    described = describe(form, only_detected=True)
-    described.pop("header", None)
-    described.pop("row names", None)
-    title_lines = described.pop("lines above the header", 0)
-    detected = [show_dialect(described), show_separators(separators.of_numbers)]
-    if title_lines:  # last, so that its first line can follow
+    settings = describe(form, only_detected=True)
+    settings.pop("header", None)
+    settings.pop("row names", None)
+    title_lines = settings.pop("lines above the header", 0)
+    detected = [show_dialect(settings), show_separators(separators.of_numbers)]
+    if title_lines:  # last, so that the first title can follow it
         header = header_in(text.head, text.path, form, is_whole=True)
         title = f", the first is {header.title[:60].decode(errors='replace')!r}" if header and header.title else ""
         detected.append(f"lines above the header={title_lines}{title}")
     if any(detected):
-        others = "--skip-lines 0 and other options" if title_lines else "options"
-        yield f"detected {', '.join(filter(None, detected))}: {others} override this, and --no-detect turns it off"
+        overrides = "--skip-lines 0 and other options" if title_lines else "options"
+        yield f"detected {', '.join(filter(None, detected))}: {overrides} override this, and --no-detect turns it off"
     if form.row_names:
         yield (
-            "the rows have one more field than the header, so their first is read as a column of row names, which is "
-            "called '': if another name is missing, name all columns, as in --skip-lines 1 --header a,b,c. If values "
-            "have delimiters without quotes, --no-detect refuses their rows"
+            "the rows have one more field than the header, so their first field is read as a column of row names, "
+            "which is called '': if another name is missing, name all columns, as in --skip-lines 1 --header a,b,c. "
+            "If values have delimiters without quotes, --no-detect refuses their rows"
         )
     if detection.layout.is_row:
         yield (
@@ -166,7 +174,7 @@ def _decisions(detection: Detection, options: CsvOptions, separators: Separators
 
 
 def _doubts(detection: Detection, options: CsvOptions) -> Iterator[str]:
-    """Yields a note for each thing that is read as it stands, and may be meant otherwise."""
+    """Yields a note for each ambiguous feature of the file that is read literally, but may mean something else."""
     form = detection.form
     text = detection.text
     layout = detection.layout
@@ -184,7 +192,10 @@ def _doubts(detection: Detection, options: CsvOptions) -> Iterator[str]:
         lines = detection.first_line + layout.second_header
         yield f"line {lines + 1} looks like a header, and is read as a row: if it is one, write --skip-lines {lines}"
     if layout.hash_line and options.comment is None:
-        yield f"a complete line may be a comment, and is read: {layout.hash_line[:60]!r}: --comment '#' drops it"
+        yield (
+            f"a line that may be a comment is kept, because it has all fields: {layout.hash_line[:60]!r}: --comment "
+            "'#' drops it"
+        )
     if options.skip_spaces is None and not form.skip_spaces and (spaced := _spaced_row(text, form)):
         yield f"spaces after a delimiter are part of the values: {spaced[:60]!r}: --skip-spaces drops them"
     if text.is_whole and (total := re.match(_TOTAL, text.head.rstrip(b",;\t\r\n").rpartition(b"\n")[2])):
@@ -196,7 +207,10 @@ def _shown_header(detection: Detection) -> str:
 
 
 def _spaced_row(text: Text, form: Csv) -> str:
-    """Returns a row, without quoted fields, that has a space after a delimiter, if most first rows have one."""
+    """Returns an example row if most sampled rows have a space after a delimiter, otherwise an empty string.
+
+    Quoted fields are masked in the example.
+    """
     unquoted = re.sub(rb'"[^"]*"', b"x", text.head[:_SPACED_BYTES]).splitlines()
     rows = unquoted[form.skip_lines + form.title_lines + (form.names is None) :]
     delimiter = re.escape(form.delimiter.encode())
@@ -206,18 +220,21 @@ def _spaced_row(text: Text, form: Csv) -> str:
 
 
 def _check_is_csv(text: Text) -> None:
-    """Refuses JSON, and the one line that a server sends in place of a file."""
+    """Raises ``InputError`` if a supposed CSV file holds JSON, or a one-line HTTP error from a failed download."""
     line = text.head[:200].removeprefix(BOM).strip()
     if line.startswith((b"{", b"[")) and re.match(_JSON, line):
-        what = "JSON"
+        content = "JSON"
         remedy = "read it with --format jsonl, in Python mr.read_jsonl()"
     elif len(line) < 40 and text.is_whole and re.fullmatch(_HTTP_ERROR, line):
-        what = "a server's error response"
+        content = "a server's error response"
         remedy = "fetch the file again"
     else:
         return
-    found = line.splitlines()[0][:60].decode(errors="replace")
-    raise InputError(f"{what}, not CSV: {show_input(text.path)}: {found!r}: {remedy}; if it is CSV, add --no-detect")
+    first_line = line.splitlines()[0][:60].decode(errors="replace")
+    raise InputError(
+        f"the input is {content}, not CSV: {show_input(text.path)}: {first_line!r}: {remedy}; if it is CSV, add "
+        "--no-detect"
+    )
 
 
 def _ends_lines_in_cr(source: Input, form: Csv) -> bool:
@@ -230,11 +247,12 @@ def _ends_lines_in_cr(source: Input, form: Csv) -> bool:
 
 
 def _any_names(form: Csv) -> Csv:
+    """Returns the dialect in tolerant mode, in which duplicate column names are not an error."""
     return msgspec.structs.replace(form, is_tolerant=True)
 
 
 def _are_own_parts(paths: Sequence[bytes]) -> bool:
-    """Whether files are parts with rows of output folders or of a stream's epochs, perhaps in folders of columns."""
+    """Whether all paths are part files of rows that an mrcore job or stream wrote, possibly partitioned."""
     outputs: dict[bytes, None] = {}
     for path in paths:
         folder, name = os.path.split(path)
@@ -249,9 +267,10 @@ def _are_own_parts(paths: Sequence[bytes]) -> bool:
 
 
 def _is_output_of_rows(manifest: bytes) -> bool:
+    """Whether a manifest exists and describes rows, not pairs or lines. An unreadable manifest counts as rows."""
     if not is_beside_output(manifest):
         return False
-    # The rights may not reach it.
+    # The user may lack permission to read the manifest.
     with suppress_unless_outage(InputError), open_input(manifest) as fd, reading(manifest):
         return re.search(_OF_LINES, read_at(fd, _MANIFEST_HEAD_BYTES, 0)) is None
     return True
@@ -266,37 +285,39 @@ def find_columns(
     infers_all: bool = False,
     unites: bool = False,
 ) -> tuple[Column, ...]:
-    """Returns the columns of files, in the order of the first file that has any. Of objects, it sees a sample.
+    """Infers the columns of CSV files, in the order of the first file that has any.
+
+    In an object store, only a sample of the objects is read.
 
     Args:
-        types: by name, the types that the user states.
-        may_grow: rows may come later. Then nobody knows the types of columns before the first value has come.
-        infers_all: look at all rows of all files, none of which is a pipe.
+        types: the types that the user declared, by column name.
+        may_grow: more rows may arrive. Undeclared types are then unknown until the first value has been written.
+        infers_all: read all rows of all files. No input may be a pipe.
         unites: files may have different columns, which are returned in the order of their first appearance.
 
     Raises:
-        InputError: a file cannot be read, all files are empty, or one has other columns than the first.
+        InputError: a file cannot be read, all files are empty, or a file's columns differ from the first file's.
         UsageError: ``types`` has an unknown column or type.
     """
-    some = inputs if infers_all or unites else sampled(inputs, from_start=True)
-    # The files to look at do not depend on the order in which they are given.
-    looked = set(sorted(source.path for source in some)[: None if infers_all else FILES_MAX])
-    first_files = _first_files(some, form) if unites else {}
-    with expect_heads(some, SAMPLE_BYTES):
+    selected = inputs if infers_all or unites else sampled(inputs, from_start=True)
+    # Sort, so that the sample does not depend on the argument order.
+    sampled_paths = set(sorted(source.path for source in selected)[: None if infers_all else FILES_MAX])
+    first_files = _first_files(selected, form) if unites else {}
+    with expect_heads(selected, SAMPLE_BYTES):
         return _find_columns(
-            some,
+            selected,
             form,
             types,
-            looked | {*first_files.values()},
+            sampled_paths | {*first_files.values()},
             tuple(first_files),
             may_grow=may_grow,
-            is_all=len(some) == len(inputs),
+            is_all=len(selected) == len(inputs),
             infers_all=infers_all,
         )
 
 
 def _first_files(inputs: Sequence[Input], form: Csv) -> dict[str, bytes]:
-    """Returns the columns of all files, each with the first file by name that has it."""
+    """Maps each column name in any of the files to the alphabetically first file that has it."""
     first_files: dict[str, bytes] = {}
     with expect_heads(inputs, HEADER_BYTES):
         for source in inputs:
@@ -312,73 +333,82 @@ def _find_columns(
     inputs: Sequence[Input],
     form: Csv,
     types: Mapping[str, str],
-    looked: set[bytes],
+    sampled_paths: set[bytes],
     union: tuple[str, ...],
     *,
     may_grow: bool,
     is_all: bool,
     infers_all: bool,
 ) -> tuple[Column, ...]:
-    found: Sample | None = None
-    # the file that names the columns; the error of a file that ends too early
-    first = b""
-    cut = ""
-    is_told = bool(form.title_lines or form.comment)
+    """Checks the header of every input, infers the column types from a sample, and prints notes on doubtful columns.
+
+    Args:
+        sampled_paths: the files whose values are sampled.
+        union: the column names of all files if the files may differ, otherwise empty.
+        is_all: ``inputs`` are all of the reader's inputs, not a subset.
+    """
+    sample: Sample | None = None
+    # The file that defines the columns.
+    first_path = b""
+    truncation_error = ""
+    has_reported_titles = bool(form.title_lines or form.comment)
     for source in inputs:
         with open_head(source, SAMPLE_BYTES, form.encoding) as text, reading(source.path):
             header = read_header(text.fd, source.path, form)
-            cut = cut or text.cut
+            truncation_error = truncation_error or text.cut
             if not header.names:
                 continue
-            if found is None:
+            if sample is None:
                 names = _checked_names(header, source.path)
-                found = Sample(union or names, form, types)
-                first = source.path
-            elif set(header.names) != set(found.names) and (not union or hint(header.names, form)):
-                raise _other_columns(source.path, header.names, first, found.names, form)
-            if header.title and not is_told:
-                is_told = True
+                sample = Sample(union or names, form, types)
+                first_path = source.path
+            elif set(header.names) != set(sample.names) and (not union or hint(header.names, form)):
+                raise _other_columns(source.path, header.names, first_path, sample.names, form)
+            if header.title and not has_reported_titles:
+                has_reported_titles = True
                 title = header.title[:80].decode(errors="replace")
                 note(f"{shown(source.path)}: lines above the header are skipped: {title!r}")
-            if source.path in looked:
+            if source.path in sampled_paths:
                 head = read_at(text.fd, min(header.end + SAMPLE_BYTES, text.size), 0)
                 is_whole = text.is_whole and len(head) == text.size
                 if len(inputs) > 1:
                     _check_first_lines(Text(source.path, head, is_whole), header, form)
                 if infers_all and not is_whole:
-                    is_whole = _read_all(found, source, form, header)
+                    is_whole = _read_all(sample, source, form, header)
                 else:
-                    found.read(head, header, header.end, is_whole=is_whole, is_cut=bool(text.cut))
-                found.is_whole &= is_whole and is_all
+                    sample.read(head, header, header.end, is_whole=is_whole, is_cut=bool(text.cut))
+                sample.is_whole &= is_whole and is_all
             else:
-                found.is_whole = False
-    if may_grow and (found is None or found.is_to_come):
+                sample.is_whole = False
+    if may_grow and (sample is None or sample.is_to_come):
         raise InputError("no rows yet, so the columns are unknown: give them, as in schema='ts timestamp, user string'")
-    if found is None:
+    if sample is None:
         empty = "no columns: the files are empty: name their columns, with --header, or give other files"
         no_files = (
             "no input: there are no data files: if a stream writes them, wait for its first rows; "
             "if all files were skipped, --all-files reads them"
         )
-        raise InputError(cut or (empty if inputs else no_files))
-    columns = found.columns(may_grow=may_grow)
+        raise InputError(truncation_error or (empty if inputs else no_files))
+    columns = sample.columns(may_grow=may_grow)
     has_commas = any(pair.startswith(",") for _, pair in form.separators)
-    if (has_commas or (form.delimiter == ";" and "delimiter" in form.detected)) and (odd := found.may_have_thousands()):
-        place = f"{show_names(list(odd))} of {show_input(first)}"
-        example = next(iter(odd.values()))
+    if (has_commas or (form.delimiter == ";" and "delimiter" in form.detected)) and (
+        ambiguous := sample.may_have_thousands()
+    ):
+        place = f"{show_names(list(ambiguous))} of {show_input(first_path)}"
+        example = next(iter(ambiguous.values()))
         note(f"{place}: {example} is read as a fraction: if the point separates thousands, write --thousands '.'")
-    if found.kept_as_text:
-        name, why = next(iter(found.kept_as_text.items()))
-        others = ", ".join(list(found.kept_as_text)[1:6])
+    if sample.kept_as_text:
+        name, reason = next(iter(sample.kept_as_text.items()))
+        others = ", ".join(list(sample.kept_as_text)[1:6])
         note(
-            f"column {name!r} of {show_input(first)} is read as text, because {why}"
+            f"column {name!r} of {show_input(first_path)} is read as text, because {reason}"
             f"{f' (likewise {others})' if others else ''}: --type {shlex.quote(f'{name}=float')} reads it as numbers"
         )
     return columns
 
 
 def _read_all(sample: Sample, source: Input, form: Csv, header: Header) -> bool:
-    """Adds the rows of a file to a sample. Returns whether these were all; if not, the job says what is wrong."""
+    """Adds all rows of a file to a sample. Returns False if reading stopped early; the job then reports the error."""
     from mrcore.formats.csv.csv_pieces import row_pieces
 
     with suppress_unless_outage(InputError):
@@ -391,36 +421,45 @@ def _read_all(sample: Sample, source: Input, form: Csv, header: Header) -> bool:
 
 
 def _check_first_lines(text: Text, header: Header, form: Csv) -> None:
-    """Refuses one of several files if what was detected in another would make its header a row, or drop a table."""
+    """Raises ``InputError`` if another file's dialect would turn this file's header into a row, or drop a table."""
     if "names" in form.detected and (layout := layout_of(text, form)).names_numbers:
         raise InputError(
-            f"a header, unlike in the other files: {shown(text.path)}: {form.delimiter.join(layout.header)[:80]!r}: "
-            "read this file alone, or remove its header"
+            f"one file has a header, unlike the other files: {shown(text.path)}: "
+            f"{form.delimiter.join(layout.header)[:80]!r}: read this file alone, or remove its header"
         )
     if header.title and (layout := layout_of(text, form)).second_header and layout.header != header.names:
         raise InputError(
-            f"another table above the header: {shown(text.path)}: {form.delimiter.join(layout.header)[:80]!r}: "
-            f"read this file alone, with --skip-lines {layout.second_header}"
+            f"the file has another table above the header: {shown(text.path)}: "
+            f"{form.delimiter.join(layout.header)[:80]!r}: read this file alone, with --skip-lines "
+            f"{layout.second_header}"
         )
 
 
 def _checked_names(header: Header, path: bytes) -> tuple[str, ...]:
+    """Returns a header's names, with notes on duplicates and invalid UTF-8. Raises ``InputError`` for too many."""
     if len(header.names) > COLUMNS_MAX:
         raise InputError(f"too many columns: {shown(path)}: {len(header.names):,}, and {COLUMNS_MAX:,} is the limit")
     if header.renamed:
         names = ", ".join(header.renamed[:6])
         note(f"{shown(path)}: duplicate names are numbered: {names}: --skip-lines 1 --header a,b,c renames them")
-    if odd := next((name for name in header.names if "\ufffd" in name and name.encode() not in header.line), None):
-        note(f"{shown(path)}: the header is not UTF-8: {odd!r}: give the encoding, such as --encoding cp1252")
+    if undecodable := next(
+        (name for name in header.names if "\ufffd" in name and name.encode() not in header.line), None
+    ):
+        note(f"{shown(path)}: the header is not UTF-8: {undecodable!r}: give the encoding, such as --encoding cp1252")
     return header.names
 
 
-def _other_columns(path: bytes, names: tuple[str, ...], first: bytes, known: tuple[str, ...], form: Csv) -> InputError:
-    new = sorted(set(names) - set(known), key=names.index)
-    gone = sorted(set(known) - set(names), key=known.index)
-    what = f"has a column {new[0]!r}" if new else f"has no column {gone[0]!r}"
+def _other_columns(
+    path: bytes, names: tuple[str, ...], first: bytes, expected: tuple[str, ...], form: Csv
+) -> InputError:
+    """Returns the error for a file whose columns differ from those of the first file."""
+    extra = sorted(set(names) - set(expected), key=names.index)
+    missing = sorted(set(expected) - set(names), key=expected.index)
+    difference = f"has a column {extra[0]!r}" if extra else f"has no column {missing[0]!r}"
     remedy = "read all columns with --union-by-name, read them separately, or give their common columns with --schema"
     if hint(names, form):
-        remedy = "read each alone"
-    why = ", which seems to have another delimiter" if hint(names, form) else ""
-    return InputError(f"files have different columns: {shown(path)} {what}{why}, unlike {shown(first)}: {remedy}")
+        remedy = "read each file alone"
+    cause = ", which seems to have another delimiter" if hint(names, form) else ""
+    return InputError(
+        f"files have different columns: {shown(path)} {difference}{cause}, unlike {shown(first)}: {remedy}"
+    )

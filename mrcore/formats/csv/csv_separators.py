@@ -1,8 +1,8 @@
 """Finds the decimal and thousands separators of each CSV column, from that column's values alone.
 
-Separators count if they make numbers of all its values, a fraction among them, and no other decimal separator does as
-well. So ``1,234`` stays text, which may be either, and so do addresses, versions and phone numbers, which have no
-fraction. The kernel tries each pair of separators, on the columns whose first values suggest it.
+A pair of separators is chosen if it parses all values of the column as numbers, at least one of them with a fraction,
+and no other decimal separator does equally well. So the ambiguous ``1,234`` stays text, as do IP addresses, versions
+and phone numbers, which have no fraction. The kernel tries each pair on the columns whose first values suggest it.
 """
 
 from __future__ import annotations
@@ -23,19 +23,20 @@ if TYPE_CHECKING:
     from mrcore.formats.csv.csv_dialect import Text
     from mrcore.formats.row_form import Csv
 
-_PAIRS = (",", ".,", ",.", ", ", ". ", ",'", ".'")  # the decimal separator, then that of thousands; simple ones first
+_PAIRS = (",", ".,", ",.", ", ", ". ", ",'", ".'")  # decimal separator, then thousands separator; simplest first
 _SPACES = " \u00a0\u202f"
 _OCTET = r"(?:25[0-5]|2[0-4]\d|1\d\d)"
-_ADDRESS = rf"(?:{_OCTET}|[1-9]\d?)(?:\.{_OCTET}){{3}}"  # of IPv4, as far as it looks like thousands
+_ADDRESS = rf"(?:{_OCTET}|[1-9]\d?)(?:\.{_OCTET}){{3}}"  # IPv4 addresses that look like grouped thousands
 
 
 class Separators(NamedTuple):
-    """The separators of columns, as :class:`mrcore.formats.row_form.Csv` has them.
+    """The number separators by column name, in the notation of :class:`mrcore.formats.row_form.Csv`.
 
     Attributes:
-        of_numbers: of the columns that they make numbers.
-        of_others: of columns that stay text. Either a few odd cells prevent more, which messages then show instead of
-            a sound number; or they have addresses, which separators that the user has stated would turn into ints.
+        of_numbers: for the columns that parse as numbers with these separators.
+        of_others: for columns that stay text. Either they have a few non-numeric values, and the separators let
+            messages quote one of those instead of a valid number. Or they hold IP addresses, which the user's
+            separators would turn into ints.
     """
 
     of_numbers: dict[str, str]
@@ -43,7 +44,7 @@ class Separators(NamedTuple):
 
 
 class _Fit(NamedTuple):
-    """What a pair of separators makes of a column."""
+    """The result of parsing a column with a pair of separators. ``odd_cells`` are the values that are not numbers."""
 
     pair: str
     odd_cells: list[str]
@@ -51,11 +52,11 @@ class _Fit(NamedTuple):
 
 
 def find_separators(form: Csv, texts: Sequence[Text], types: Mapping[str, str], *, has_thousands: bool) -> Separators:
-    """Returns the separators of the columns that do not have those of a form.
+    """Detects the columns whose numbers use non-default separators, and returns those separators.
 
     Args:
-        types: by name, those that the user states.
-        has_thousands: False: the user states that no number has a thousands separator.
+        types: the types that the user declared, by column name.
+        has_thousands: False if the user declared that no number has a thousands separator.
     """
     separators = Separators({}, {})
     if not any(_may_have_separators(text.head, form.delimiter) for text in texts):
@@ -77,7 +78,7 @@ def find_separators(form: Csv, texts: Sequence[Text], types: Mapping[str, str], 
             fits[name].append(_Fit(pair, sample.texts_of(name), bool(sample.kinds_of(name) & IS_FLOAT)))
     for name, column_fits in fits.items():
         best = _best_of(column_fits)
-        # Between commas, "1,3" is more often a list.
+        # In a comma-delimited file, "1,3" is more often a list.
         if best is None or (best.pair == "," == form.delimiter and name not in types):
             continue
         if not best.odd_cells:
@@ -88,7 +89,7 @@ def find_separators(form: Csv, texts: Sequence[Text], types: Mapping[str, str], 
 
 
 def find_addresses(form: Csv, texts: Sequence[Text], types: Mapping[str, str]) -> Separators:
-    """Returns plain separators for the columns of IP addresses, if the user states that points separate thousands."""
+    """Exempts columns of IP addresses from ``thousands='.'``, by returning the default separators for them."""
     if form.thousands != ".":
         return Separators({}, {})
     plain = _sample_of(form, texts, None, ".")
@@ -98,17 +99,17 @@ def find_addresses(form: Csv, texts: Sequence[Text], types: Mapping[str, str]) -
 
 
 def _may_have_separators(head: bytes, delimiter: str) -> bool:
-    """Whether a text may have a number that is not plain. Most files have none, and this is quicker than a sample."""
+    """Whether the text may have numbers with non-default separators. This quick test spares most files a parse."""
     if delimiter != "," and b"," in head:
         return True
     if delimiter == "," and b'"' in head and re.search(rb'"[-+]?\d[\d. \'\xc2\xa0\xe2\x80\xaf]*,[\d,.]+"', head):
         return True
-    last_bytes = (b" ", b"'", b"\xa0", b"\xaf")  # of the thousands separators that need no comma
+    last_bytes = (b" ", b"'", b"\xa0", b"\xaf")  # the last UTF-8 byte of each space or apostrophe separator
     return any(last in head and re.search(last + rb"\d{3}\.\d", head) for last in last_bytes)
 
 
 def _sample_of(form: Csv, texts: Iterable[Text], names: Sequence[str] | None, pair: str) -> Sample:
-    """Returns the sample of some columns, or of all, with a pair of separators."""
+    """Samples the named columns, or all if ``names`` is None, with a pair of decimal and thousands separators."""
     form = msgspec.structs.replace(form, decimal=pair[0], thousands=pair[1:])
     headers = [(text, header) for text in texts if (header := header_in(text.head, text.path, form, is_whole=True))]
     first_names = next((header.names for _, header in headers if header.names), ())
@@ -120,7 +121,7 @@ def _sample_of(form: Csv, texts: Iterable[Text], names: Sequence[str] | None, pa
 
 
 def _is_worth_trying(pair: str, cells: Sequence[str], fits: Sequence[_Fit]) -> bool:
-    """Whether a pair makes numbers of a column's first texts, and may change what the pairs before it have shown."""
+    """Whether a separator pair parses nearly all example values, and could improve on the pairs tried so far."""
     if any(fit.pair[0] == pair[0] and not fit.odd_cells for fit in fits):
         return False
     count = sum(_is_number(cell, pair) for cell in cells)
@@ -128,7 +129,10 @@ def _is_worth_trying(pair: str, cells: Sequence[str], fits: Sequence[_Fit]) -> b
 
 
 def _best_of(fits: Sequence[_Fit]) -> _Fit | None:
-    """Returns the fit with the fewest odd cells, if it has a fraction and beats all with the other decimal sign."""
+    """Returns the separator fit with the fewest non-numeric values.
+
+    Returns None if it has too many of them, finds no fraction, or ties with the other decimal separator.
+    """
     best = min(fits, key=lambda fit: len(fit.odd_cells), default=None)
     if best is None or not best.has_fraction or len(best.odd_cells) > ODD_CELLS_MAX:
         return None
@@ -137,6 +141,7 @@ def _best_of(fits: Sequence[_Fit]) -> _Fit | None:
 
 
 def _is_number(text: str, pair: str) -> bool:
+    """Whether the text is a number with this decimal separator and optional thousands separator."""
     thousands = _SPACES if pair[1:] == " " else re.escape(pair[1:])
     grouped = rf"|[1-9]\d{{0,2}}(?:[{thousands}]\d{{3}})+" if thousands else ""
     fraction = rf"{re.escape(pair[0])}\d+"
@@ -144,9 +149,9 @@ def _is_number(text: str, pair: str) -> bool:
 
 
 def number_option(value: str) -> str:
-    """Returns the options with which a text is a number; empty if there are none, or if it is one without them."""
+    """Returns the command-line options needed to parse a value as a number, or empty if none helps or is needed."""
     value = value.strip()
-    # Where 1,234 may be either, thousands are more common.
+    # For an ambiguous value such as 1,234, prefer thousands, which are more common.
     pair = next((pair for pair in (".,", *_PAIRS) if _is_number(value, pair) and not value.isdecimal()), "")
     if not pair or re.fullmatch(_ADDRESS, value):
         return ""
@@ -161,20 +166,20 @@ def show_separators(separators: Mapping[str, str]) -> str:
     columns: dict[str, list[str]] = {}
     for name, pair in separators.items():
         columns.setdefault(pair, []).append(name)
-    shown = []
+    descriptions = []
     for pair, names in columns.items():
         options = [f"{option}={value!r}" for option, value in options_of(pair).items()]
-        shown.append(f"{' and '.join(options)} in {show_names(names)}")
-    return ", ".join(shown)
+        descriptions.append(f"{' and '.join(options)} in {show_names(names)}")
+    return ", ".join(descriptions)
 
 
 def options_of(pair: str) -> dict[str, str]:
-    """Returns the options that stand for a pair of separators."""
+    """Converts a separator pair to the ``decimal`` and ``thousands`` options, omitting defaults."""
     options = {"decimal": pair[0].strip("."), "thousands": pair[1:]}
     return {option: value for option, value in options.items() if value}
 
 
 def show_names(names: Sequence[str]) -> str:
-    """Returns the names of some columns, for a note."""
+    """Formats up to ten column names for a message, as in ``columns 'a', 'b'``."""
     more = f" and {len(names) - 10:,} more" if len(names) > 10 else ""
     return f"column{'s' if len(names) > 1 else ''} {', '.join(map(repr, names[:10]))}{more}"

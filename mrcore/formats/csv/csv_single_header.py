@@ -1,6 +1,6 @@
-"""Writes the header of a single CSV file so that detection reads it back as it is.
+"""Writes the header of a standalone CSV file so that dialect detection reads it back unchanged.
 
-The parts of an output folder need none of this: readers know them by their manifest, and detect nothing there.
+Part files in an output directory do not need this: readers recognize them by the manifest and skip detection.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 
 def single_header(names: Sequence[str], delimiter: bytes) -> bytes:
-    """Returns the header line, with quotes around each name that a reader could take for something else."""
+    """Returns the header line, quoting each name that a reader could mistake for data, padding or a comment."""
     if all(name[:1].isalpha() and name.isidentifier() for name in names):  # the usual names need no CSV encoder
         return delimiter.join([name.encode() for name in names]) + b"\n"
     from mrcore.formats.csv.csv_header import DELIMITERS, encode_row, quoted
@@ -20,9 +20,11 @@ def single_header(names: Sequence[str], delimiter: bytes) -> bytes:
     fields = []
     for index, name in enumerate(names):
         is_padding = not name.strip() or (index > 0 and name.startswith(" "))
-        is_marked = index == 0 and name.startswith("\ufeff")
-        is_other_table = len(names) == 1 and (name.startswith("#") or any(other in name for other in DELIMITERS))
-        if name in numbers or is_padding or is_marked or is_other_table:
+        starts_with_bom = index == 0 and name.startswith("\ufeff")
+        suggests_other_dialect = len(names) == 1 and (
+            name.startswith("#") or any(other in name for other in DELIMITERS)
+        )
+        if name in numbers or is_padding or starts_with_bom or suggests_other_dialect:
             fields.append(quoted(name.encode()))
         else:
             fields.append(encode_row([name], delimiter).removesuffix(b"\n"))
@@ -30,8 +32,8 @@ def single_header(names: Sequence[str], delimiter: bytes) -> bytes:
 
 
 def _numbers_among(names: Sequence[str]) -> set[str]:
-    """Returns the names that would make the header a row."""
-    if all(name[:1].isalpha() and " " not in name and "-" not in name for name in names):  # as nearly all are
+    """Returns the column names that look like numbers or times, and would make the header look like a data row."""
+    if all(name[:1].isalpha() and " " not in name and "-" not in name for name in names):  # the common case
         return set()
     from mrcore.formats.csv.csv_records import are_labels, is_value
 

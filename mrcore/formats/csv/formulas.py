@@ -1,8 +1,8 @@
 """Escapes the cells of CSV and TSV that a spreadsheet would run as formulas (CSV injection, CWE-1236).
 
-Such a cell begins with ``=``, ``+``, ``-`` or ``@``, also behind white space or in full width, or with TAB or CR. It
-gets an apostrophe in front. Negative numbers stay as they are. This works on the lines that mrcore has written, so it
-is the same for headers and rows, for values of all types, and for native code and Python functions.
+Such a cell begins with TAB or CR, or with ``=``, ``+``, ``-`` or ``@``, which may be full-width or follow whitespace.
+It is prefixed with an apostrophe. Negative numbers are left unchanged. Escaping is applied to the finished output
+lines, so it works alike for headers and rows, for all types, and for native code and Python functions.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ _SIGN = rb"[=+\-@\t\r]|\xef\xbc[\x9d\x8b\x8d\xa0]"
 _FORMULA = re.compile(rb"(?>%s)*+(?:%s)" % (_BLANK, _SIGN))
 _NUMBER = re.compile(rb"-(?:(?:[0-9]++\.?[0-9]*+|\.[0-9]++)(?:[eE][+-]?[0-9]++)?|inf)")
 _DOUBTFUL = rb"(?<![^%(ends)s])(?:%(quoted)s[ \v\f=+\-@\t\r\"\xc2\xe2\xe3\xef](?<![%(ends)s])[^%(ends)s]*+)"
-"""Finds the cells that need a look. Quoted ones are among them, so that the search never begins inside of one."""
+"""Matches fields that may be formulas. It also matches all quoted fields, so that a search never starts inside one."""
 _QUOTED = rb'"[^"]*+(?>""[^"]*+)*+"|'
 _CELLS = {
     "csv": _DOUBTFUL % {b"ends": rb",\n", b"quoted": _QUOTED},
@@ -24,7 +24,7 @@ _CELLS = {
 
 
 class FormulaEscaper:
-    """Escapes a text that arrives in pieces, which need not end with a row.
+    """Escapes spreadsheet formulas in CSV or TSV that arrives in pieces, which may end in the middle of a row.
 
     Args:
         form: ``csv`` or ``tabs`` for rows, ``tsv`` for pairs.
@@ -33,11 +33,11 @@ class FormulaEscaper:
     def __init__(self, form: str) -> None:
         self._cells = re.compile(_CELLS[form])
         self._has_quotes = form != "tsv"
-        self._held = bytearray()  # the beginning of a row
-        self._is_inside = False  # it ends inside quotes
+        self._held = bytearray()
+        self._is_inside = False  # whether the text so far ends inside quotes
 
     def feed(self, piece: bytes | memoryview) -> bytes:
-        """Returns the rows that end in the piece."""
+        """Returns the escaped rows that this piece completes, and buffers the rest."""
         text = bytes(piece)
         end = self._last_row_end(text)
         rows = b""
@@ -48,27 +48,29 @@ class FormulaEscaper:
         return self._cells.sub(_escape, rows)
 
     def _last_row_end(self, text: bytes) -> int:
+        """Returns the offset after the last unquoted newline in a piece, or 0. Updates the quote state."""
         if not self._has_quotes:
             return text.rfind(b"\n") + 1
         self._is_inside ^= text.count(b'"') % 2 == 1
-        is_inside = self._is_inside
+        is_in_quotes = self._is_inside
         end = len(text)
-        while (at := text.rfind(b"\n", 0, end)) >= 0:
-            is_inside ^= text.count(b'"', at, end) % 2 == 1
-            if not is_inside:
+        while (newline := text.rfind(b"\n", 0, end)) >= 0:
+            is_in_quotes ^= text.count(b'"', newline, end) % 2 == 1
+            if not is_in_quotes:
                 break
-            end = at
-        return at + 1
+            end = newline
+        return newline + 1
 
 
 def escape_name(name: str) -> str:
-    """Returns the name of a column as an escaped header has it."""
+    """Returns a column name with a leading apostrophe if a spreadsheet would run it as a formula."""
     return f"'{name}" if _is_formula(name.encode()) else name
 
 
-def _escape(found: re.Match[bytes]) -> bytes:
-    cell = found[0]
-    start = int(cell.startswith(b'"'))  # a spreadsheet takes it for a quote, also in pairs
+def _escape(match: re.Match[bytes]) -> bytes:
+    """Returns the matched field, with an apostrophe inserted after any opening quote if it is a formula."""
+    cell = match[0]
+    start = int(cell.startswith(b'"'))  # spreadsheets treat this as quoting, even in TSV pairs
     return cell[:start] + b"'" + cell[start:] if _is_formula(cell[start:]) else cell
 
 

@@ -1,12 +1,12 @@
-"""Finds the files of a folder that Databricks marks as uncommitted or as removed, by its DBIO commit protocol.
+"""Finds the files in a directory that Databricks' DBIO commit protocol marks as uncommitted or removed.
 
-A transaction writes ``_started_ID``, then data files with ``-tid-ID-`` in their names, and at last ``_committed_ID``::
+A transaction writes ``_started_ID``, then data files with ``-tid-ID-`` in their names, and finally ``_committed_ID``::
 
     {"added": [NAME, ...], "removed": [NAME, ...]}
 
-A file is data unless a commit has removed it, its transaction has only started, or its transaction has committed other
-files, as after a task was retried. Old markers are deleted, so a file whose transaction has none is data. An empty
-``_committed_ID`` is still being written, and does not count.
+A file is data unless a commit removed it, its transaction has not committed, or the commit does not list it, as happens
+after a task was retried. Old markers are deleted, so a file whose transaction has no marker is data. An empty
+``_committed_ID`` is still being written, and is ignored.
 """
 
 from __future__ import annotations
@@ -31,15 +31,15 @@ class _Commit(msgspec.Struct):
 
 
 class CommitMarkers:
-    """The transactions of one folder.
+    """The Databricks transactions recorded in one directory.
 
     Args:
-        markers: by path, the content of each marker; that of a ``_started_`` one is not used.
-        remedy: for a damaged one.
+        markers: the content of each marker file, by path. The content of ``_started_`` markers is unused.
+        remedy: the advice to include in the error for a corrupt marker.
     """
 
     def __init__(self, markers: Mapping[bytes, bytes], remedy: str) -> None:
-        self._added: dict[bytes, set[bytes]] = {}  # by transaction; nothing if it has only started
+        self._added: dict[bytes, set[bytes]] = {}  # file names by transaction; empty if it has not committed
         self._removed: set[bytes] = set()
         self._damage = ""
         for path, text in markers.items():
@@ -56,10 +56,10 @@ class CommitMarkers:
                 self._removed.update([removed.encode() for removed in commit.removed])
 
     def excludes(self, name: bytes) -> bool:
-        """Whether a file of the folder is uncommitted or removed.
+        """Whether a file in the directory is uncommitted or removed.
 
         Raises:
-            InputError: it is of a transaction, and a marker that may list it is damaged.
+            InputError: the file belongs to a transaction, and a marker that may list it is corrupt.
         """
         transaction = re.search(rb"tid-(\d+)", name)
         if transaction is not None and self._damage:

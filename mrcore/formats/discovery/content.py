@@ -1,7 +1,7 @@
-"""Recognizes input that is neither text nor what its name says, by its first bytes, and says what to do about it.
+"""Recognizes non-text and misnamed input by its first bytes, and builds errors that suggest a remedy.
 
-Compression and byte order marks are the business of :mod:`mrcore.formats.codecs.compressed`. With the compression
-``none``, nothing here is asked.
+Compression and byte order marks are detected in :mod:`mrcore.formats.codecs.compressed`. With the compression ``none``,
+these checks are skipped.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.inputs import Input
     from mrcore.formats.discovery.paths import Paths, Reader
 
-READABLE = {one.title: one for one in COLUMNAR.values()}
-"""The contents that mrcore reads as rows, and their formats."""
+READABLE = {entry.title: entry for entry in COLUMNAR.values()}
+"""The binary content types that mrcore reads as rows, each with its format."""
 TABLES = (*READABLE, "ORC", "Avro", "SequenceFile")
 
 _PARQUET = COLUMNAR["parquet"]
@@ -39,15 +39,20 @@ _MARKS = {
     "HTML": _BLANK + rb"(?i:<!doctype html|<html(?:\s|>(?![,;\t|])))",
     "XML": _BLANK + rb"(?:<\?xml\s|<Error>\s*<Code>)",
     "Git LFS": rb"version https://git-lfs\.github\.com/spec/",
-    **{one.title: b"|".join(map(re.escape, one.magic)).replace(b"\\?", b".") for one in COLUMNAR.values() if one.magic},
+    **{
+        entry.title: b"|".join(map(re.escape, entry.magic)).replace(b"\\?", b".")
+        for entry in COLUMNAR.values()
+        if entry.magic
+    },
 }
 _PATTERN = b"|".join([b"(%s)" % mark for mark in _MARKS.values()])
-_FIRST = {*b"POS%G<v\xff\xd0\x89\xef \t\r\n", *[magic[0] for one in COLUMNAR.values() for magic in one.magic]}
-"""The first bytes of all marks. For most input, they save the time to compile the pattern."""
-_WIDE = rb"((?:[\t\n\r -~]\0){12})|(?:\0[\t\n\r -~]){12}"  # readers of CSV have an option for that
+_FIRST = {*b"POS%G<v\xff\xd0\x89\xef \t\r\n", *[magic[0] for entry in COLUMNAR.values() for magic in entry.magic]}
+"""The first byte of each signature. Checking it avoids compiling the pattern for most input."""
+# UTF-16 without a byte order mark. It is checked only for text, because CSV readers have an option for it.
+_WIDE = rb"((?:[\t\n\r -~]\0){12})|(?:\0[\t\n\r -~]){12}"
 _ZIPS = (b".xlsx", b".xlsm", b".docx", b".pptx", b".ods", b".odt", b".epub", b".jar", b".whl", b".egg", b".npz")
 _BINARY = (
-    *[suffix for one in COLUMNAR.values() for suffix in one.suffixes],
+    *[suffix for entry in COLUMNAR.values() for suffix in entry.suffixes],
     b".orc",
     b".avro",
     b".seq",
@@ -62,7 +67,7 @@ _BINARY = (
 
 _CONVERT = "convert it to Parquet, CSV or JSON lines first"
 _AGAIN = "if a download has failed, fetch the file again"
-_SAID = {  # what it is, and what to do
+_SAID = {  # for each content type: its description, and a remedy
     "ORC": ("an ORC file", _CONVERT),
     "Avro": ("an Avro file", _CONVERT),
     "SequenceFile": ("a Hadoop SequenceFile", "convert it to text with hadoop fs -text"),
@@ -80,70 +85,71 @@ _SAID = {  # what it is, and what to do
     **{
         title: (
             f"{'an' if title[0] in 'AEIOU' else 'a'} {title} file",
-            f"read it with --format {one.name}, in Python mr.read_{one.method or 'files'}()",
+            f"read it with --format {entry.name}, in Python mr.read_{entry.method or 'files'}()",
         )
-        for title, one in READABLE.items()
+        for title, entry in READABLE.items()
     },
 }
 
 
 def content_of(path: bytes, head: bytes, *, is_text: bool = False) -> str:
-    """Returns what a file is, if its first bytes show that it is not plain data; else an empty string.
+    """Returns the content type that a file's first bytes reveal, such as ``PDF``, or an empty string for plain data.
 
     Args:
-        is_text: it is read as text. Then images are bytes like any others, and so is markup, unless the name says that
-            the file has rows or is compressed.
+        is_text: the file is read as text. Images then count as plain data. So do HTML and XML, unless the name suggests
+            a tabular or compressed file.
     """
-    if is_text and 0 in head[:2] and (wide := re.match(_WIDE, head)):
-        return "UTF-16LE" if wide[1] else "UTF-16BE"
-    if head.startswith(_PARQUET.magic):  # the usual table, which need not wait for the pattern to be compiled
+    if is_text and 0 in head[:2] and (utf16_match := re.match(_WIDE, head)):
+        return "UTF-16LE" if utf16_match[1] else "UTF-16BE"
+    if head.startswith(_PARQUET.magic):  # the common case, which avoids compiling the pattern
         return _PARQUET.title
-    found = re.match(_PATTERN, head, re.DOTALL) if head and head[0] in _FIRST else None
-    if found is None:
+    match = re.match(_PATTERN, head, re.DOTALL) if head and head[0] in _FIRST else None
+    if match is None:
         is_zip = head.startswith(b"PK\3\4") and path.lower().endswith(_ZIPS)
         return "zip" if is_zip else "unknown" if lacks_mark(path, head) else ""
-    content = list(_MARKS)[(found.lastindex or 0) - 1]
+    content = list(_MARKS)[(match.lastindex or 0) - 1]
     if is_text and (content == "image" or (content in ("HTML", "XML") and not _has_data_name(path))):
         return ""
     return content
 
 
 def has_binary_name(path: bytes) -> bool:
-    """Whether the name of a file is that of a format which :func:`content_of` knows."""
+    """Whether a file name has the suffix of a binary format that :func:`content_of` recognizes."""
     return path.lower().endswith(_BINARY)
 
 
 def _has_data_name(path: bytes) -> bool:
-    if has_packed_name(path):  # a browser may have unpacked it
+    """Whether a file name suggests tabular, binary or compressed data, so that HTML or XML in it is unexpected."""
+    if has_packed_name(path):  # a browser may have decompressed it
         return not os.path.splitext(path)[0].lower().endswith((b".html", b".htm", b".xml", b".svg"))
     return path.lower().endswith((*SUFFIXES, *_BINARY))
 
 
 def not_text(path: bytes, content: str) -> InputError:
-    """Returns the error for input of which a job wants the lines or words."""
-    what, remedy = _SAID[content]
+    """Returns the error for a file that is read as text but has another content type."""
+    description, remedy = _SAID[content]
     if content in READABLE:
         reader = READABLE[content].method or "files"
         remedy = f"name the column that holds the text with --field, in Python use mr.read_{reader}()"
         remedy = f"save it as a file, and {remedy}" if shown_name(path) == STDIN else remedy
-    what += "" if content.startswith("UTF") else ", not text"
-    return InputError(f"{what}: {show_input(path)}: {remedy}; or read its raw bytes: {AS_BYTES}")
+    description += "" if content.startswith("UTF") else ", not text"
+    return InputError(f"the input is {description}: {show_input(path)}: {remedy}; or read its raw bytes: {AS_BYTES}")
 
 
 def not_rows(path: bytes, content: str) -> InputError:
-    """Returns the error for input of which a job wants the rows."""
-    what, remedy = _SAID[content]
+    """Returns the error for a file that is read as rows but has the wrong content type."""
+    description, remedy = _SAID[content]
     if content in ("HTML", "XML"):
         remedy += f"; if it is CSV after all, add --format csv and {AS_BYTES}"
-    wanted = "CSV or JSON" if content in READABLE else "a supported row format"
-    return InputError(f"{what}, not {wanted}: {show_input(path)}: {remedy}")
+    expected = "CSV or JSON" if content in READABLE else "a supported row format"
+    return InputError(f"the input is {description}, not {expected}: {show_input(path)}: {remedy}")
 
 
 def check_content(path: bytes, content: str, reader: Reader, *, is_named: bool) -> None:
-    """Refuses a file that is wrong for a reader, whatever the files beside it are.
+    """Raises ``InputError`` if a file's content type is wrong for the reader, regardless of the other inputs.
 
     Args:
-        is_named: the user has named the file itself, and not a folder or a pattern.
+        is_named: the user named the file itself, not a directory or a pattern.
     """
     if reader == "table" and content not in ("", *READABLE):
         raise not_rows(path, content)
@@ -152,19 +158,23 @@ def check_content(path: bytes, content: str, reader: Reader, *, is_named: bool) 
 
 
 def check_mostly_text(inputs: Sequence[Input], paths: Paths) -> None:
-    """Refuses a folder of tables, or one without any text. Some binary files among others are read, with a note."""
+    """Raises ``InputError`` if text input is mostly tables, or all binary. Otherwise notes any binary files in it."""
     binary = [source for source in inputs if source.content]
     if not binary:
         return
-    others = [one for one in inputs if not one.content and not is_beside_tables(os.path.basename(one.path))]
+    text_files = [
+        source for source in inputs if not source.content and not is_beside_tables(os.path.basename(source.path))
+    ]
     tables = [source for source in binary if source.content in TABLES]
-    if len(tables) > len(others) or len(binary) == len(inputs):
+    if len(tables) > len(text_files) or len(binary) == len(inputs):
         first = (tables or binary)[0]
         raise not_text(first.path, first.content)
-    field = "; --field names a column of Parquet or Arrow" if any(one.content in READABLE for one in tables) else ""
+    field_hint = (
+        "; --field names a column of Parquet or Arrow" if any(source.content in READABLE for source in tables) else ""
+    )
     paths.tell(
-        f"not text, and read as bytes: {some_of([source.path for source in binary])}: a pattern such as 'src/**/*.py' "
-        f"excludes such files{field}"
+        f"some files are not text, and are read as bytes: {some_of([source.path for source in binary])}: a pattern "
+        f"such as 'src/**/*.py' excludes such files{field_hint}"
     )
 
 
@@ -176,13 +186,13 @@ def check_rows_are_text(inputs: Iterable[Input]) -> None:
 
 
 def packing_of_rows(path: bytes, head: bytes) -> str:
-    """Returns the packing of a pipe with rows, as :func:`mrcore.formats.codecs.compressed.packing_of` does.
+    """Detects the compression or UTF-16/32 encoding of piped CSV or JSON. Returns an empty string for plain text.
 
     Raises:
         InputError: its content is neither CSV nor JSON.
     """
     if (content := content_of(path, head)) in READABLE:
-        raise InputError(f"{content} through a pipe: {show_input(path)}: save it as a file")
+        raise InputError(f"{content} cannot be read through a pipe: {show_input(path)}: save it as a file")
     if content:
         raise not_rows(path, content)
     return packing_of(path, head)

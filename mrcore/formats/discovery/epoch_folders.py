@@ -1,16 +1,16 @@
-"""The folders of a stream's output, and which of them have the rows that a reader wants.
+"""Determines which epoch directories of a stream's output a reader must read.
 
 ::
 
     OUT/epoch-000000000012/                 the rows of an epoch
-    OUT/epoch-000000000001-000000000064/    those of several epochs, in larger files
-    OUT/_CURRENT                            names the folders of several epochs that count
+    OUT/epoch-000000000001-000000000064/    the rows of several epochs, merged into larger files
+    OUT/_CURRENT                            lists the merged directories that are live
 
-    _CURRENT := "mrcore-current 1" LF (name LF)*        by the numbers of their epochs
+    _CURRENT := "mrcore-current 1" LF (name LF)*        in epoch order
 
-A folder that the list names takes the place of all others that have some of its epochs. A folder of several epochs that
-the list does not name is not there yet, or not any more. The list is replaced as a whole. So whoever follows it has
-each row once, at any moment.
+A listed directory supersedes all others that hold any of its epochs. An unlisted merged directory is either not yet
+committed or already superseded. The list is replaced atomically, so a reader that follows it always sees each row
+exactly once.
 """
 
 from __future__ import annotations
@@ -36,48 +36,48 @@ _NAME = rb"epoch-([0-9]+)(?:-([0-9]+))?"
 
 
 def epochs_name(first: int, last: int) -> bytes:
-    """Returns the name of the folder that has several epochs."""
+    """Returns the name of the merged directory for the epochs ``first`` to ``last``."""
     return b"epoch-%012d-%012d" % (first, last)
 
 
 def epochs_of(name: bytes) -> tuple[int, int] | None:
-    """Returns the first and the last epoch that a folder has; None: it is none of epochs."""
-    found = re.fullmatch(_NAME, name) if name.startswith(b"epoch-") else None
-    return None if found is None else (int(found[1]), int(found[2] or found[1]))
+    """Parses a directory name into its first and last epoch. Returns None if it is not an epoch directory."""
+    match = re.fullmatch(_NAME, name) if name.startswith(b"epoch-") else None
+    return None if match is None else (int(match[1]), int(match[2] or match[1]))
 
 
 class Current(NamedTuple):
-    """The folders of several epochs that count.
+    """The content of ``_CURRENT``: the live merged directories of a stream's output.
 
     Attributes:
-        ranges: the first and the last epoch of each, in their order.
+        ranges: the first and the last epoch of each directory, in ascending order.
     """
 
     ranges: tuple[tuple[int, int], ...] = ()
 
     def counts(self, name: bytes) -> bool:
-        """Whether the rows of a folder are wanted."""
+        """Whether a directory should be read, which it should unless it holds superseded or uncommitted epochs."""
         epochs = epochs_of(name)
         if epochs is None:
             return True
-        taker = self.taker(epochs)
-        return taker == epochs if taker else epochs[0] == epochs[1]
+        covering = self.taker(epochs)
+        return covering == epochs if covering else epochs[0] == epochs[1]
 
     def taker(self, epochs: tuple[int, int]) -> tuple[int, int] | None:
-        """Returns the folder that has all of these epochs; None: there is none."""
-        at = bisect_right(self.ranges, epochs[0], key=lambda found: found[0]) - 1
-        return self.ranges[at] if at >= 0 and self.ranges[at][1] >= epochs[1] else None
+        """Returns the range of the live merged directory that contains all these epochs, or None."""
+        index = bisect_right(self.ranges, epochs[0], key=lambda bounds: bounds[0]) - 1
+        return self.ranges[index] if index >= 0 and self.ranges[index][1] >= epochs[1] else None
 
     def text(self) -> bytes:
-        """Returns what the file has."""
+        """Serializes the list in the format of ``_CURRENT``."""
         return b"".join([line + b"\n" for line in (_HEAD, *[epochs_name(*epochs) for epochs in self.ranges])])
 
 
 def read_current(folder: bytes) -> Current | None:
-    """Returns the list of an output; None: it has none, so all folders in it count.
+    """Reads an output's ``_CURRENT`` file. Returns None if there is none, in which case all directories are live.
 
     Raises:
-        InputError: it cannot be read, or another version of mrcore has written it.
+        InputError: the file cannot be read, or has the format of another version of mrcore.
     """
     if is_url(path := os.path.join(folder, CURRENT)) and not is_beside_output(path):
         return None
@@ -96,30 +96,32 @@ def read_current(folder: bytes) -> Current | None:
     return Current(tuple([epochs for name in names if (epochs := epochs_of(name)) is not None]))
 
 
-def without_replaced(look: Callable[[], Iterable[bytes]]) -> list[bytes]:
-    """Returns the files that a look finds, but for those of epochs whose rows are in other files.
+def without_replaced(list_files: Callable[[], Iterable[bytes]]) -> list[bytes]:
+    """Lists files with the given function, and drops those in epoch directories that are not live.
 
-    If such epochs were merged during the look, it looks again.
+    If epochs were merged during the listing, lists the files again.
     """
-    before: dict[bytes, Current | None] = {}
+    previous: dict[bytes, Current | None] = {}
     while True:
-        paths = list(look())
-        now = {output: read_current(output) for output in outputs_of(paths)}  # written before any epoch has moved
-        if all(current is None for current in now.values()):
+        paths = list(list_files())
+        # _CURRENT is written before any epoch moves.
+        latest = {output: read_current(output) for output in outputs_of(paths)}
+        if all(current is None for current in latest.values()):
             return paths
-        if now == before:
-            return [path for path in paths if _counts(path, now)]
-        before = now
+        if latest == previous:
+            return [path for path in paths if _counts(path, latest)]
+        previous = latest
 
 
 def outputs_of(paths: Iterable[bytes]) -> list[bytes]:
-    """Returns the folders that have epochs with these files."""
+    """Returns the distinct stream output directories whose epoch directories contain these files."""
     folders = [os.path.dirname(start) for start in dict.fromkeys([path[: path.rfind(b"/") + 1] for path in paths])]
-    found = [os.path.split(folder) for folder in folders]
-    return list(dict.fromkeys([output for output, name in found if epochs_of(name) is not None]))
+    parents_and_names = [os.path.split(folder) for folder in folders]
+    return list(dict.fromkeys([output for output, name in parents_and_names if epochs_of(name) is not None]))
 
 
 def _counts(path: bytes, currents: dict[bytes, Current | None]) -> bool:
+    """Whether a file is in a live directory, according to the ``_CURRENT`` list of its output."""
     output, name = os.path.split(os.path.dirname(path))
     current = currents.get(output)
     return current is None or current.counts(name)

@@ -1,7 +1,7 @@
-"""Columns whose values are names of folders, as Hive has them: ``country=DE/year=2026/part-00000.parquet``.
+"""Encodes and parses Hive-style partition directories, such as ``country=DE/year=2026/part-00000.parquet``.
 
-Bytes that file systems or other programs may not like are written as ``%2F``. Null has a name of its own, and the empty
-string none: ``country=``. Hive, Polars and DuckDB read and write such folders.
+Characters that could trouble file systems or other programs are percent-encoded, as in ``%2F``. Null has a reserved
+name, and the empty string is written as ``country=``. Hive, Polars and DuckDB read and write this layout.
 """
 
 from __future__ import annotations
@@ -17,49 +17,57 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
 NULL = "__HIVE_DEFAULT_PARTITION__"
-FOLDERS_MAX = 10_000  # of an output: more would be slow to write and to list, for everybody
-NAME_BYTES_MAX = 255  # of a file system
+FOLDERS_MAX = 10_000  # per output; more would be slow to write, and slow for any program to list
+NAME_BYTES_MAX = 255  # the file system's limit
 _ODD = re.compile(r"[\x00-\x1f\x7f\"#%'*/:=?\\{\[\]^]")
 
 
 def folder_of(names: Sequence[str], values: Iterable[Any]) -> str:
-    """Returns the folder of rows that have these values, with a slash behind each name.
+    """Returns the partition directory for these column values, such as ``country=DE/year=2026/``.
 
     Raises:
         UsageError: a name would be too long.
     """
-    made = [f"{_escaped(name)}={_text_of(value)}" for name, value in zip(names, values, strict=True)]
-    for one in made:
-        if len(one.encode("utf-8", "surrogatepass")) > NAME_BYTES_MAX:
-            raise UsageError(f"too long for a directory name: {one[:60]}...: partition by a column of short values")
-    return "".join([f"{one}/" for one in made])
+    components = [f"{_escaped(name)}={_text_of(value)}" for name, value in zip(names, values, strict=True)]
+    for component in components:
+        if len(component.encode("utf-8", "surrogatepass")) > NAME_BYTES_MAX:
+            raise UsageError(
+                f"a partition value is too long for a directory name: {component[:60]}...: partition by a column of "
+                "short values"
+            )
+    return "".join([f"{component}/" for component in components])
 
 
 def _text_of(value: Any) -> str:
+    """Formats a partition value for use in a directory name."""
     if value is None:
         return NULL
     if isinstance(value, bool):
         return "true" if value else "false"
-    text = _escaped(str(value + 0.0 if type(value) is float else value))  # there is one zero
-    return text if text != NULL else f"%{ord(text[0]):02X}{text[1:]}"  # such a text is no null
+    text = _escaped(str(value + 0.0 if type(value) is float else value))  # adding 0.0 turns -0.0 into 0.0
+    return text if text != NULL else f"%{ord(text[0]):02X}{text[1:]}"  # distinguish this string from a real null
 
 
 def _escaped(text: str) -> str:
-    return _ODD.sub(lambda found: f"%{ord(found[0]):02X}", text)
+    """Percent-encodes the characters that are unsafe in the name of a partition directory."""
+    return _ODD.sub(lambda match: f"%{ord(match[0]):02X}", text)
 
 
 def columns_in(folders: Iterable[bytes]) -> dict[str, str | None]:
-    """Returns the names and the texts of columns that a path of folders has; None is null."""
-    found: dict[str, str | None] = {}
+    """Parses the ``name=value`` directories of a path into a dict of column names to strings, with None for null."""
+    values: dict[str, str | None] = {}
     for folder in folders:
         name, sign, text = folder.decode("utf-8", "surrogateescape").partition("=")
         if sign and name:
-            found[_unescaped(name)] = None if text == NULL else _unescaped(text)
-    return found
+            values[_unescaped(name)] = None if text == NULL else _unescaped(text)
+    return values
 
 
 def _unescaped(text: str) -> str:
-    """Undoes percent escapes. A text whose escapes are not those of UTF-8 stays as it is, so that no two are merged."""
+    """Decodes percent escapes.
+
+    Leaves the text unchanged if they are not UTF-8, so that distinct values stay distinct.
+    """
     import urllib.parse
 
     try:
@@ -69,10 +77,10 @@ def _unescaped(text: str) -> str:
 
 
 def value_of(text: str | None, kind: str) -> Any:
-    """Returns the value that a text stands for in a column of this type.
+    """Parses a value from a partition directory name as the column type ``kind``.
 
     Raises:
-        ValueError: there is none.
+        ValueError: the text is not valid for the type.
     """
     if text is None or kind == "string":
         return text

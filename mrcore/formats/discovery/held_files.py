@@ -1,4 +1,4 @@
-"""Input that the program has in memory, in a temporary file that lives as long as the plans that read it."""
+"""Copies in-memory input to a temporary file that lives as long as the plans that read it."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ PIECE = 1 << 20
 
 
 class HeldPaths(AllFiles):
-    """The path of such a file, which is removed with this object."""
+    """The path of a temporary copy of in-memory input. The file is removed together with this object."""
 
     hive_partitioning = False
     is_frame = False  # this process has written it as uncompressed Arrow, in small record batches
@@ -42,7 +42,7 @@ class HeldPaths(AllFiles):
 
 @contextlib.contextmanager
 def held_file(name: bytes, reader: Reader) -> Iterator[tuple[HeldPaths, BinaryIO]]:
-    """Yields the path of a new file, and the file for the body to write. If the body fails, nothing is left.
+    """Creates a temporary input file, and yields its path and the open file. Removes it if the body raises.
 
     Raises:
         OutputExistsError, DiskFullError: the file cannot be written.
@@ -61,7 +61,10 @@ def held_file(name: bytes, reader: Reader) -> Iterator[tuple[HeldPaths, BinaryIO
 
 
 def copy_of(source: Any, reader: Reader) -> HeldPaths:
-    """Copies the rest of an open file; text becomes UTF-8. The copy has its name, which may tell its format."""
+    """Copies the rest of a file object to a temporary file, encoding text as UTF-8.
+
+    The copy keeps the original's name, which may indicate its format.
+    """
     name = getattr(source, "name", None)
     name = os.path.basename(os.fsencode(name))[-NAME_BYTES:] if isinstance(name, str | bytes) else b"buffer"
     with held_file(name, reader) as (paths, file):
@@ -71,7 +74,7 @@ def copy_of(source: Any, reader: Reader) -> HeldPaths:
 
 
 def with_copied_pipes(paths: Paths, pipes: Iterable[bytes]) -> Paths:
-    """Returns the paths with a file in the place of each pipe, for a reader that needs its rows twice.
+    """Returns the paths with each pipe replaced by a temporary copy, for a reader that needs two passes.
 
     Raises:
         InputError: a pipe cannot be read.
@@ -93,14 +96,16 @@ def with_copied_pipes(paths: Paths, pipes: Iterable[bytes]) -> Paths:
 
 
 def _read(source: Any) -> bytes:
+    """Reads the next piece of a text or binary file object as bytes. Raises ``InputError`` on failure."""
     try:
         piece: str | bytes = source.read(PIECE)
         return piece.encode(errors="surrogateescape") if isinstance(piece, str) else piece
-    except (OSError, TypeError, ValueError) as error:  # it is closed or not for reading, or its text does not decode
+    except (OSError, TypeError, ValueError) as error:  # closed, not readable, or undecodable text
         raise InputError(f"cannot read: {source!r}: {error}: pass the path of the file") from error
 
 
 def _restored(name: bytes, reader: Reader, origin: str, decoding: str, contents: bytes) -> HeldPaths:
+    """Recreates a temporary input file from its contents when :class:`HeldPaths` is unpickled."""
     with held_file(name, reader) as (paths, file):
         file.write(contents)
     paths.origin = origin
