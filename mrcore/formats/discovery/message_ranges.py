@@ -1,7 +1,7 @@
-"""The offsets of a partition that a batch job reads, which planning treats as a file.
+"""The offset range of a message partition that a batch job reads. Planning treats it as a file.
 
-Each offset stands for the same number of bytes, which a sample estimates. So whatever divides files into splits divides
-partitions too, and a span owns the messages that begin in it.
+Every offset counts as the same number of bytes, estimated from a sample. The code that divides files into splits can
+therefore divide partitions too. A span owns the messages that begin in it.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ class MessageRange(msgspec.Struct, frozen=True, array_like=True):
     Attributes:
         source: the number of its source in the job.
         name, log_id: see :class:`mrcore.SourcePartition`.
-        offset_bytes: how many bytes each offset stands for.
+        offset_bytes: the estimated number of bytes per offset.
     """
 
     source: int
@@ -29,21 +29,21 @@ class MessageRange(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def size(self) -> int:
-        """About the bytes of its messages."""
+        """The estimated size of the messages in bytes."""
         return (self.end - self.start) * self.offset_bytes
 
     def offsets_in(self, start: int, stop: int) -> range:
-        """Returns the offsets that begin in a range of its bytes."""
+        """Converts a range of estimated byte positions to the offsets of the messages that begin in it."""
         return range(self.start - (-start // self.offset_bytes), self.start - (-stop // self.offset_bytes))
 
 
 class SourceRanges(msgspec.Struct, frozen=True, array_like=True):
-    """What a job reads of one source. Identities of jobs store this, for ``--resume``.
+    """The offset ranges that a job reads from one source. They are stored in the job's identity, for ``--resume``.
 
     Attributes:
         inputs: the URLs of the source.
-        sample: the values from which the job chooses ranges of keys.
-        schemas: the inferred reader's schemas of Avro; None: no such schemas apply, as in mrcore 0.11.0.
+        sample: the message values from which the job chooses key ranges.
+        schemas: the inferred Avro reader schemas, or None if none apply, as in mrcore 0.11.0.
     """
 
     inputs: tuple[str, ...]
@@ -53,6 +53,6 @@ class SourceRanges(msgspec.Struct, frozen=True, array_like=True):
 
 
 def unit_of(path: str | bytes) -> str:
-    """Returns what an error calls the place of a record in an input."""
+    """Returns the unit of record positions in error messages: ``offset`` for message partitions, else ``byte``."""
     text = path if isinstance(path, str) else path.decode(errors="replace")
     return "offset" if text.startswith(_PARTITION_SCHEMES) else "byte"

@@ -1,8 +1,8 @@
-"""Makes inputs of objects. Only a sample is looked at, because each look is a request.
+"""Converts objects in a store to inputs. Only a sample is inspected, because each inspection costs a request.
 
-The compression of the others follows from their names, and they are tables if all sampled ones with their extension
-are. One task reads the whole of such an object. It sees the first bytes anyway, and corrects the guess
-(:func:`mrcore.engine.scan.unpacking.plain`).
+For the other objects, compression is guessed from the name, and they are assumed to be tables if all sampled objects
+with the same extension are. A single task reads such an object whole. It sees the first bytes anyway, and corrects the
+guess (:func:`mrcore.engine.scan.unpacking.plain`).
 """
 
 from __future__ import annotations
@@ -24,54 +24,62 @@ if TYPE_CHECKING:
     from mrcore.base.urls import StoredObject
     from mrcore.formats.discovery.inputs import Input
 
-DEVICE = -1 << 40  # of no file
-KINDS_MAX = 16  # extensions of which one object is looked at
-CUT_BYTES = 8 << 20  # a larger object without the name of a compression is looked at, because tasks may share it
+DEVICE = -1 << 40  # a device number that no real file has
+KINDS_MAX = 16  # one object is inspected for each of up to this many extensions
+# A larger object without a compression suffix is always inspected, because it may be split between tasks.
+CUT_BYTES = 8 << 20
 
 
-def state_of_object(one: StoredObject) -> FileState:
-    """Returns what stands for the place and the time of a file: hashes of the URL and of the version."""
-    place, version = [xxh3_64_intdigest(text.encode()) >> 1 for text in (one.url, one.version)]
-    return FileState(DEVICE, place, one.size, version)
+def state_of_object(stored_object: StoredObject) -> FileState:
+    """Returns a ``FileState`` for an object, with hashes of its URL and version as the inode and the mtime."""
+    url_hash, version_hash = [
+        xxh3_64_intdigest(text.encode()) >> 1 for text in (stored_object.url, stored_object.version)
+    ]
+    return FileState(DEVICE, url_hash, stored_object.size, version_hash)
 
 
 def with_content(inputs: Sequence[Input], sample: Sequence[Input], look: Callable[[Input], Input]) -> list[Input]:
-    """Returns the inputs with their packing and content, as seen or as assumed.
+    """Returns the inputs with their codec and content type, detected for some and guessed for the rest.
 
     Args:
-        sample: those that are looked at in any case.
-        look: returns an input with what its first bytes say.
+        sample: the inputs to inspect in any case.
+        look: reads the first bytes of an input, and returns it with the detected codec and content type.
     """
-    filled = [source for source in inputs if source.size]
-    kinds = [*{_extension(source): source for source in filled}.values()]
-    looked = _looked_at([*sample, *kinds[:KINDS_MAX]], look)
-    like: dict[bytes, Input] = {}  # by extension; one without special content if there is any
-    for source in sorted(looked.values(), key=lambda source: not source.content):
-        like[_extension(source)] = source
-    tables = {extension: source for extension, source in like.items() if source.content in TABLES}
-    others = [one for one in filled if one.path not in looked and not (tables and _extension(one) in tables)]
-    looked |= _looked_at(list(filter(_is_doubtful, others)), look)
-    by_window = sorted([source.packing for source in looked.values()], key=large_window)
+    non_empty = [source for source in inputs if source.size]
+    one_per_extension = [*{_extension(source): source for source in non_empty}.values()]
+    inspected = _looked_at([*sample, *one_per_extension[:KINDS_MAX]], look)
+    examples: dict[bytes, Input] = {}  # one per extension, preferring an object with plain content
+    for source in sorted(inspected.values(), key=lambda source: not source.content):
+        examples[_extension(source)] = source
+    tables = {extension: source for extension, source in examples.items() if source.content in TABLES}
+    others = [
+        source for source in non_empty if source.path not in inspected and not (tables and _extension(source) in tables)
+    ]
+    inspected |= _looked_at(list(filter(_is_doubtful, others)), look)
+    # For each codec, assume that uninspected objects have the largest window that was seen.
+    by_window = sorted([source.packing for source in inspected.values()], key=large_window)
     widest = {kind_of(packing): packing for packing in by_window}
 
     def assumed(source: Input) -> Input:
-        if tables and (model := tables.get(_extension(source))) is not None:
-            return source._replace(content=model.content, raw=model.raw)
-        named = packing_by_name(source.path)
-        return source._replace(packing=widest.get(named, named) if named else "", is_guess=True)
+        if tables and (example := tables.get(_extension(source))) is not None:
+            return source._replace(content=example.content, raw=example.raw)
+        suffix_format = packing_by_name(source.path)
+        return source._replace(packing=widest.get(suffix_format, suffix_format) if suffix_format else "", is_guess=True)
 
-    return [looked.get(source.path) or (assumed(source) if source.size else source) for source in inputs]
+    return [inspected.get(source.path) or (assumed(source) if source.size else source) for source in inputs]
 
 
 def expect_looks(objects: Iterable[StoredObject]) -> AbstractContextManager[None]:
-    """Fetches in parallel what :func:`with_content` looks at, for a body that calls it with each of these objects."""
-    return expect_samples([(remember_object(one), 0, HEAD_BYTES) for one in objects])
+    """Returns a context that prefetches the first bytes of these objects in parallel, for :func:`with_content`."""
+    return expect_samples([(remember_object(entry), 0, HEAD_BYTES) for entry in objects])
 
 
 def _looked_at(inputs: Sequence[Input], look: Callable[[Input], Input]) -> dict[bytes, Input]:
-    wanted = {source.path: source for source in inputs}
-    with expect_samples([(path, 0, HEAD_BYTES) for path in wanted if len(wanted) > 1]):  # see expect_looks
-        return {path: look(source)._replace(copy=source.copy) for path, source in wanted.items()}
+    """Applies ``look`` to each input, fetching their first bytes in parallel. Returns the results by path."""
+    by_path = {source.path: source for source in inputs}
+    # A single object is prefetched by ``expect_looks``.
+    with expect_samples([(path, 0, HEAD_BYTES) for path in by_path if len(by_path) > 1]):
+        return {path: look(source)._replace(copy=source.copy) for path, source in by_path.items()}
 
 
 def _extension(source: Input) -> bytes:
@@ -79,6 +87,7 @@ def _extension(source: Input) -> bytes:
 
 
 def _is_doubtful(source: Input) -> bool:
-    if named := packing_by_name(source.path):
-        return named not in READABLE
+    """Whether an object must be inspected: it may be split, or its name suggests a binary or unsupported format."""
+    if suffix_format := packing_by_name(source.path):
+        return suffix_format not in READABLE
     return source.bytes >= CUT_BYTES or has_binary_name(source.path)

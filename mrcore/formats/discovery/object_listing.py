@@ -1,8 +1,9 @@
-"""Finds the objects that a URL stands for: one object, those under a prefix, or those that a pattern matches.
+"""Expands a URL into objects: a single object, all objects under a prefix, or the matches of a pattern.
 
-The rules are those of local paths (:mod:`mrcore.formats.discovery.inputs`, :mod:`mrcore.formats.discovery.patterns`). A
-pattern is listed level by level, the folders of a level in parallel, and ``**`` by one deep listing. Only an empty
-object costs a request, because a listing may show the marker ``d/`` of a folder as an empty ``d``.
+The rules are the same as for local paths (:mod:`mrcore.formats.discovery.inputs`,
+:mod:`mrcore.formats.discovery.patterns`). A pattern is listed level by level, with the directories of a level in
+parallel, and ``**`` takes one recursive listing. Only an empty object costs an extra request, because a listing may
+show the directory marker ``d/`` as an empty object ``d``.
 """
 
 from __future__ import annotations
@@ -31,28 +32,29 @@ if TYPE_CHECKING:
 
 _OF_WORK = rf"{LEASE}|[0-9a-f]{{32}}/|\..*\.mrcore"
 _ODD_KEY = r"/\.{0,2}(?:/|$)|[\0-\x1f\x7f]"
-_FOLDERS_MAX = 32  # in which the log of a table, or the lease of a job, is looked for
-_LOG_NAMES = 1000  # one request
+_FOLDERS_MAX = 32  # the most directories that are searched for a table's log or a job's lease
+_LOG_NAMES = 1000  # names listed from a table's log; fits in one request
 
 
 class ObjectListing:
-    """What has been asked of stores. It asks nothing twice, so all users of one listing see the same versions.
+    """A cache of object store listings. No request is repeated, so all its users see the same object versions.
 
     Args:
-        signs: names by which a folder is known to be mrcore's output.
-        extras: names that are not data in such a folder.
+        signs: the file names that mark a directory as an mrcore output.
+        extras: the names that are not data in such a directory.
     """
 
     def __init__(self, signs: Iterable[bytes], extras: Iterable[bytes]) -> None:
         access.refresh()
         self._signs, self._extras = [{name.decode() for name in names} for names in (signs, extras)]
         self._heads: dict[str, StoredObject | InputError | None] = {}
-        self._levels: dict[str, dict[str, StoredObject]] = {}  # by folder and name; those of folders end with a slash
-        self._stems: dict[str, str] = {}  # of the levels that have only some names
-        self._whole: set[str] = set()  # folders whose subfolders are all known, too
+        # Entries by directory and name; directories end in a slash.
+        self._levels: dict[str, dict[str, StoredObject]] = {}
+        self._stems: dict[str, str] = {}  # for partially listed directories, the name prefix that was listed
+        self._whole: set[str] = set()  # directories that were listed recursively
 
     def look_up(self, urls: Iterable[str]) -> None:
-        """Finds out in parallel which of the URLs name objects."""
+        """Sends parallel HEAD requests to determine which of the URLs name objects, and caches the results."""
 
         def head(url: str) -> StoredObject | InputError | None:
             try:
@@ -60,64 +62,64 @@ class ObjectListing:
             except StoreUnavailableError:
                 raise
             except InputError as error:
-                return error  # the rights may allow a listing, whose answer also explains more
+                return error  # listing may still be permitted, and gives a more helpful error
 
-        wanted = [url for url in dict.fromkeys(urls) if url not in self._heads and _may_be_object(url)]
-        self._heads.update(zip(wanted, in_parallel(head, wanted), strict=True))
+        uncached = [url for url in dict.fromkeys(urls) if url not in self._heads and _may_be_object(url)]
+        self._heads.update(zip(uncached, in_parallel(head, uncached), strict=True))
 
     def named(self, url: str) -> StoredObject | None:
-        """Returns the object with exactly this URL, if there is one, and it is not the empty marker of a folder."""
+        """Returns the object with exactly this URL, or None if there is none or it is an empty directory marker."""
         self.look_up([url])
-        if not isinstance(found := self._heads.get(url), StoredObject):
+        if not isinstance(entry := self._heads.get(url), StoredObject):
             return None
-        if not found.size and access.store_of(url).can_list:
-            with suppress_unless_outage(InputError):  # the rights may allow no listing
+        if not entry.size and access.store_of(url).can_list:
+            with suppress_unless_outage(InputError):  # listing may not be permitted
                 self._load([f"{url}/"], deep=True)
-        return None if not found.size and self._levels.get(f"{url}/") else found
+        return None if not entry.size and self._levels.get(f"{url}/") else entry
 
     def all_named(self, urls: Sequence[str]) -> list[StoredObject]:
         """Returns the objects that any of the URLs name, with one round of requests."""
         self.look_up(urls)
-        return [one for url in dict.fromkeys(urls) if isinstance(one := self._heads.get(url), StoredObject)]
+        return [entry for url in dict.fromkeys(urls) if isinstance(entry := self._heads.get(url), StoredObject)]
 
     def listed(self, url: str, skipping: Skipping) -> list[StoredObject]:
-        """Returns the objects of a folder or a pattern, ordered by their URLs.
+        """Returns the objects in a directory or matching a pattern, sorted by URL.
 
         Raises:
             InputError: there are none, or they are the output of an unfinished job.
         """
         folder = url.removesuffix("/") + "/"
-        before = skipping.count
+        skipped_before = skipping.count
         is_pattern = glob.has_magic(split_url(url)[1])
         can_list = access.store_of(url).can_list
-        found: dict[StoredObject, None] = {}
+        matches: dict[StoredObject, None] = {}
         with skipping.looking_at(self._names, self._markers):
             if can_list and (not is_pattern or "[" in url):  # brackets may be a part of a name
                 self._load([folder], deep=True)
-                found = dict.fromkeys(self._walk(folder, skipping))
+                matches = dict.fromkeys(self._walk(folder, skipping))
             is_folder = bool(self._levels.get(folder))
             if can_list and is_pattern and not is_folder:
-                found = dict.fromkeys(self._matches(url, skipping))
-        _check_keys(found)
+                matches = dict.fromkeys(self._matches(url, skipping))
+        _check_keys(matches)
         if can_list:
-            self._check_finished(found)
-        self.look_up([one.url for one in found if not one.size])
-        if (objects := [one for one in found if one.size or self._heads[one.url]]) or is_folder:
+            self._check_finished(matches)
+        self.look_up([entry.url for entry in matches if not entry.size])
+        if (objects := [entry for entry in matches if entry.size or self._heads[entry.url]]) or is_folder:
             return sorted(objects)
         if isinstance(error := self._heads.get(url), InputError):
             raise error
         if not can_list:
-            how = "name each file, as this store has no listings" if "*" in url or url == folder else "check the URL"
-            raise InputError(f"cannot read: {shown(url)}: not found: {how}")
+            remedy = "name each file, as this store has no listings" if "*" in url or url == folder else "check the URL"
+            raise InputError(f"cannot read: {shown(url)}: not found: {remedy}")
         if not is_pattern:
             raise InputError(f"cannot read: {shown(url)}: no such object or prefix: check the URL")
-        but = f" except those skipped as not data: add {INCLUDE}" if skipping.count > before else ""
-        raise InputError(f"no input: {shown(url)}: no object matches{but}")
+        skipped_hint = f" except those skipped as not data: add {INCLUDE}" if skipping.count > skipped_before else ""
+        raise InputError(f"no input: {shown(url)}: no object matches{skipped_hint}")
 
     def _check_finished(self, objects: Iterable[StoredObject]) -> None:
-        """Refuses objects in partitions of an unfinished output, whose own folder the user may not have named."""
+        """Raises ``InputError`` for objects in partitions of an unfinished output, even if its root was not listed."""
         outputs: dict[str, None] = {}
-        for folder in dict.fromkeys([one.url.rpartition("/")[0] for one in objects]):
+        for folder in dict.fromkeys([entry.url.rpartition("/")[0] for entry in objects]):
             while "=" in split_url(folder)[1].rpartition("/")[2]:  # an output may be named like a partition, too
                 folder = folder.rpartition("/")[0]
                 outputs[f"{folder}/"] = None
@@ -127,22 +129,30 @@ class ObjectListing:
                 raise unfinished(folder)
 
     def check_named(self, url: str, skipping: Skipping) -> None:
-        """See :meth:`mrcore.formats.discovery.skipping.Skipping.check_named`."""
+        """Applies the checks for explicitly named files to an object, using the store's listings.
+
+        See :meth:`mrcore.formats.discovery.skipping.Skipping.check_named`.
+        """
         with skipping.looking_at(self._names, self._markers):
             skipping.check_named(url.encode())
 
     def check_unversioned(self, urls: Iterable[str], paths: Paths, *, are_named: bool) -> None:
-        """Does what :func:`mrcore.formats.discovery.skipping.check_unversioned` does, with one round of requests."""
+        """Checks, in one round of requests, whether a parent directory of the objects has a versioned table's log.
+
+        This is :func:`mrcore.formats.discovery.skipping.check_unversioned` for object stores.
+        """
         folders: dict[str, None] = {}
         for url in urls:
             root, key = split_url(url)
             names = key.split("/")[:-1]
             if access.store_of(url).can_list and not any(name.encode() in TABLE_LOGS[:2] for name in names):
-                above = [names[:depth] for depth in range(len(names) + 1) if not depth or "=" not in names[depth - 1]]
-                folders |= {"/".join([root, *some]): None for some in reversed(above)}
+                ancestors = [
+                    names[:depth] for depth in range(len(names) + 1) if not depth or "=" not in names[depth - 1]
+                ]
+                folders |= {"/".join([root, *ancestor]): None for ancestor in reversed(ancestors)}
         logs = [f"{folder}/{name.decode()}" for folder in [*folders][:_FOLDERS_MAX] for name in TABLE_LOGS]
-        wanted = [log for log in logs if log not in paths.logs]
-        paths.logs.update(zip(wanted, in_parallel(_first_names, wanted), strict=True))
+        uncached = [log for log in logs if log not in paths.logs]
+        paths.logs.update(zip(uncached, in_parallel(_first_names, uncached), strict=True))
         for log in logs:
             if paths.logs[log] and (kind := format_by_log(log.encode(), lambda _, log=log: paths.logs[log])):  # type: ignore[misc]
                 tell_versioned(kind, log.rpartition("/")[0].encode(), paths, are_named=are_named)
@@ -151,9 +161,10 @@ class ObjectListing:
     # ---- patterns -------------------------------------------------------------------------------
 
     def _matches(self, pattern: str, skipping: Skipping) -> Iterator[StoredObject]:
+        """Yields the data objects that match a glob or lie in a matching directory, listing one level at a time."""
         root, key = split_url(pattern)
         parts = key.removesuffix("/").split("/")
-        asked = pattern.encode().split(b"/")
+        pattern_parts = pattern.encode().split(b"/")
         folders = [f"{root}/"]
         for part in parts[:-1]:
             if not glob.has_magic(part):
@@ -163,32 +174,36 @@ class ObjectListing:
             if part == "**":
                 folders = [*dict.fromkeys(self._descendants(folders))]
             else:
-                folders = [one.url for one in self._entries(folders, part, "/")]
+                folders = [entry.url for entry in self._entries(folders, part, "/")]
         if parts[-1] != "**":
             stem = re.split(r"[*?\[]", parts[-1])[0]
             if len(folders) == 1:
                 self._load_stem(folders[0], stem)
             self._load(folders, deep=False, stem=stem)
-            found = list(self._entries(folders, parts[-1], "/" if pattern.endswith("/") else ""))
+            matches = list(self._entries(folders, parts[-1], "/" if pattern.endswith("/") else ""))
             skipping.extras.update([url.encode() for url in self._hidden_extras(folders, parts[-1])])
         else:
             self._load(folders, deep=True)
-            found = [StoredObject(folder, 0, "") for folder in folders if self._levels[folder]]
-        found = [one for one in found if not skipping.skips_match(one.url.encode(), asked, is_folder=one.is_folder)]
-        self._load([one.url for one in found if one.is_folder], deep=True)
-        for one in found:
-            yield from self._walk(one.url, skipping) if one.is_folder else (one,)
+            matches = [StoredObject(folder, 0, "") for folder in folders if self._levels[folder]]
+        matches = [
+            entry
+            for entry in matches
+            if not skipping.skips_match(entry.url.encode(), pattern_parts, is_folder=entry.is_folder)
+        ]
+        self._load([entry.url for entry in matches if entry.is_folder], deep=True)
+        for entry in matches:
+            yield from self._walk(entry.url, skipping) if entry.is_folder else (entry,)
 
     def _entries(self, folders: Sequence[str], part: str, ending: str) -> Iterator[StoredObject]:
-        """Yields what a part of a pattern matches in folders that are loaded. With an ending, only folders."""
+        """Yields the entries of listed directories that match a glob component. ``ending="/"`` selects directories."""
         matches = re.compile(fnmatch.translate(part)).match
         for folder in folders:
-            for name, one in self._data_in(folder):
+            for name, entry in self._data_in(folder):
                 if name.endswith(ending) and matches(name.removesuffix("/")) and (name[0] != "." or part[0] == "."):
-                    yield one
+                    yield entry
 
     def _hidden_extras(self, folders: Sequence[str], part: str) -> Iterator[str]:
-        """Yields the URLs that a part of a pattern would match in loaded folders, were they not mrcore's own files."""
+        """Yields the URLs of mrcore's metadata files in these directories that a glob component would match."""
         names = fnmatch.filter(self._extras, part)
         for folder in folders:
             level = self._levels.get(folder, {})
@@ -196,26 +211,32 @@ class ObjectListing:
                 yield from [level[name].url for name in names if name in level]
 
     def _descendants(self, folders: Sequence[str]) -> Iterator[str]:
-        waiting = list(folders)
-        while waiting:
-            yield (folder := waiting.pop())
-            waiting += [one.url for one in self._entries([folder], "*", "/")]
+        """Yields the directories and all their non-hidden subdirectories, from the cached listings."""
+        pending = list(folders)
+        while pending:
+            yield (folder := pending.pop())
+            pending += [entry.url for entry in self._entries([folder], "*", "/")]
 
-    # ---- folders --------------------------------------------------------------------------------
+    # ---- directories----------------------------------------------------------------------------
 
     def _walk(self, folder: str, skipping: Skipping) -> Iterator[StoredObject]:
-        waiting = [folder]
-        while waiting:
-            for _, one in self._data_in(waiting.pop()):
-                if skipping.skips(one.url.removesuffix("/").encode(), is_folder=one.is_folder):
+        """Yields the objects in an already listed directory tree, except those that ``skipping`` excludes."""
+        pending = [folder]
+        while pending:
+            for _, entry in self._data_in(pending.pop()):
+                if skipping.skips(entry.url.removesuffix("/").encode(), is_folder=entry.is_folder):
                     continue
-                if one.is_folder:
-                    waiting.append(one.url)
+                if entry.is_folder:
+                    pending.append(entry.url)
                 else:
-                    yield one
+                    yield entry
 
     def _data_in(self, folder: str) -> Iterator[tuple[str, StoredObject]]:
-        """Yields the entries of a folder without mrcore's bookkeeping, and without the empty markers of folders."""
+        """Yields the name and object of each entry in a directory, except mrcore's metadata and directory markers.
+
+        Raises:
+            InputError: the directory is the output of an unfinished job.
+        """
         level = self._levels.get(folder, {})
         hidden = self._extras if any(sign in level for sign in self._signs) else set[str]()
         if "_work/" in level and not hidden:
@@ -224,100 +245,107 @@ class ObjectListing:
             if any(re.fullmatch(LEASE, name) for name in names):
                 raise unfinished(folder)
             hidden = {"_work"} if all(re.fullmatch(_OF_WORK, name) for name in names) else hidden
-        for name, one in level.items():
-            is_marker = not one.size and f"{name}/" in level
+        for name, entry in level.items():
+            is_marker = not entry.size and f"{name}/" in level
             if not is_marker and name.removesuffix("/") not in hidden:
-                yield name, one
+                yield name, entry
 
     def _names(self, folder: bytes) -> list[bytes]:
+        """Returns the names in a directory of the store, like ``os.listdir``."""
         url = f"{folder.decode().removesuffix('/')}/"
         self._load([url], deep=False)
         return [name.removesuffix("/").encode() for name in self._levels[url]]
 
     def _markers(self, folder: bytes) -> list[bytes]:
-        """Returns the names of a folder's objects that begin with ``_``, which every listing of the folder has."""
+        """Returns the object names in a directory that begin with ``_``. Even a partial listing includes them."""
         url = folder.decode()
         if url not in self._levels and access.store_of(url).can_list:
-            with suppress_unless_outage(InputError):  # the rights may allow no listing
+            with suppress_unless_outage(InputError):  # listing may not be permitted
                 self._load_stem(url, "_")
                 self._load([url], deep=False, stem="_")
         level = self._levels.get(url, {})
-        markers = [one for name, one in level.items() if name.startswith("_") and not one.is_folder]
-        return [remember_object(one).rpartition(b"/")[2] for one in markers]
+        markers = [entry for name, entry in level.items() if name.startswith("_") and not entry.is_folder]
+        return [remember_object(entry).rpartition(b"/")[2] for entry in markers]
 
     def _load(self, folders: Sequence[str], *, deep: bool, stem: str = "") -> None:
-        """Lists the folders that are not known yet; at least their names that begin with a stem."""
+        """Lists and caches the directories, recursively if ``deep``, unless their names with prefix ``stem`` are
+        cached.
+        """
         for folder in filter(self._is_absent, folders):
             self._levels[folder] = {}
             self._whole.add(folder)
-        wanted = [
-            one
-            for one in folders
-            if one not in (self._whole if deep else self._levels) or not stem.startswith(self._stems.get(one, ""))
+        uncached = [
+            folder
+            for folder in folders
+            if folder not in (self._whole if deep else self._levels) or not stem.startswith(self._stems.get(folder, ""))
         ]
 
         def list_one(folder: str) -> list[StoredObject]:
             return access.list_folder(folder, deep=deep)
 
-        listings = map(list_one, wanted) if len(wanted) == 1 else in_parallel(list_one, wanted)  # one shows progress
-        for folder, objects in zip(wanted, listings, strict=True):
+        # A single listing runs in this thread, where it shows progress.
+        listings = map(list_one, uncached) if len(uncached) == 1 else in_parallel(list_one, uncached)
+        for folder, objects in zip(uncached, listings, strict=True):
             self._stems.pop(folder, None)
             self._add(folder, objects)
             if deep:
                 self._whole.add(folder)
 
     def _is_absent(self, folder: str) -> bool:
-        """Whether the listing of the folder above shows that a folder does not exist."""
-        cut = folder.rfind("/", 0, -1) + 1
-        return folder[:cut] in self._whole and folder[cut:] not in self._levels[folder[:cut]]
+        """Whether the cached listing of the parent shows that a directory does not exist."""
+        name_start = folder.rfind("/", 0, -1) + 1
+        return folder[:name_start] in self._whole and folder[name_start:] not in self._levels[folder[:name_start]]
 
     def _load_stem(self, folder: str, stem: str) -> None:
-        """Lists only the names with a beginning, and the bookkeeping, if the store can do that."""
+        """Lists only the names that begin with ``stem`` or ``_``, if the store supports listing by name prefix."""
         if stem and folder not in self._levels and type(access.store_of(folder)).list_matches is not Store.list_matches:
-            found = [access.list_folder(folder, deep=False, stem=one) for one in dict.fromkeys((stem, "_"))]
-            self._add(folder, [one for some in found for one in some])
+            listings = [access.list_folder(folder, deep=False, stem=prefix) for prefix in dict.fromkeys((stem, "_"))]
+            self._add(folder, [entry for listing in listings for entry in listing])
             self._stems[folder] = stem
 
     def _add(self, top: str, objects: Iterable[StoredObject]) -> None:
+        """Caches objects listed under ``top``, and creates entries for the intermediate directories that they imply."""
         levels = self._levels
         linked = {top}
         levels.setdefault(top, {})
-        for one in objects:
-            while one.url != top:
-                cut = one.url.rfind("/", 0, -1) + 1
-                folder = one.url[:cut]
-                name = one.url[cut:]
+        for entry in objects:
+            while entry.url != top:
+                name_start = entry.url.rfind("/", 0, -1) + 1
+                folder = entry.url[:name_start]
+                name = entry.url[name_start:]
                 if name not in (level := levels.setdefault(folder, {})) or not level[name].size:  # perhaps a marker
-                    level[name] = one
+                    level[name] = entry
                 if folder in linked:
                     break
                 linked.add(folder)
                 self._whole.add(folder)
-                one = StoredObject(folder, 0, "")
+                entry = StoredObject(folder, 0, "")
 
 
 def _has_lease(folder: str) -> bool:
-    """Whether a job has claimed a folder for its output."""
-    with suppress_unless_outage(InputError):  # the rights may not reach above the input
+    """Whether a job has claimed a directory for its output."""
+    with suppress_unless_outage(InputError):  # access above the input may not be permitted
         work = f"{folder}_work/"
         return bool(leases_in(work, access.list_folder(work, deep=False)))
     return False
 
 
 def _check_keys(objects: Iterable[StoredObject]) -> None:
-    """Refuses an input whose key is no path. Proxies and servers would read another object in its place."""
-    for one in objects:
-        if re.search(_ODD_KEY, "/" + split_url(one.url)[1]):
-            what = f"unsupported key, with //, . or .. or a control character: {shown(one.url)}"
-            raise InputError(f"{what}: rename it, or choose a prefix or a pattern without it")
+    """Raises ``InputError`` for a key that is not a normal path, which proxies and servers could resolve wrongly."""
+    for entry in objects:
+        if re.search(_ODD_KEY, "/" + split_url(entry.url)[1]):
+            problem = f"unsupported key, with //, . or .. or a control character: {shown(entry.url)}"
+            raise InputError(f"{problem}: rename it, or choose a prefix or a pattern without it")
 
 
 def _may_be_object(url: str) -> bool:
+    """Whether a URL could name an object, as opposed to a bucket or a directory."""
     return not access.store_of(url).can_list or bool(split_url(url)[1] and not url.endswith("/"))
 
 
 def _first_names(folder: str) -> list[bytes]:
-    with suppress_unless_outage(InputError):  # the rights may not reach above the input
-        found = access.list_folder(f"{folder}/", deep=True, most=_LOG_NAMES)
-        return [one.url[len(folder) + 1 :].encode() for one in found]
+    """Returns the first ``_LOG_NAMES`` relative names under a directory, or an empty list if listing fails."""
+    with suppress_unless_outage(InputError):  # access above the input may not be permitted
+        objects = access.list_folder(f"{folder}/", deep=True, most=_LOG_NAMES)
+        return [entry.url[len(folder) + 1 :].encode() for entry in objects]
     return []

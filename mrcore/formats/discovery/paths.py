@@ -1,8 +1,8 @@
-"""Input paths together with what the user said about them, so that every listing of them finds the same files.
+"""Input paths bundled with the user's options, so that every listing of them finds the same files.
 
-A plan carries its paths from the reader to the running job, a resumed job and a stream. They are a tuple wherever they
-go; :func:`mrcore.formats.discovery.inputs.find_inputs` and followed folders read the attributes. A plain tuple or list
-stands for all files, unchecked.
+A plan carries its paths from the reader to the running job, a resumed job and a stream. Most code treats them as a
+tuple; :func:`mrcore.formats.discovery.inputs.find_inputs` and followed directories read the attributes. A plain tuple
+or list means all files, without checks.
 """
 
 from __future__ import annotations
@@ -22,54 +22,55 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.object_listing import ObjectListing
 
 Reader = Literal["text", "table", "copy"]
-"""What is done with the files. A copy skips what text skips, and takes any content."""
+"""How the files are used. ``copy`` skips the same files as ``text``, but accepts any content."""
 
-FRAME_NAME = b"frame.arrow"  # of the temporary copy of a data frame
+FRAME_NAME = b"frame.arrow"  # the name of the temporary copy of a data frame
 HELD = b"/mrcore-held-"
-"""In the path of a file of :mod:`mrcore.formats.discovery.held_files`, what follows this is the same in each run."""
+"""Marks the path of a temporary input (:mod:`mrcore.formats.discovery.held_files`). The rest is equal in every run."""
 PIPE_COPY = b"mrcore-pipe"
-"""The name of a file with the text of a pipe, which corpus steps read more than once."""
+"""The name of the temporary copy of a pipe, for corpus steps that read their input more than once."""
 INTERMEDIATE = b"intermediate file "
-"""Begins the made-up path of a file that a stage leaves for others; see :mod:`mrcore.plan.physical.subplans`."""
+"""The prefix of the placeholder path of a stage's intermediate output; see :mod:`mrcore.plan.physical.subplans`."""
 INFER_ALL = "or infer the columns from all rows with --infer-all (infer_schema_length=None)"
-"""Ends an error that a larger sample may mend."""
+"""The remedy appended to an error that a larger sample may fix."""
 
 
 class KnownFiles(dict[bytes, "Input"]):
-    """By path, the files whose first bytes were looked at. Other processes get none of it."""
+    """A cache, by path, of the inputs whose first bytes were inspected. It is pickled as empty."""
 
     def __reduce__(self) -> tuple[type[KnownFiles], tuple[()]]:
         return KnownFiles, ()
 
 
 class Paths(tuple[str | bytes, ...]):
-    """Paths of files, folders and patterns. Files that are not data are skipped
-    (:mod:`mrcore.formats.discovery.skipping`).
+    """A tuple of file, directory and pattern paths, with the options for listing them.
+
+    Files that are not data are skipped (:mod:`mrcore.formats.discovery.skipping`).
 
     Attributes:
         hive_partitioning: see :func:`mrcore.read_csv`.
-        is_followed: a stream reads them.
-        is_from_shell: several of them may be what a shell has made of a pattern.
-        skips_hidden: names that begin with ``.`` or ``_`` are no data, as in Hadoop, although the files are no table.
+        is_followed: a stream reads the files.
+        is_from_shell: the paths may come from a shell's expansion of a pattern.
+        skips_hidden: skip names that begin with ``.`` or ``_``, as Hadoop does, even if the input is not a table.
         is_quiet: no notes are printed, because a later listing prints them.
-        told: the notes about them so far.
-        logs: by URL, the first names in each folder of a store that might be the log of a table.
-        known: the files of a table. Its reader looks at them for the columns, and each job lists them again.
-        listing: a list for the listing of their URLs, if all later looks are to use the first one.
-        partition_filter: returns the folders of objects that the plan's filters may need; the others are left out
-            (:mod:`mrcore.plan.partition_filter`). The digest of a plan covers it.
-        schemas: the :func:`mrcore.formats.schemas.schema_check.digest_of_names` of each set of columns in a sample of
-            their objects, if tasks have to check the others.
+        told: the notes printed so far.
+        logs: by URL, the first names in each store directory that might be the log of a versioned table.
+        known: the table files that the reader inspected for their columns, cached because each job lists them again.
+        listing: a list that receives the first object listing, if all later listings must reuse it.
+        partition_filter: returns the object directories that the plan's filters may need; the others are pruned
+            (:mod:`mrcore.plan.partition_filter`). It is part of the plan's fingerprint.
+        schemas: the :func:`mrcore.formats.schemas.schema_check.digest_of_names` of each set of columns in the sampled
+            objects, if tasks must check the other objects.
         infers_all: the columns of CSV and JSON are inferred from all rows, not from the first MiB of each file.
         is_widened: ``infers_all`` was set for the second run of a job; see :mod:`mrcore.plan.widening`.
-        former_numbers: of such a second run, the columns that had numbers in the sample, and are plain text now.
-        is_sampled: their columns were inferred, and from only a part of the rows.
+        former_numbers: in such a second run, the columns that were numeric in the sample and are now plain text.
+        is_sampled: the columns were inferred from only some of the rows.
         unites_columns: the table has the columns of all files, which may differ.
-        copies: of the pipes among them, which have to live as long as these paths.
-        decoding: how text is made UTF-8 before it is cut into keys; see
+        copies: the temporary copies of pipes, which must live as long as these paths.
+        decoding: how text is transcoded to UTF-8 before it is split into keys; see
             :func:`mrcore.formats.text.encodings.decoding_of`.
-        origin: the call that has copied a frame into the file, which plans show instead of the path.
-        reader_call: the call that plans show for files of which a corpus step makes JSON lines.
+        origin: the call that copied a data frame to the file. Plans show it instead of the path.
+        reader_call: the call that plans show for files that a corpus step converts to JSON lines.
     """
 
     reader: Reader = "text"
@@ -115,7 +116,7 @@ def _accepted(url: str | bytes) -> str:
 
 
 class AllFiles(Paths):
-    """Paths of which nothing is skipped but mrcore's own bookkeeping. The digest of a plan covers the class."""
+    """Paths for which only mrcore's own metadata files are skipped. The class is part of a plan's fingerprint."""
 
     all_files = True
 
@@ -124,7 +125,7 @@ class Operands(AllFiles):
     """Names of files as ``mrcore sort`` takes them, like other Unix tools.
 
     They are not patterns or directories, and a file is read as often as it is named. Its bytes are decompressed, but
-    neither recoded nor refused, and a last line without a newline is a line even while the file is being written.
+    neither transcoded nor rejected. A last line without a newline is read even while the file is being written.
     """
 
     reader = "copy"
@@ -134,10 +135,11 @@ class Operands(AllFiles):
 
 
 class MessagePaths(Paths):
-    """The URLs that name the inputs of a source of messages, such as ``kafka://clicks``. No store has them.
+    """The URLs of a message source, such as ``kafka://clicks``. They do not refer to an object store.
 
     Attributes:
-        messages: its :class:`mrcore.connectors.messages.message_input.MessageInput`. The digest of a plan covers it.
+        messages: the source's :class:`mrcore.connectors.messages.message_input.MessageInput`. It is part of the plan's
+            fingerprint.
     """
 
     messages: Any
@@ -147,22 +149,22 @@ class MessagePaths(Paths):
 
 
 def messages_of(paths: Iterable[str | bytes]) -> Any:
-    """Returns ``messages`` of :class:`MessagePaths`; None for the paths of files."""
+    """Returns the message source behind :class:`MessagePaths`, or None for file paths."""
     return paths.messages if isinstance(paths, MessagePaths) else None
 
 
 def _data_among(paths: Iterable[str | bytes]) -> list[str | bytes]:
-    """Returns paths without the reports that are named beside the data files of an output."""
-    given = list(paths)
-    if len(given) < 2:  # most jobs, which need not load the module
-        return given
+    """Returns the paths without job reports that are listed together with the data files of the same output."""
+    path_list = list(paths)
+    if len(path_list) < 2:  # the common case, which avoids the import
+        return path_list
     from mrcore.formats.discovery.report_files import without_reports
 
-    return without_reports(Paths(given))
+    return without_reports(Paths(path_list))
 
 
 def text_paths(paths: Iterable[str | bytes], *, all_files: bool = False) -> Paths:
-    """Returns the paths of a reader of text."""
+    """Wraps paths with the listing options of a text reader."""
     return AllFiles(paths) if all_files else Paths(_data_among(paths))
 
 
@@ -173,55 +175,59 @@ def table_paths(
     hive_partitioning: bool | None = None,
     follow: bool = False,
 ) -> Paths:
-    """Returns the paths of a reader of tables; the arguments are those of :func:`mrcore.read_csv`.
+    """Wraps paths with the listing options of a table reader. The arguments are as in :func:`mrcore.read_csv`.
 
     Raises:
         UsageError: ``hive_partitioning`` is neither a bool nor None.
     """
     if hive_partitioning is not None and not isinstance(hive_partitioning, bool):
         raise UsageError(f"hive_partitioning must be True, False or None, got {hive_partitioning!r}")
-    made = text_paths(paths, all_files=all_files)
-    made.reader = "table"
-    made.hive_partitioning = hive_partitioning
-    made.is_followed = follow
-    return _local(made) if follow else made
+    result = text_paths(paths, all_files=all_files)
+    result.reader = "table"
+    result.hive_partitioning = hive_partitioning
+    result.is_followed = follow
+    return _local(result) if follow else result
 
 
 def like(model: Iterable[str | bytes], paths: Iterable[str | bytes], *, all_files: bool = False) -> Paths:
-    """Returns other paths with the options of ``model``, and with ``all_files`` if that is set here or there."""
-    given = options_of(model)
-    made = text_paths(paths, all_files=all_files or given.all_files)
-    vars(made).update(vars(given))
-    return made
+    """Returns ``paths`` with the listing options of ``model``. ``all_files`` applies if set here or in ``model``."""
+    options = options_of(model)
+    result = text_paths(paths, all_files=all_files or options.all_files)
+    vars(result).update(vars(options))
+    return result
 
 
 def inferring_all(model: Paths) -> Paths:
-    """Returns the same paths for a second look, at all of their rows."""
+    """Returns a copy of the paths for a second run that infers the schema from all rows."""
     paths = type(model)(model)
     vars(paths).update(vars(model), infers_all=True, is_widened=True, is_sampled=False, schemas=())
     return paths
 
 
 def followed_paths(model: Iterable[str | bytes], paths: Iterable[str | bytes]) -> Paths:
-    """Does what :func:`like` does, for a stream. That skips what is unfinished even if the model is a plain tuple."""
-    made = like(model, paths) if isinstance(model, Paths) else copied_paths(paths)
-    made.is_followed = True
-    return _local(made)
+    """Returns ``paths`` for a stream to follow, with the listing options of ``model``.
+
+    A stream skips unfinished files even if ``model`` is a plain tuple.
+    """
+    result = like(model, paths) if isinstance(model, Paths) else copied_paths(paths)
+    result.is_followed = True
+    return _local(result)
 
 
 def _local(paths: Paths) -> Paths:
+    """Returns the paths unchanged, or raises an error if one is a URL, which a stream cannot follow."""
     for path in paths:
         refuse_url(path, "the input of a stream")
     return paths
 
 
 def copied_paths(paths: Iterable[str | bytes], *, all_files: bool = False) -> Paths:
-    """Returns the paths of files that are taken whatever their content is."""
-    made = text_paths(paths, all_files=all_files)
-    made.reader = "copy"
-    return made
+    """Wraps paths with the listing options for copying, which accept files with any content."""
+    result = text_paths(paths, all_files=all_files)
+    result.reader = "copy"
+    return result
 
 
 def options_of(paths: Iterable[str | bytes]) -> Paths:
-    """Returns what has the options of any paths."""
+    """Returns the object that holds the listing options of ``paths``. A plain sequence means all files, unchecked."""
     return paths if isinstance(paths, Paths) else copied_paths((), all_files=True)

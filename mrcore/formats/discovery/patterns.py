@@ -1,9 +1,9 @@
-"""Finds the paths that a glob pattern matches, without following links to folders that it does not name.
+"""Expands glob patterns, without following directory symlinks that the pattern does not name.
 
 Patterns work as in Python's ``glob`` with ``recursive=True``: ``*``, ``?`` and ``[...]`` match inside a name, ``**``
-matches any number of folders, and no wildcard matches the leading dot of a name. The pattern names the folders before
-the first wildcard, so these may be links. After it, no link to a folder is entered, so that loops of links and second
-ways to a file do not matter. A folder that cannot be read is an error, because to leave it out would change the answer.
+matches any number of directories, and no wildcard matches the leading dot of a name. Directories before the first
+wildcard are named explicitly, so they may be symlinks. After it, directory symlinks are not entered, which avoids loops
+and duplicate paths to a file. An unreadable directory is an error, because skipping it would change the result.
 """
 
 from __future__ import annotations
@@ -21,21 +21,21 @@ if TYPE_CHECKING:
 
 
 def find_matches(pattern: bytes) -> Iterator[bytes]:
-    """Yields the files, folders and links that match, in no particular order, and some perhaps more than once.
+    """Yields the files, directories and links that match a glob, in no particular order and possibly repeated.
 
     Raises:
-        InputError: a folder cannot be read.
+        InputError: a directory cannot be read.
     """
     parts = pattern.split(b"/")
     first = next(index for index, part in enumerate(parts) if glob.has_magic(part))
-    named = b"".join(part + b"/" for part in parts[:first])  # as the user typed it
-    if not os.path.isdir(named or b"."):
+    literal_prefix = b"".join(part + b"/" for part in parts[:first])  # as the user typed it
+    if not os.path.isdir(literal_prefix or b"."):
         return
     *inner, last = [part for part in parts[first:] if part]
-    folders = [named]
+    folders = [literal_prefix]
     for part in inner:
-        folders = [inside for folder in folders for inside in _folders(folder, part)]
-        folders = list(dict.fromkeys(folders))  # two ** in a pattern find a folder several times
+        folders = [subfolder for folder in folders for subfolder in _folders(folder, part)]
+        folders = list(dict.fromkeys(folders))  # two ** in a pattern can reach a directory several times
     for folder in folders:
         for path in _last(folder, last):
             if not pattern.endswith(b"/") or os.path.isdir(path):
@@ -43,9 +43,9 @@ def find_matches(pattern: bytes) -> Iterator[bytes]:
 
 
 def _last(folder: bytes, part: bytes) -> Iterator[bytes]:
-    """Yields what the last part of a pattern matches in a folder.
+    """Yields the paths in a directory that the last component of a glob matches.
 
-    ``**`` matches the folder itself, or the entries of the current folder if no other part comes before it.
+    ``**`` matches the directory itself or, if it is the only component, the entries of the working directory.
     """
     if part == b"**" and folder:
         yield folder
@@ -57,13 +57,13 @@ def _last(folder: bytes, part: bytes) -> Iterator[bytes]:
 
 
 def _folders(folder: bytes, part: bytes) -> Iterator[bytes]:
-    """Yields the folders that an inner part of a pattern leads to, each with a slash at its end, but no links."""
+    """Yields the directories that an inner glob component matches, each with a trailing slash. Skips symlinks."""
     if part == b"**":
-        waiting = [folder]
-        while waiting:  # without recursion, because paths can be 2,000 folders deep
-            at = waiting.pop()
-            yield at
-            waiting.extend(_folders(at, b"*"))
+        pending = [folder]
+        while pending:  # no recursion, because paths can be 2,000 directories deep
+            current = pending.pop()
+            yield current
+            pending.extend(_folders(current, b"*"))
     elif glob.has_magic(part):
         for entry in _entries(folder, part):
             if entry.is_dir(follow_symlinks=False):
@@ -73,10 +73,11 @@ def _folders(folder: bytes, part: bytes) -> Iterator[bytes]:
 
 
 def _entries(folder: bytes, part: bytes) -> list[os.DirEntry[bytes]]:
+    """Returns the directory entries that match a glob component. Hidden names match only a leading dot."""
     with reading(folder or b"."), where_it_is(folder or b".", os.scandir) as entries:
-        hidden = part.startswith(b".")
+        matches_hidden = part.startswith(b".")
         return [
             entry
             for entry in entries
-            if fnmatch.fnmatchcase(entry.name, part) and (hidden or not entry.name.startswith(b"."))
+            if fnmatch.fnmatchcase(entry.name, part) and (matches_hidden or not entry.name.startswith(b"."))
         ]

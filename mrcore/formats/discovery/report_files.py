@@ -1,8 +1,8 @@
-"""Keeps the reports of an output out of a job that names them beside its data files, as ``out/*.jsonl`` does.
+"""Excludes an output's report files when they are named together with its data files, as by ``out/*.jsonl``.
 
-A listing of a folder or a pattern never has them (:mod:`mrcore.formats.discovery.inputs`). But a shell expands a
-pattern before mrcore sees it, and a list of removed documents would then be read as documents. A report that is named
-without any data file of its output is read.
+mrcore's own listings of directories and patterns never include reports (:mod:`mrcore.formats.discovery.inputs`). But a
+shell expands a pattern before mrcore sees it, and a list of removed documents would then be read as documents. A report
+that is named without any data file of its output is read.
 """
 
 from __future__ import annotations
@@ -19,15 +19,15 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
 REPORT_NAMES = frozenset((*REPORTS, "_skipped.jsonl"))
-_BOOKKEEPING = frozenset(("_manifest.json", "_receipt.json"))  # which out/*.json matches beside _report.json
+_BOOKKEEPING = frozenset(("_manifest.json", "_receipt.json"))  # out/*.json matches these as well as _report.json
 _MARKER = "_SUCCESS"
 _NOT_DATA = frozenset((*REPORT_NAMES, *_BOOKKEEPING, _MARKER, "_identity"))
 
 
 def without_reports(paths: Sequence[str | bytes]) -> list[str | bytes]:
-    """Returns paths without the reports of outputs whose data files are among them, and gives a note on those.
+    """Drops the reports of each output whose data files are also in ``paths``, and prints a note about them.
 
-    Cost: one system call or request for each folder of which a file with such a name is among several paths.
+    If there are several paths, this costs one system call or request per directory with a candidate report.
     """
     if len(paths) < 2:
         return list(paths)
@@ -48,7 +48,7 @@ def without_reports(paths: Sequence[str | bytes]) -> list[str | bytes]:
 
 
 def reports_note(skipped: Iterable[bytes]) -> str:
-    """Returns the note on the reports among some skipped files of outputs; empty if there is none."""
+    """Returns a note that lists the reports among the skipped files, or an empty string if there are none."""
     reports = [path for path in skipped if os.fsdecode(os.path.basename(path)) in REPORT_NAMES]
     if not reports:
         return ""
@@ -56,12 +56,13 @@ def reports_note(skipped: Iterable[bytes]) -> str:
 
 
 def _folder_of(path: str) -> str:
-    """Returns the folder of a file with a slash at its end, so that it is a prefix of its subfolders."""
+    """Returns a file's directory with a trailing slash, so that it is a prefix of its subdirectories only."""
     folder = os.path.dirname(path)
     return os.path.join(folder if is_url(path) else os.path.abspath(folder), "")
 
 
 def _is_output(folder: str) -> bool:
+    """Whether a local or remote directory has the ``_SUCCESS`` marker of a finished job."""
     if not is_url(folder):
         return os.path.lexists(folder + _MARKER)
     from mrcore.storage.stores import access
