@@ -1,13 +1,15 @@
-"""Decides by their names which files of a folder or a pattern are not data.
+"""Decides by name which files in a directory or a glob are not data.
 
-Every reader skips the bookkeeping of other programs, and the staging folders in which their jobs keep uncommitted
-output. Readers of tables also skip names that begin with ``.`` or ``_``, as Hadoop and pyarrow do, except for folders
-``name=value``, and documentation. A file that the user names is never skipped.
-Streams also skip what somebody may still be writing, and rename later. The bookkeeping beside mrcore's own output is no
-input with any option (:mod:`mrcore.formats.discovery.inputs`), nor are deleted files that are still open
-(:mod:`mrcore.storage.filesystem.removal`). Files that Databricks marks as uncommitted
-(:mod:`mrcore.formats.discovery.commit_markers`) are skipped too, except that named ones and those of streams are read
-with a note.
+* Every reader skips the metadata files of other programs, and the staging directories with their uncommitted output.
+* Table readers also skip documentation and, as Hadoop and pyarrow do, names that begin with ``.`` or ``_``, except for
+``name=value`` directories.
+* Streams also skip temporary files, which another process may still be writing and will rename later.
+* Files that Databricks marks as uncommitted (:mod:`mrcore.formats.discovery.commit_markers`) are skipped. If they are
+named explicitly or found by a stream, they are read, with a note.
+
+A file that the user names is never skipped. No option includes the metadata of mrcore's own outputs
+(:mod:`mrcore.formats.discovery.inputs`), or deleted files that are still open
+(:mod:`mrcore.storage.filesystem.removal`).
 """
 
 from __future__ import annotations
@@ -33,10 +35,10 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.paths import Paths
 
 INCLUDE = "--all-files, in Python all_files=True"
-EXAMPLES = 3  # paths in a note
+EXAMPLES = 3  # the number of paths that a note lists
 
 _FOLDERS = (b".git", b".hg", b".svn", b".ipynb_checkpoints", b"_temporary", b"_spark_metadata", b"__MACOSX")
-# The patterns are compiled when a name needs them, because every job loads this module.
+# These patterns are compiled on first use, because every job loads this module.
 _FILES = rb"(?s)_SUCCESS|\.git|\.DS_Store|\._.*|_(committed|started)_(vacuum)?[0-9]+|_tmp\.[0-9]+_[0-9]+.*"
 _STAGING_FOLDERS = rb"""(?sx)
       \.hive-staging.* | _(task_)?tmp\..+ | _(SCRATCH|DYN)[0-9].*  # Hive and HCatalog
@@ -57,7 +59,7 @@ _UNFINISHED = (b".tmp", b".part")
 _SKIPPED = "skipped as not data"
 _UNCOMMITTED = "files that Databricks marks as uncommitted or removed"
 _MARKER = rb"_(committed|started)_(vacuum)?[0-9]+"
-_MARKER_BYTES = 64 << 10  # of each commit in a store, that are fetched in parallel
+_MARKER_BYTES = 64 << 10  # prefetched in parallel from each commit marker in an object store
 _LOGS = {b"_delta_log": "Delta Lake", b".hoodie": "Hudi"}
 _ICEBERG = b"metadata"
 _EXPORTS = {
@@ -70,28 +72,29 @@ TABLE_LOGS = (*_LOGS, _ICEBERG)
 
 
 class Skipping:
-    """Applies the rules of a reader to the names of one listing, and keeps what it has skipped."""
+    """Applies a reader's skip rules to the names in one listing, and records the skipped paths."""
 
     def __init__(self, paths: Paths) -> None:
         self._paths = paths
         self._is_table = paths.reader == "table"
         self.skipped: dict[bytes, None] = {}
-        self.extras: set[bytes] = set()  # files beside the parts of an output that a pattern has matched
-        self._last: tuple[bytes, Sequence[bytes], bool] = b"", (), False  # a folder, what was asked, and the answer
+        self.extras: set[bytes] = set()  # metadata files of an mrcore output that a pattern matched
+        # Caches the last directory checked, the pattern's components, and whether the directory is skipped.
+        self._last: tuple[bytes, Sequence[bytes], bool] = b"", (), False
         self._names_in: Callable[[bytes], Iterable[bytes]] = os.listdir
         self._markers_in: Callable[[bytes], Iterable[bytes]] = os.listdir
-        self._markers: dict[bytes, CommitMarkers | None] = {}  # by folder, with its slash
-        self._uncommitted: dict[bytes, None] = {}  # that are skipped
+        self._markers: dict[bytes, CommitMarkers | None] = {}  # by directory, with a trailing slash
+        self._uncommitted: dict[bytes, None] = {}  # uncommitted files that were skipped
         self._uncommitted_but_read: list[bytes] = []
 
     @contextlib.contextmanager
     def looking_at(
         self, names_in: Callable[[bytes], Iterable[bytes]], markers_in: Callable[[bytes], Iterable[bytes]]
     ) -> Iterator[None]:
-        """Takes the names in folders from functions, as long as the paths are not local.
+        """Temporarily lists directories with the given functions instead of ``os.listdir``, for remote paths.
 
         Args:
-            markers_in: returns at least the names that begin with ``_``, and lets this process open these files.
+            markers_in: returns at least the names that begin with ``_``, and makes those files openable here.
         """
         self._names_in = names_in
         self._markers_in = markers_in
@@ -103,14 +106,18 @@ class Skipping:
 
     @property
     def count(self) -> int:
-        """How many files and folders were skipped so far."""
+        """The number of files and directories skipped so far."""
         return len(self.skipped) + len(self._uncommitted)
 
     def enter(self, folder: bytes, names: Iterable[bytes]) -> None:
-        """Takes the names in a folder, which has a slash at its end, so that it need not be listed again."""
+        """Loads a directory's commit markers from its listing, to avoid listing it again.
+
+        ``folder`` ends in a slash.
+        """
         self._markers[folder] = None if self._paths.all_files else _read_markers(folder, names)
 
     def _is_uncommitted(self, path: bytes) -> bool:
+        """Whether Databricks' commit markers show that a file is uncommitted or removed."""
         name = path.rpartition(b"/")[2]
         folder = path.removesuffix(name)
         if folder not in self._markers:
@@ -119,22 +126,22 @@ class Skipping:
         try:
             return markers is not None and markers.excludes(name)
         except InputError:
-            if self._paths.is_followed:  # the marker may be half written, and a stream looks again
+            if self._paths.is_followed:  # the marker may be half written, and a stream will poll again
                 return False
             raise
 
     def check_named(self, path: bytes) -> None:
-        """Has a note given if a file that the user names is uncommitted. Only Databricks' names are worth a listing."""
+        """Queues a note if an explicitly named file is uncommitted. Only Databricks-style names are checked."""
         if b"tid-" in path and not self._paths.all_files:
             with suppress_unless_outage(InputError):  # naming the files is the remedy for a damaged marker
                 if self._is_uncommitted(path):
                     self._uncommitted_but_read.append(path)
 
     def skips(self, path: bytes, *, is_folder: bool) -> bool:
-        """Whether a file or folder that was found is skipped.
+        """Returns whether to skip a listed file or directory, and records it for the note on skipped paths.
 
         Raises:
-            InputError: it is the log of a table whose folder holds deleted rows.
+            InputError: the directory is the log of a versioned table, whose data files may hold deleted rows.
         """
         folder, _, name = path.rpartition(b"/")
         if name.startswith(b".") and is_leftover(name):
@@ -144,7 +151,7 @@ class Skipping:
         if is_folder and self._is_table and (kind := format_by_log(path, self._names_in)):
             raise _versioned(kind, folder or b".")
         is_skipped = _is_bookkeeping_folder(name) if is_folder else _is_bookkeeping(name)
-        is_skipped |= name == b"_work" and os.path.lexists(path + b"/lock")  # of an unfinished job of mrcore
+        is_skipped |= name == b"_work" and os.path.lexists(path + b"/lock")  # left by an unfinished mrcore job
         is_skipped |= self._paths.skips_hidden and name.startswith((b".", b"_"))
         if self._is_table and not is_skipped:
             is_skipped = is_beside_tables(name, is_folder=is_folder)
@@ -156,50 +163,55 @@ class Skipping:
         return is_skipped or (not is_folder and self._skips_uncommitted(path))
 
     def _skips_uncommitted(self, path: bytes) -> bool:
+        """Returns whether to skip a file because Databricks has not committed it, and records it for a note."""
         if not self._is_uncommitted(path):
             return False
-        if self._paths.is_followed:  # a stream takes a file when it appears, and would miss it if it is committed later
+        # A stream picks up a file when it appears, and would miss it if it were committed later.
+        if self._paths.is_followed:
             self._uncommitted_but_read.append(path)
             return False
         self._uncommitted[path] = None
         return True
 
-    def skips_match(self, match: bytes, asked: Sequence[bytes], *, is_folder: bool) -> bool:
-        """Whether a path is skipped for one of its names that the user has not asked for.
+    def skips_match(self, match: bytes, pattern_parts: Sequence[bytes], *, is_folder: bool) -> bool:
+        """Whether to skip a glob match because of a path component that the pattern does not explicitly request.
 
         Args:
-            asked: the names in what the user typed. A pattern such as ``_*`` asks for names that begin so.
+            pattern_parts: the components of the user's pattern. ``_*`` explicitly requests names that begin with ``_``.
         """
         match = match.rstrip(b"/")
         folder = match.rpartition(b"/")[0]
-        if self._last[:2] != (folder, asked):  # most matches are in the same folder as the one before
-            above = itertools.accumulate(folder.split(b"/"), lambda path, name: path + b"/" + name)
-            is_skipped = any(not _is_asked(one, asked) and self.skips(one, is_folder=True) for one in above)
-            self._last = folder, asked, is_skipped
-        if self._last[2] or not _is_asked(match, asked):
+        if self._last[:2] != (folder, pattern_parts):  # consecutive matches usually share a directory
+            ancestors = itertools.accumulate(folder.split(b"/"), lambda path, name: path + b"/" + name)
+            is_skipped = any(
+                not _is_asked(ancestor, pattern_parts) and self.skips(ancestor, is_folder=True)
+                for ancestor in ancestors
+            )
+            self._last = folder, pattern_parts, is_skipped
+        if self._last[2] or not _is_asked(match, pattern_parts):
             return self._last[2] or self.skips(match, is_folder=is_folder)
         self.check_named(match)
         return False
 
     def tell(self) -> None:
-        """Says in one note what was skipped; of a stream, only the first time."""
-        was_told = self._paths.is_followed and any(text.startswith(_SKIPPED) for text in self._paths.told)
-        if self.skipped and not was_told:
+        """Prints one note that lists the skipped paths. A stream prints it only once."""
+        was_reported = self._paths.is_followed and any(text.startswith(_SKIPPED) for text in self._paths.told)
+        if self.skipped and not was_reported:
             self._paths.tell(f"{_SKIPPED}: {some_of(self.skipped)}: to read everything, add {INCLUDE}")
         self.tell_uncommitted()
 
     def tell_uncommitted(self) -> None:
-        """Says which uncommitted files were skipped, and which are read; of a stream, only the first time."""
+        """Prints notes on the uncommitted files that were skipped or read. A stream prints its note only once."""
         if self._uncommitted:
             self._paths.tell(f"skipped {_UNCOMMITTED}: {some_of(self._uncommitted)}: to read them, name them")
-        begin = f"reading {_UNCOMMITTED}"
-        if self._uncommitted_but_read and not any(text.startswith(begin) for text in self._paths.told):
-            remedy = "only a batch job that is given their folder, or a quoted pattern, skips them"
-            self._paths.tell(f"{begin}: {some_of(set(self._uncommitted_but_read))}: {remedy}")
+        prefix = f"reading {_UNCOMMITTED}"
+        if self._uncommitted_but_read and not any(text.startswith(prefix) for text in self._paths.told):
+            remedy = "only a batch job that is given their directory, or a quoted pattern, skips them"
+            self._paths.tell(f"{prefix}: {some_of(set(self._uncommitted_but_read))}: {remedy}")
 
 
 def _read_markers(folder: bytes, names: Iterable[bytes]) -> CommitMarkers | None:
-    """Returns the transactions of a folder; None if it has no markers of Databricks."""
+    """Reads the Databricks commit markers in a directory. Returns None if there are none."""
     paths = [folder + name for name in names if name.startswith(b"_") and re.fullmatch(_MARKER, name)]
     if not paths:
         return None
@@ -214,51 +226,54 @@ def _read_markers(folder: bytes, names: Iterable[bytes]) -> CommitMarkers | None
     return CommitMarkers(markers, "repair or remove it, or name the data files one by one")
 
 
-def _is_asked(path: bytes, asked: Sequence[bytes]) -> bool:
+def _is_asked(path: bytes, pattern_parts: Sequence[bytes]) -> bool:
+    """Whether a glob explicitly requests a path's last component, literally or by its leading ``.``, ``_`` or ``~``."""
     name = path.rpartition(b"/")[2]
-    if not name or name in asked:
+    if not name or name in pattern_parts:
         return True
     if name[0] not in b"._~" or is_leftover(name):
         return False
     import fnmatch
 
-    return any(part[:1] == name[:1] and fnmatch.fnmatchcase(name, part) for part in asked)
+    return any(part[:1] == name[:1] and fnmatch.fnmatchcase(name, part) for part in pattern_parts)
 
 
 def _is_bookkeeping_folder(name: bytes) -> bool:
+    """Whether a directory holds the metadata or staged output of a program such as Git, Hive or Spark."""
     return name in _FOLDERS or (name.startswith((b".", b"_")) and re.fullmatch(_STAGING_FOLDERS, name) is not None)
 
 
 def _is_bookkeeping(name: bytes) -> bool:
+    """Whether a file is a checksum, marker or temporary file of a program such as Hadoop or Spark."""
     return name.endswith(b".crc") or (name.startswith((b".", b"_")) and re.fullmatch(_FILES, name) is not None)
 
 
 def is_beside_tables(name: bytes, *, is_folder: bool = False) -> bool:
-    """Whether a name is hidden, or that of documentation, a description of a dataset, a lock file or a backup."""
+    """Whether a name denotes a hidden file, documentation, a dataset description, a lock file or a backup."""
     if name.startswith((b".", b"_", b"~$")):
         return not (is_folder and b"=" in name)
     if is_folder or re.fullmatch(_BESIDE_TABLES, name) is None:
         return False
     plain = os.path.splitext(name)[0] if has_packed_name(name) else name
     suffix = os.path.splitext(plain)[1].lower()
-    return suffix not in SUFFIXES or suffix == b".json"  # which descriptions of datasets have, too
+    return suffix not in SUFFIXES or suffix == b".json"  # dataset descriptions also use .json
 
 
 def some_of(paths: Iterable[bytes]) -> str:
-    """Returns the first few paths for a message, and how many more there are."""
-    found = sorted(paths)
-    more = f" and {len(found) - EXAMPLES:,} more" if len(found) > EXAMPLES else ""
-    return ", ".join([shown(path) for path in found[:EXAMPLES]]) + more
+    """Formats the first few paths for a message, followed by the count of the rest."""
+    sorted_paths = sorted(paths)
+    more = f" and {len(sorted_paths) - EXAMPLES:,} more" if len(sorted_paths) > EXAMPLES else ""
+    return ", ".join([shown(path) for path in sorted_paths[:EXAMPLES]]) + more
 
 
 def check_unversioned(files: Iterable[bytes], paths: Paths, *, are_named: bool) -> None:
-    """Refuses data files in a folder of Delta Lake, Iceberg or Hudi; those that the user names get a note instead.
+    """Raises ``InputError`` for files in a Delta Lake, Iceberg or Hudi table. Explicitly named files get a note.
 
-    Cost: three system calls for each folder that has files, or is above them.
+    Costs three system calls for each directory that contains the files, directly or indirectly.
     """
     seen = {b"/"}
-    for first in dict.fromkeys([os.path.dirname(file) for file in files]):
-        folder = os.path.abspath(first)
+    for parent in dict.fromkeys([os.path.dirname(file) for file in files]):
+        folder = os.path.abspath(parent)
         while folder not in seen and os.path.basename(folder) not in _LOGS:  # a log itself may be read
             seen.add(folder)
             logs = [os.path.join(folder, name) for name in TABLE_LOGS]
@@ -269,15 +284,15 @@ def check_unversioned(files: Iterable[bytes], paths: Paths, *, are_named: bool) 
 
 
 def tell_versioned(kind: str, folder: bytes, paths: Paths, *, are_named: bool) -> None:
-    """Refuses the files of a table of this format, or gives a note if the user has named them."""
+    """Raises ``InputError`` for the files of a versioned table, or only prints a note if the user named them."""
     if not are_named:
         raise _versioned(kind, folder)
-    what = f"the files are in the {kind} table {shown(folder)}, and may hold deleted rows or lack partition columns"
-    paths.tell(f"{what}: {_remedy(kind)}")
+    warning = f"the files are in the {kind} table {shown(folder)}, and may hold deleted rows or lack partition columns"
+    paths.tell(f"{warning}: {_remedy(kind)}")
 
 
 def format_by_log(folder: bytes, names_in: Callable[[bytes], Iterable[bytes]] = os.listdir) -> str:
-    """Returns the table format of which a folder is the log; empty if it is none."""
+    """Returns ``Delta Lake``, ``Hudi`` or ``Iceberg`` if a directory is such a table's log, otherwise empty."""
     name = os.path.basename(folder)
     if name != _ICEBERG:
         return _LOGS.get(name, "")
@@ -285,6 +300,7 @@ def format_by_log(folder: bytes, names_in: Callable[[bytes], Iterable[bytes]] = 
 
 
 def _names(folder: bytes, names_in: Callable[[bytes], Iterable[bytes]]) -> Iterable[bytes]:
+    """Lists a directory with ``names_in``, treating an unreadable directory as empty."""
     try:
         return names_in(folder)
     except OSError:
@@ -292,9 +308,12 @@ def _names(folder: bytes, names_in: Callable[[bytes], Iterable[bytes]]) -> Itera
 
 
 def _versioned(kind: str, folder: bytes) -> InputError:
-    """Naming the current files is not enough: rows may be deleted inside them, and only the log has the partitions."""
-    what = f"a {kind} table, whose files also hold deleted and replaced rows: {shown(folder)}"
-    return InputError(f"{what}: {_remedy(kind)}")
+    """Returns the error for an attempt to read a Delta Lake, Iceberg or Hudi table as plain files.
+
+    Naming only the current files is no remedy: rows may be deleted inside them, and only the log has the partitions.
+    """
+    problem = f"the input is a {kind} table, whose files also hold deleted and replaced rows: {shown(folder)}"
+    return InputError(f"{problem}: {_remedy(kind)}")
 
 
 def _remedy(kind: str) -> str:

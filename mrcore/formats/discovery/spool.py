@@ -27,16 +27,16 @@ _PIECE_BYTES = MIB
 
 
 class Spool:
-    """Holds the copies of the pipes of one job; a context manager.
+    """A context manager that owns the temporary copies of one job's pipes.
 
     Args:
-        tmp: the directory for copies; None: the default. It need not exist while they fit into memory.
-        option: how the user names that directory.
-        memory_bytes_max: how much of all copies may stay in memory.
-        disk_bytes_max: how much may go to the directory; None: no limit.
+        tmp: the directory for the copies, or None for the default. It need not exist while they fit in memory.
+        option: the name of the option that sets this directory, for error messages.
+        memory_bytes_max: the total size of the copies that may stay in memory.
+        disk_bytes_max: the total size that may be written to the directory, or None for no limit.
 
     Attributes:
-        memory_bytes, disk_bytes: the size of the copies in each place.
+        memory_bytes, disk_bytes: the total size of the copies in memory and on disk.
     """
 
     def __init__(self, tmp: bytes | None, option: str, memory_bytes_max: int, disk_bytes_max: int | None) -> None:
@@ -45,7 +45,7 @@ class Spool:
         self._memory_bytes_max = memory_bytes_max
         self._disk_bytes_max = disk_bytes_max
         self._files = contextlib.ExitStack()
-        self._copies: dict[bytes, bytes] = {}  # their paths, by that of the pipe
+        self._copies: dict[bytes, bytes] = {}  # maps the path of a pipe to the path of its copy
         self.memory_bytes = 0
         self.disk_bytes = 0
 
@@ -53,14 +53,14 @@ class Spool:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: object) -> None:
-        """Removes the copies. An error that names one gets the name of its pipe instead."""
+        """Removes the copies. In an error message, replaces the path of a copy with the name of its pipe."""
         self._files.close()
         if isinstance(error, MrcoreError) and len(error.args) == 1:
             names = {copy.decode(): shown(_shown_name(pipe)) for pipe, copy in self._copies.items()}
-            error.args = (re.sub(r"/proc/\d+/fd/\d+", lambda found: names.get(found[0], found[0]), str(error)),)
+            error.args = (re.sub(r"/proc/\d+/fd/\d+", lambda match: names.get(match[0], match[0]), str(error)),)
 
     def replace(self, paths: tuple[str | bytes, ...], pipes: Collection[bytes]) -> tuple[str | bytes, ...]:
-        """Returns the paths with a copy in the place of each pipe's first mention. A pipe is read only once.
+        """Returns the paths with each pipe replaced by a copy. Repeated mentions of a pipe are dropped.
 
         Args:
             pipes: the paths of those inputs that are streams.
@@ -71,20 +71,21 @@ class Spool:
         """
         if not pipes:
             return paths
-        found = list[str | bytes]()
+        new_paths = list[str | bytes]()
         for path in paths:
             if (name := name_of(path)) not in pipes:
-                found.append(path)
+                new_paths.append(path)
                 continue
             if name not in self._copies:
                 self._copies[name] = b"/proc/%d/fd/%d" % (os.getpid(), self._copy(name).fileno())
-            if self._copies[name] not in found:
-                found.append(self._copies[name])
-        made = type(paths)(found)
-        getattr(made, "__dict__", {}).update(getattr(paths, "__dict__", {}))
-        return made
+            if self._copies[name] not in new_paths:
+                new_paths.append(self._copies[name])
+        result = type(paths)(new_paths)
+        getattr(result, "__dict__", {}).update(getattr(paths, "__dict__", {}))
+        return result
 
     def _copy(self, path: bytes) -> io.FileIO:
+        """Copies a pipe to an in-memory file, moving it to disk if it exceeds the memory limit. Returns the file."""
         name = _shown_name(path)
         with open_input(path) as pipe:
             _enlarge(pipe)
@@ -108,6 +109,7 @@ class Spool:
         return file
 
     def _append(self, source: int, name: bytes, file: io.FileIO, tmp: bytes) -> None:
+        """Copies the rest of ``source`` to a file on disk. Raises ``BudgetError`` if that exceeds the disk budget."""
         while True:
             try:
                 count = _transfer(source, file.fileno())
@@ -118,12 +120,12 @@ class Spool:
                 return
             self.disk_bytes += count
             if self._disk_bytes_max is not None and self.disk_bytes > self._disk_bytes_max:
-                what = f"the copy of a pipe exceeds the disk budget of {show_size(self._disk_bytes_max)}"
-                raise BudgetError(f"{what}: {shown(name)}: raise --tmp-limit")
+                problem = f"the copy of a pipe exceeds the disk budget of {show_size(self._disk_bytes_max)}"
+                raise BudgetError(f"{problem}: {shown(name)}: raise --tmp-limit")
 
 
 def name_of(path: str | bytes) -> bytes:
-    """Returns the path of the input that a user's path names, if that is a pipe."""
+    """Returns the canonical path of a pipe, which is ``STDIN`` for every name of standard input."""
     return STDIN if standard_input.is_named(os.fsencode(path)) else os.fsencode(path)
 
 
@@ -138,15 +140,15 @@ def _anonymous_file(folder: bytes) -> io.FileIO:
 
 
 def _enlarge(pipe: int) -> None:
-    """Lets the writer of a pipe get further ahead, so that fewer system calls move its bytes."""
+    """Enlarges a pipe's buffer if possible, so that copying takes fewer system calls."""
     import fcntl
 
-    with contextlib.suppress(OSError):  # it is no pipe, or the user's pipes have reached their limit
+    with contextlib.suppress(OSError):  # not a pipe, or the user's pipe memory limit is reached
         fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, _PIECE_BYTES)
 
 
 def _transfer(source: int, target: int) -> int:
-    """Moves some bytes, inside the kernel if the source is a pipe; returns how many, 0 at the end."""
+    """Copies up to 1 MiB between descriptors, with ``splice`` if possible. Returns the count, or 0 at the end."""
     while True:
         try:
             try:

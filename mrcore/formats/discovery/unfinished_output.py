@@ -1,7 +1,7 @@
-"""Refuses the parts in a local directory whose job is committing, or was killed while it did.
+"""Rejects the part files of a local output whose job is committing, or was killed during its commit.
 
-A commit renames one part after another, so such a directory has some parts of the new or of the earlier output. Its
-sign is the new manifest, which waits in ``_work`` from before the first rename until all parts are in place.
+A commit renames the parts one by one, so such a directory holds only some parts of the new or the old output. It is
+recognized by the new manifest, which stays in ``_work`` from before the first rename until all parts are in place.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ if TYPE_CHECKING:
 
 
 def check_committed(files: Sequence[bytes]) -> None:
-    """Raises ``InputError`` if a file is a part of such a directory.
+    """Raises ``InputError`` if any file is a part of an output whose commit has not finished.
 
-    Cost: a system call for each folder that has files, or is above them.
+    Costs one system call for each directory that contains the files, directly or indirectly.
     """
     seen = set()
     for parent in dict.fromkeys([file.rpartition(b"/")[0] for file in files]):
@@ -32,17 +32,20 @@ def check_committed(files: Sequence[bytes]) -> None:
 
 
 def _check_no_parts(files: Sequence[bytes], output: bytes, manifest: bytes) -> None:
-    """Other files in an output directory are the user's, and may even be the input of its job."""
+    """Raises ``InputError`` if any file is a part file of this unfinished output.
+
+    Other files in an output directory belong to the user, and may even be the input of its job.
+    """
     from mrcore.storage.outputs.manifest import is_part_name, read_parts
 
-    listed = {part.file for part in read_parts(manifest) or ()}
+    part_names = {part.file for part in read_parts(manifest) or ()}
     for file in files:
         name = os.fsdecode(os.path.relpath(file, output))
-        if name in listed or is_part_name(name):
+        if name in part_names or is_part_name(name):
             raise unfinished(output)
 
 
 def unfinished(folder: str | bytes) -> InputError:
     """Returns the error for a directory or a prefix whose job has not committed."""
-    how = "wait for the job, or continue it with --resume"
-    return InputError(f"output of an unfinished job: {shown(folder)}: it has no _SUCCESS: {how}")
+    remedy = "wait for the job, or continue it with --resume"
+    return InputError(f"the input is the output of an unfinished job: {shown(folder)}: it has no _SUCCESS: {remedy}")

@@ -1,7 +1,8 @@
-"""Reads JSON that is not written as lines: an array of rows, or objects over several lines, one after the other.
+"""Reads JSON *documents*: an array of rows, or a sequence of objects that are not one per line.
 
-Such text becomes JSON lines on its way to the tasks, where text in another encoding becomes UTF-8. Offsets stay as they
-are, and the number of a line is that of its row. The first bytes of each file decide; JSON lines pass unchanged.
+A document is converted to JSON lines at the same stage at which other encodings are converted to UTF-8. Byte offsets
+are preserved, and line numbers become row numbers. The first bytes of each file determine whether it is a document;
+JSON lines pass through unchanged.
 """
 
 from __future__ import annotations
@@ -15,42 +16,45 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.formats.codecs.decompression import Reading
 
+# The bytes inspected to determine whether a file is a document.
 LOOK_BYTES = 16 << 10
 _PIECE = 256 << 10
 
 
 def is_document(head: bytes) -> bool:
-    """Whether a text that begins so is an array of objects, or has objects that are not each in a line of their own."""
+    """Whether a file's first bytes show an array of objects, or objects that are not one per line."""
     text = head[:LOOK_BYTES].removeprefix(BOM).lstrip()
     if text.startswith(b"["):
         return text[1:].lstrip()[:1] in (b"{", b"]", b"")
     if not text.startswith(b"{"):
         return False
     first, _, rest = text.partition(b"\n")
-    walk = JsonPass()
-    rows = walk.lines(first)
-    if walk.is_open and b"\n" not in rows:  # a line that was cut short has whole rows behind it
-        *ended, last = rest.split(b"\n")
-        after = [line.strip() for line in (*ended, last + (b"}" if last.startswith(b"{") else b"")) if line.strip()][:2]
-        return not all(line.startswith(b"{") and line.endswith(b"}") for line in after)
+    scanner = JsonPass()
+    rows = scanner.lines(first)
+    if scanner.is_open and b"\n" not in rows:  # if complete rows follow, this is only a truncated line
+        *complete_lines, last = rest.split(b"\n")
+        next_lines = [
+            line.strip() for line in (*complete_lines, last + (b"}" if last.startswith(b"{") else b"")) if line.strip()
+        ][:2]
+        return not all(line.startswith(b"{") and line.endswith(b"}") for line in next_lines)
     return rows.partition(b"\n")[2].lstrip().startswith(b"{") or first.rstrip().endswith(b"},")
 
 
 def read_up_to(read: Reading, size: int) -> bytes:
-    """Returns so many bytes of a text, or fewer if it ends."""
+    """Reads and returns ``size`` bytes, or fewer if the input ends first."""
     data = bytearray(size)
-    held = 0
+    length = 0
     with memoryview(data) as view:
-        while held < size and (count := read(view[held:])):
-            held += count
-        return bytes(view[:held])
+        while length < size and (count := read(view[length:])):
+            length += count
+        return bytes(view[:length])
 
 
 class LinesOfDocuments:
-    """Reads a text of JSON as lines.
+    """A reader that converts JSON arrays and multi-line objects to JSON lines.
 
     Attributes:
-        is_document: whether the text has to be changed for that; known after the first read.
+        is_document: whether the text needs this conversion. It is known after the first read.
     """
 
     def __init__(self, read: Reading, path: bytes, *, is_whole: bool = True) -> None:
@@ -63,10 +67,10 @@ class LinesOfDocuments:
         self.is_document = False
 
     def readinto(self, view: memoryview) -> int:
-        """Fills a part of the buffer; returns how many bytes, 0 at the end.
+        """Reads JSON lines into the buffer. Returns the number of bytes written, or 0 at the end.
 
         Raises:
-            BadRecordError: the text ends inside an array or an object, and is said to be whole.
+            BadRecordError: ``is_whole`` is set, but the text ends inside an array or an object.
         """
         if not self._left:
             if self._at and not self.is_document:
@@ -78,15 +82,16 @@ class LinesOfDocuments:
         return count
 
     def _next(self) -> bytes:
+        """Reads and converts the next piece of input. The first piece determines whether conversion is needed."""
         piece = read_up_to(self._read, _PIECE if self._at else LOOK_BYTES)
-        mark = b""
+        bom = b""
         if not self._at:
             self.is_document = is_document(piece)
-            mark = BOM if piece.startswith(BOM) else b""
+            bom = BOM if piece.startswith(BOM) else b""
         self._at += len(piece)
         if not piece and self._walk.is_open and self._is_whole:
             raise BadRecordError(
-                f"JSON that ends inside an array, an object or a string: {show_input(self._path)}, byte {self._at}: "
+                f"the JSON ends inside an array, an object or a string: {show_input(self._path)}, byte {self._at}: "
                 "copy the file again if it was truncated, or add the missing bracket or quote"
             )
-        return mark + self._walk.lines(piece[len(mark) :]) if self.is_document else piece
+        return bom + self._walk.lines(piece[len(bom) :]) if self.is_document else piece

@@ -1,8 +1,8 @@
-"""Finds the keys of JSON lines whose values have one shape, which Parquet and Arrow can have as structs and lists.
+"""Finds the JSON keys whose values have a uniform shape, so that Parquet and Arrow can use structs and lists.
 
-Objects have one shape if they have the same keys, and the values of each key have one shape; arrays, if all of their
-items have. Null fits every shape, and ints fit floats as long as these are exact. The whole input is read, because
-a schema cannot change after a part is written, and no sample can promise that the last row fits.
+Objects have the same shape if they have the same keys, and the values of each key have the same shape. Arrays do if all
+their items do. Null fits every shape, and ints fit floats if they convert exactly. The whole input is read, because the
+schema cannot change after a part is written, and no sample can guarantee that the last row fits.
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.inputs import Input
 
 Shape = Any
-"""None if there were only nulls, a name of :data:`_LEAVES`, a list of the shape of the items, or shapes by key."""
+"""None if only nulls were seen, a key of :data:`_LEAVES`, ``[item_shape]`` for arrays, or a dict for objects."""
 
-# pyarrow takes types 64 deep; objects with more keys have data in them
+# pyarrow allows 64 levels of nesting. An object with more than KEYS_MAX keys uses data as keys.
 DEPTH_MAX = 30
 KEYS_MAX = 1000
 PIECE_BYTES = 256 << 10
@@ -47,14 +47,14 @@ _LEAVES: dict[str, tuple[str, Any]] = {  # the type in Arrow, and in msgspec
 
 
 class _NoShapeError(Exception):
-    """Values differ in their shapes, or cannot be looked at."""
+    """The values have different shapes, or cannot be inspected."""
 
 
 @functools.lru_cache(8)  # a job may be planned several times
 def find_shapes(inputs: tuple[Input, ...], keys: tuple[str, ...], encoding: str) -> dict[str, Any]:
-    """Returns the types of pyarrow for those of some keys whose values have one shape in all rows of files.
+    """Returns the pyarrow type of each of the keys whose values have the same shape in all rows of the files.
 
-    A pipe can be read only once, so its keys have none, unless it ends within the sample.
+    A pipe can be read only once, so the result is empty unless the whole pipe fits in the sample.
     """
     shapes: dict[str, Shape] = dict.fromkeys(keys)
     decoder = _decoder_of(shapes)
@@ -66,13 +66,13 @@ def find_shapes(inputs: tuple[Input, ...], keys: tuple[str, ...], encoding: str)
                     decoder = _decoder_of(shapes)
                 if not shapes:
                     break
-    except (_NoShapeError, InputError):  # the job says what is wrong with a file
+    except (_NoShapeError, InputError):  # the job reports unreadable files later
         return {}
     return {key: _arrow_type(shape) for key, shape in shapes.items() if shape is not None}
 
 
 def _pieces(source: Input, encoding: str) -> Iterator[bytes]:
-    """Yields the text of a file in pieces that end with a line."""
+    """Yields the text of a file in chunks of complete lines."""
     if source.is_stream:
         with open_head(source, SAMPLE_BYTES, encoding) as head:
             if not head.is_whole or head.size > SAMPLE_BYTES:
@@ -80,17 +80,18 @@ def _pieces(source: Input, encoding: str) -> Iterator[bytes]:
             yield read_at(head.fd, head.size, 0)
         return
     buffer = bytearray(PIECE_BYTES)
-    left = b""
+    partial_line = b""
     with open_text(source, encoding) as read:
         while count := read(memoryview(buffer)):
-            lines, _, left = (left + buffer[:count]).rpartition(b"\n")
-            if len(left) > LINE_BYTES_MAX:
+            lines, _, partial_line = (partial_line + buffer[:count]).rpartition(b"\n")
+            if len(partial_line) > LINE_BYTES_MAX:
                 raise _NoShapeError
             yield lines
-    yield left
+    yield partial_line
 
 
 def _fits(decoder: msgspec.json.Decoder[Any], piece: bytes) -> bool:
+    """Whether all JSON lines in ``piece`` match the decoder's type."""
     try:
         decoder.decode_lines(piece)
     except (msgspec.DecodeError, ValueError, RecursionError):
@@ -99,11 +100,11 @@ def _fits(decoder: msgspec.json.Decoder[Any], piece: bytes) -> bool:
 
 
 def _widen(shapes: dict[str, Shape], piece: bytes) -> None:
-    """Changes shapes so that the rows of a text fit them, and removes those for which that cannot be."""
+    """Widens the shapes in place to fit some JSON lines, and removes the keys whose values conflict."""
     for line in piece.removeprefix(BOM).split(b"\n"):
         try:
             row = json.loads(line.decode(errors="replace"), strict=False)
-        except json.JSONDecodeError:  # the job refuses the line, or leaves it out
+        except json.JSONDecodeError:  # the job rejects or skips this line
             continue
         except (ValueError, RecursionError):
             raise _NoShapeError from None
@@ -115,6 +116,7 @@ def _widen(shapes: dict[str, Shape], piece: bytes) -> None:
 
 
 def _widened(shape: Shape, value: Any, depth: int) -> Shape:
+    """Returns a shape that covers both ``shape`` and ``value``, or raises ``_NoShapeError`` if there is none."""
     if value is None:
         return shape
     if isinstance(value, dict | list):
@@ -125,22 +127,23 @@ def _widened(shape: Shape, value: Any, depth: int) -> Shape:
             for item in value:
                 items = _widened(items, item, depth + 1)
             return [items]
-        known: Any = shape or dict.fromkeys(value)
-        if known.keys() != value.keys() or not 0 < len(known) <= KEYS_MAX:  # Parquet has no struct without fields
+        field_shapes: Any = shape or dict.fromkeys(value)
+        # Parquet has no struct without fields.
+        if field_shapes.keys() != value.keys() or not 0 < len(field_shapes) <= KEYS_MAX:
             raise _NoShapeError
-        return {key: _widened(one, value[key], depth + 1) for key, one in known.items()}
-    found = type(value).__name__
-    if found == "int" and abs(value) > _EXACT:
-        found = "long" if -_INT64 <= value < _INT64 else ""
-    if found and (shape in (None, found) or (shape == "int" and found in ("long", "float"))):
-        return found
-    if found == "int" and shape in ("long", "float"):
+        return {key: _widened(field_shape, value[key], depth + 1) for key, field_shape in field_shapes.items()}
+    leaf = type(value).__name__
+    if leaf == "int" and abs(value) > _EXACT:
+        leaf = "long" if -_INT64 <= value < _INT64 else ""
+    if leaf and (shape in (None, leaf) or (shape == "int" and leaf in ("long", "float"))):
+        return leaf
+    if leaf == "int" and shape in ("long", "float"):
         return shape
     raise _NoShapeError
 
 
 def _decoder_of(shapes: dict[str, Shape]) -> msgspec.json.Decoder[Any] | None:
-    """Returns what checks many rows much faster than :func:`_widen` does; None if msgspec cannot spell a key."""
+    """Returns a decoder that validates rows much faster than :func:`_widen`, or None if msgspec rejects a key."""
     try:
         return msgspec.json.Decoder(_struct_of(shapes, is_row=True))
     except ValueError:
@@ -148,21 +151,24 @@ def _decoder_of(shapes: dict[str, Shape]) -> msgspec.json.Decoder[Any] | None:
 
 
 def _struct_of(shapes: dict[str, Shape], *, is_row: bool = False) -> Any:
+    """Builds a msgspec Struct for an object shape. With ``is_row``, keys may be missing or unknown."""
     names = {f"f{number}": key for number, key in enumerate(shapes)}
     fields: list[Any] = [(name, _checked_type(shapes[key]), *([None] if is_row else [])) for name, key in names.items()]
     return msgspec.defstruct("Shape", fields, rename=names, forbid_unknown_fields=not is_row)
 
 
 def _checked_type(shape: Shape) -> Any:
+    """Returns the nullable type with which msgspec validates values of this shape."""
     if isinstance(shape, list):
         return list.__class_getitem__(_checked_type(shape[0])) | None
     return shape and (_struct_of(shape) if isinstance(shape, dict) else _LEAVES[shape][1]) | None
 
 
 def _arrow_type(shape: Shape) -> Any:
+    """Converts the shape of JSON values to a pyarrow type."""
     arrow = import_pyarrow()
     if isinstance(shape, dict):
-        return arrow.struct([(key, _arrow_type(one)) for key, one in shape.items()])
+        return arrow.struct([(key, _arrow_type(field_shape)) for key, field_shape in shape.items()])
     if isinstance(shape, list):
         return arrow.list_(_arrow_type(shape[0]))
     return arrow.null() if shape is None else arrow.type_for_alias(_LEAVES[shape][0])

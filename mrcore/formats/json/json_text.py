@@ -1,4 +1,4 @@
-"""Values as text in JSON. As in native code, NaN and infinities, which JSON has not, are read, and written as null."""
+"""Encodes and decodes JSON values. As in native code, NaN and infinities are accepted, but written as null."""
 
 from __future__ import annotations
 
@@ -21,21 +21,21 @@ _decode = msgspec.json.Decoder().decode
 
 
 class _HasDecimalError(ValueError):
-    """JSON has such numbers, but its encoder does not write them."""
+    """Signals a ``Decimal``, which the standard JSON encoder cannot write as a number."""
 
 
 def decode_json(text: bytes) -> Any:
-    """Returns the value of a text, which may have ``NaN``, ``Infinity`` and ``-Infinity``.
+    """Parses JSON, also accepting ``NaN``, ``Infinity`` and ``-Infinity``.
 
     Raises:
-        msgspec.DecodeError: it has another fault.
+        msgspec.DecodeError: the text is invalid for any other reason.
     """
     try:
         return _decode(text)
     except msgspec.DecodeError:
         if b"NaN" not in text and b"Infinity" not in text:
             raise
-    # The standard library takes these words, but also half a surrogate pair and 1e400, so the rest is checked first.
+    # The standard library accepts these words, but also lone surrogates and 1e400, so validate the rest first.
     _decode(text.replace(b"-Infinity", b"null").replace(b"Infinity", b"null").replace(b"NaN", b"null"))
     try:
         return json.loads(text)
@@ -44,23 +44,23 @@ def decode_json(text: bytes) -> Any:
 
 
 def json_decoder(nulls: Collection[str]) -> Callable[[bytes], Any]:
-    """Returns :func:`decode_json`, or a function like it for which these strings, numbers and words are null."""
+    """Returns a JSON parser that maps the strings, numbers and literals in ``nulls`` to None, at any depth."""
 
     def cleared(value: Any) -> Any:
         if type(value) is dict:
-            return {key: cleared(one) for key, one in value.items()}
+            return {key: cleared(item) for key, item in value.items()}
         if type(value) is list:
-            return [cleared(one) for one in value]
+            return [cleared(item) for item in value]
         return None if (value if type(value) is str else json.dumps(value)) in nulls else value
 
     return (lambda text: cleared(decode_json(text))) if nulls else decode_json
 
 
 def json_encoder(default: Callable[[Any], Any]) -> Callable[[Any], str]:
-    """Returns a function that makes text of a value: times in the form of ISO 8601, decimals with all their places.
+    """Returns a function that serializes a value to JSON, with times in ISO 8601 and decimals at full precision.
 
     Args:
-        default: returns something that JSON has for an object that it has not, or raises.
+        default: converts an unsupported object to a serializable value, or raises.
     """
 
     def plain(value: Any) -> Any:
@@ -84,24 +84,24 @@ def json_encoder(default: Callable[[Any], Any]) -> Callable[[Any], str]:
 
 
 def text_in_json(value: Any) -> str:
-    """Returns the text that stands for an object which JSON has not; that of bytes is base64."""
+    """Returns the string for an object that has no JSON type: base64 for bytes, otherwise ``str()``."""
     return base64.b64encode(value).decode() if isinstance(value, bytes) else str(value)
 
 
 def json_of(value: Any) -> str | None:
-    """Returns a value of type ``json`` as text, as record batches have it; None if it is null."""
+    """Serializes the value of a ``json`` column to the text used in record batches. Null stays None."""
     return None if value is None else json.dumps(value, ensure_ascii=False, default=text_in_json)
 
 
 row_text = json_encoder(text_in_json)
-"""Returns a value as a row of known columns has it in JSON lines."""
+"""Serializes a value as it appears in JSON lines output with known columns."""
 
 exact_text = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), default=text_in_json).encode
-"""Returns a value as JSON that keeps NaN and infinities, for a column of text in Parquet or Arrow."""
+"""Serializes a value to JSON but keeps NaN and infinities, for a text column in Parquet or Arrow."""
 
 
 def field_text(value: Any) -> bytes:
-    """Returns a value as a field of CSV has it, without quotes: times in the form of ISO 8601, and lists as JSON."""
+    """Formats a value as an unquoted CSV field, with times in ISO 8601, and lists and dicts as JSON."""
     if type(value) is str:
         return value.encode()
     if isinstance(value, bool | dict | list):
@@ -114,7 +114,7 @@ def field_text(value: Any) -> bytes:
 
 
 def json_normalizer() -> JsonNormalizer:
-    """Returns the kernel that makes columns of JSON canonical: as :data:`exact_text` writes their values."""
+    """Returns a kernel that rewrites JSON columns in the canonical form that :data:`exact_text` produces."""
     from mrcore.kernels.values.cells import JsonNormalizer
 
     def normalize(text: bytes) -> bytes | None:
@@ -127,20 +127,22 @@ def json_normalizer() -> JsonNormalizer:
 
 
 def _spelled(value: Any, encode: Callable[[Any], str]) -> str:
+    """Serializes a value to JSON recursively, writing each ``Decimal`` as an exact number."""
     if type(value) is Decimal:
         return format(value, "f") if value.is_finite() else "null"
     if isinstance(value, dict):
         keys = [encode({key: 0})[1:-2] for key in value]  # "key":
-        values = [_spelled(one, encode) for one in value.values()]
-        return "{" + ",".join([key + one for key, one in zip(keys, values, strict=True)]) + "}"
+        values = [_spelled(item, encode) for item in value.values()]
+        return "{" + ",".join([key + item for key, item in zip(keys, values, strict=True)]) + "}"
     if isinstance(value, list | tuple):
-        return "[" + ",".join([_spelled(one, encode) for one in value]) + "]"
+        return "[" + ",".join([_spelled(item, encode) for item in value]) + "]"
     return encode(value)
 
 
 def _without_nan(value: Any) -> Any:
+    """Returns the value with NaN and infinities replaced by None, at any depth."""
     if isinstance(value, float):
         return value if math.isfinite(value) else None
     if isinstance(value, dict):
-        return {key: _without_nan(one) for key, one in value.items()}
-    return [_without_nan(one) for one in value] if isinstance(value, list | tuple) else value
+        return {key: _without_nan(item) for key, item in value.items()}
+    return [_without_nan(item) for item in value] if isinstance(value, list | tuple) else value

@@ -1,7 +1,7 @@
-"""Notices that a job takes the words of JSON lines as those of plain text, with their keys, quotes and escapes.
+"""Warns when a job tokenizes JSON lines as plain text, so that keys, quotes and escapes count as words.
 
-The driver looks at the names of the inputs, and into the first file. Only a task sees the bytes of a pipe, so it
-reports a finding.
+The driver checks the names of the inputs and the start of the first file. Only a task sees the bytes of a pipe, so the
+task reports a finding to the driver.
 """
 
 from __future__ import annotations
@@ -25,28 +25,29 @@ _IN_PIPE = Kind("", "a pipe has JSON lines", is_told=False)
 
 
 def are_words(tokenizer: str) -> bool:
-    """Whether a tokenizer makes words. Lines and the matches of a pattern make sense in JSON too."""
+    """Whether a tokenizer splits text into words. The line and regex tokenizers are also meaningful for JSON."""
     return tokenizer != "lines" and not tokenizer.startswith("regex:")
 
 
 def note_json_inputs(inputs: Sequence[Input]) -> None:
-    """Gives the note if an input is named like JSON lines, or if the first file begins like them."""
+    """Warns that JSON lines are read as text, if an input's name or the start of the first file suggests so."""
     if note_json_names([source.path for source in inputs]):
         return
     first = next((source for source in inputs if source.size and not source.is_stream), None)
-    if first is None or first.copy:  # a look into an object would cost a request
+    if first is None or first.copy:  # reading a remote object would cost a request
         return
-    from mrcore.formats.codecs.decompression import open_start  # every job loads this module, but only text comes here
+    # Imported lazily: every job loads this module, but only text jobs get here.
+    from mrcore.formats.codecs.decompression import open_start
 
     head = bytearray(HEAD_BYTES)
-    with suppress_unless_outage(MrcoreError), open_start(first, HEAD_BYTES) as read:  # its task will say what is wrong
+    with suppress_unless_outage(MrcoreError), open_start(first, HEAD_BYTES) as read:  # the task reports errors
         read(memoryview(head))
     if _is_json(head):
         _note(first.path)
 
 
 def note_json_names(paths: Iterable[bytes]) -> bool:
-    """Gives the note if a path is named like JSON lines, compressed or not; returns whether one is."""
+    """Warns if a text input has a JSON lines suffix, compressed or not. Returns whether it warned."""
     for path in paths:
         if b"json" in path and re.search(rb"\.(jsonl|ndjson)(\.(gz|bz2|xz|zst|lz4))?$", path):
             _note(path)
@@ -55,13 +56,13 @@ def note_json_names(paths: Iterable[bytes]) -> bool:
 
 
 def report_json_pipe(path: bytes, head: bytes | bytearray) -> None:
-    """In a task, tells the driver if the first bytes of a pipe are those of JSON lines."""
+    """Notifies the driver, from a task, if the first bytes of a pipe look like JSON lines."""
     if _is_json(head):
         report(_IN_PIPE, 0, _name_of(path))
 
 
 def note_json_pipes(findings: Iterable[Finding]) -> None:
-    """Gives the note for what :func:`report_json_pipe` has reported."""
+    """Warns about each pipe in which a task found JSON lines (:func:`report_json_pipe`)."""
     for finding in findings:
         if finding.kind == _IN_PIPE:
             _note(finding.example.encode())

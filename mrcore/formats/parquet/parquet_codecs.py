@@ -20,15 +20,16 @@ if TYPE_CHECKING:
 
     Decompress = Callable[[memoryview, memoryview], bool]
 
-# their numbers in a footer
+# The codec numbers in a Parquet footer.
 UNCOMPRESSED = 0
 SNAPPY = 1
 GZIP = 2
 ZSTD = 6
 LZ4_RAW = 7
 
-_PIECE_BYTES = 256 << 10  # that a library gets or returns at once, so that it holds no copy of a large page
-_CONTEXT_BYTES = 4 << 20  # of a Zstandard context that is kept; it has a window only for frames without a size
+_PIECE_BYTES = 256 << 10  # input and output per library call, so that the library never copies a whole large page
+# The largest Zstandard context to reuse. A context has a window only for frames without a size.
+_CONTEXT_BYTES = 4 << 20
 _GZIP_OR_ZLIB = 32 + 15  # as wbits: either header, and the largest window
 
 
@@ -36,9 +37,9 @@ class Codec(NamedTuple):
     """How pages are decompressed.
 
     Attributes:
-        ratio_max: no compressed byte stands for more bytes than this.
-        decompress: fills its second argument from the first, and returns whether the page is valid and has that size.
-            None for the codecs that the kernel has itself.
+        ratio_max: the highest compression ratio that the codec can reach.
+        decompress: decompresses its first argument into its second, and returns whether the page is valid and fills it
+            exactly. None for the codecs that are built into the kernel.
     """
 
     number: int
@@ -69,12 +70,15 @@ def codec_of(codec: int) -> Codec | None:
 
 
 def _zstandard() -> Decompress | None:
-    """Returns the faster way: the package ``zstandard`` reuses its context, and writes into the page's buffer."""
+    """Returns a page decompressor based on the package ``zstandard``, or None if it is not installed.
+
+    It is faster than the standard library, because it reuses its context and writes directly into the page's buffer.
+    """
     try:
         import zstandard
     except ImportError:
         return None
-    idle = list[Any]()  # contexts; each thread needs its own
+    idle = list[Any]()  # a pool of contexts; each thread needs its own
 
     def decompress(stored: memoryview, page: memoryview) -> bool:
         try:
@@ -94,6 +98,7 @@ def _zstandard() -> Decompress | None:
 
 
 def _standard_zstd() -> Decompress | None:
+    """Returns a page decompressor based on the standard ``zstd`` module or its backport, or None if it is missing."""
     try:
         if sys.version_info >= (3, 14):
             from compression import zstd
@@ -116,20 +121,24 @@ def _zlib() -> Any:
 
 
 def _decompress_lz4(stored: memoryview, page: memoryview) -> bool:
+    """Decompresses an LZ4 block into ``page``. Returns whether it is valid and has exactly that size."""
     import lz4.block
 
     try:
         page[:] = lz4.block.decompress(stored, uncompressed_size=len(page))
-    except (lz4.block.LZ4BlockError, ValueError):  # the latter: it has another size
+    except (lz4.block.LZ4BlockError, ValueError):  # ValueError: the size differs
         return False
     return True
 
 
 def _decompress_zstd(zstd: Any, stored: memoryview, page: memoryview) -> bool:
+    """Decompresses zstd frames into ``page``. Returns whether they are valid and have exactly that size."""
+
     def step(frame: Any, rest: memoryview) -> tuple[bytes, int]:
-        made = b"" if frame.needs_input else frame.decompress(b"", _PIECE_BYTES)  # it may find out that it needs some
-        if made or frame.eof:
-            return made, -len(frame.unused_data)
+        # Drain buffered output first. This may yield nothing and only reveal that input is needed.
+        output = b"" if frame.needs_input else frame.decompress(b"", _PIECE_BYTES)
+        if output or frame.eof:
+            return output, -len(frame.unused_data)
         piece = rest[:_PIECE_BYTES]
         return frame.decompress(piece, _PIECE_BYTES), len(piece) - len(frame.unused_data)
 
@@ -140,10 +149,12 @@ def _decompress_zstd(zstd: Any, stored: memoryview, page: memoryview) -> bool:
 
 
 def _gunzip(stored: memoryview, page: memoryview) -> bool:
+    """Decompresses gzip or zlib data into ``page``. Returns whether it is valid and has exactly that size."""
+
     def step(member: Any, rest: memoryview) -> tuple[bytes, int]:
         piece = rest[:_PIECE_BYTES]
-        made = member.decompress(piece, _PIECE_BYTES)
-        return made, len(piece) - len(member.unused_data if member.eof else member.unconsumed_tail)
+        output = member.decompress(piece, _PIECE_BYTES)
+        return output, len(piece) - len(member.unused_data if member.eof else member.unconsumed_tail)
 
     zlib = _zlib()
     try:
@@ -155,21 +166,21 @@ def _gunzip(stored: memoryview, page: memoryview) -> bool:
 def _decompress_frames(
     begin: Callable[[], Any], step: Callable[[Any, memoryview], tuple[bytes, int]], stored: memoryview, page: memoryview
 ) -> bool:
-    """Decompresses frames that follow each other.
+    """Decompresses concatenated frames into ``page``. Returns whether they fill it exactly and use all input.
 
     Args:
-        begin: returns the decompressor of a frame.
-        step: gives it some of the bytes that are left. Returns its output, and by how many bytes the input advances.
+        begin: creates the decompressor for one frame.
+        step: feeds part of the remaining input to a decompressor, and returns the output and the bytes consumed.
     """
     read = 0
     written = 0
     while written < len(page):
         frame = begin()
         while not frame.eof:
-            made, taken = step(frame, stored[read:])
-            if not (made or taken or frame.eof) or written + len(made) > len(page):
+            output, consumed = step(frame, stored[read:])
+            if not (output or consumed or frame.eof) or written + len(output) > len(page):
                 return False
-            page[written : written + len(made)] = made
-            read = read + taken
-            written = written + len(made)
+            page[written : written + len(output)] = output
+            read = read + consumed
+            written = written + len(output)
     return read == len(stored)
