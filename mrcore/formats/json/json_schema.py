@@ -364,7 +364,7 @@ def _tolerant(line: bytes) -> Any:
     Keys that are not valid Unicode are left out.
     """
 
-    def sound(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    def with_valid_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         return {key: value for key, value in pairs if key.isascii() or not re.search("[\ud800-\udfff]", key)}
 
     def parse(text: bytes) -> Any:
@@ -373,7 +373,7 @@ def _tolerant(line: bytes) -> Any:
         return json.loads(
             text.decode("utf-8", "surrogateescape"),
             strict=False,
-            object_pairs_hook=sound,
+            object_pairs_hook=with_valid_keys,
             parse_int=lambda digits: int(digits[:30]),
             parse_float=lambda digits: 0.0,
         )
