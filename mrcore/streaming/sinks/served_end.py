@@ -1,8 +1,8 @@
-"""The end ``mr.View``: rows in memory, a live part on disk (:mod:`mrcore.streaming.sinks.live_part`), or both.
+"""The ``mr.View`` sink: rows in memory, a live part on disk (:mod:`mrcore.streaming.sinks.live_part`), or both.
 
-A view with a folder of its own has only the live part, from the start. Any other one answers from memory, and begins a
-live part in the state at its first cut, because only a batch job up to a cut can make use of it. Until then it keeps no
-files.
+A view with its own directory has only the live part, from the start. Any other view answers from memory. It creates a
+live part in the state directory at its first ``cut()``, because only a batch job that reads up to a cut can use one.
+Until then it has no live files.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ if TYPE_CHECKING:
 
 
 class ServedEnd(NamedTuple):
-    """See :class:`mrcore.streaming.sinks.epoch_sinks.StreamEnd`.
+    """Describes a view as a :class:`mrcore.streaming.sinks.epoch_sinks.StreamEnd`.
 
     Attributes:
-        rows: name and key of the view.
-        plan: makes its rows.
-        at: its folder, as an absolute path without links; empty: it is in memory.
+        rows: the view's name and key.
+        plan: the plan node that produces its rows.
+        at: its directory, as an absolute path with symlinks resolved; empty for an in-memory view.
     """
 
     rows: ViewEnd
@@ -48,7 +48,7 @@ class ServedEnd(NamedTuple):
 
     @property
     def is_ordered(self) -> bool:
-        """Whether several workers may make rows of one key, of which the last one counts."""
+        """Whether row order matters: several workers may produce rows of one key, and the last row wins."""
         from mrcore.streaming.planner.view_forms import has_groups, key_of
 
         key = set(self.rows.key)
@@ -59,11 +59,11 @@ class ServedEnd(NamedTuple):
 
 
 class ServedSink:
-    """See :class:`mrcore.streaming.sinks.epoch_sinks.EpochSink`.
+    """The :class:`mrcore.streaming.sinks.epoch_sinks.EpochSink` of a view.
 
     Attributes:
-        memory: the rows in memory; None: the view has a folder.
-        live: None: it has not begun.
+        memory: the in-memory rows; None if the view has its own directory.
+        live: the live part on disk; None until it is created.
     """
 
     is_finished: bool | None = None
@@ -71,7 +71,7 @@ class ServedSink:
     def __init__(self, end: ServedEnd, place: SinkPlace) -> None:
         self.end = end
         self._place = place
-        self._published = 0  # the last epoch of this run
+        self._published = 0  # the last epoch published in this run
         self.memory = None if end.at else end.rows.open(place)
         self.staged = make_staged(place) if self.memory is None else self.memory.staged
         self._own = os.path.join(place.state, b"live-%d" % place.number)
@@ -83,33 +83,36 @@ class ServedSink:
         return open_live_part(self.end, self._place, self._own, cut)
 
     def reconcile(self, epoch: int, journalled: Sequence[Output], outputs: Sequence[Output]) -> Sequence[Output] | None:
-        """Takes the replayed rows after a restart, because a view is rebuilt from the checkpoint as all state is."""
+        """Returns the replayed files, or None if this run has already published the epoch.
+
+        After a restart, a view is rebuilt from the checkpoint like all other state.
+        """
         return outputs if epoch > self._published else None
 
     def publish(self, epoch: int, outputs: Sequence[Output], watermark: int) -> None:
         self._published = epoch
         outputs = merge_parts(self.staged, outputs, self._place.files)
         if self.live is not None:
-            self.live.publish(epoch, [os.path.join(self.staged, one.name.encode()) for one in outputs], watermark)
-        rows = [] if self.memory is None else [one for one in outputs if not one.name.endswith(ADDED)]
+            self.live.publish(epoch, [os.path.join(self.staged, output.name.encode()) for output in outputs], watermark)
+        rows = [] if self.memory is None else [output for output in outputs if not output.name.endswith(ADDED)]
         if self.memory is not None:
             self.memory.publish(epoch, rows, watermark)
-        if not rows:  # else that has removed the folder of the epoch
+        if not rows:  # otherwise memory.publish() has removed the epoch's directory
             remove_epoch(self.staged, outputs)
 
     def cut(self, epoch: int, watermark: int) -> bytes | None:
-        """Begins a generation behind an epoch. Returns the folder of the live part; None: there can be none."""
+        """Starts a new generation after an epoch. Returns the live part's directory, or None if it cannot have one."""
         self.live = self.live or self._open_live(epoch)
         return None if self.live is None else self.live.cut(epoch, watermark)
 
     def retract(self, epoch: int) -> None:
-        """Does nothing: both parts begin with the last snapshot."""
+        """Does nothing: the in-memory rows and the live part both restart from the last checkpoint."""
 
     def keep(self, epoch: int) -> tuple[str, ...]:
         return tuple([name for part in (self.memory, self.live) if part is not None for name in part.keep(epoch)])
 
     def sync(self) -> None:
-        """Does nothing: both parts are synced with their snapshot."""
+        """Does nothing: the in-memory rows and the live part are synced with each checkpoint."""
 
     def finish(self) -> None:
         if self.live is not None:

@@ -1,4 +1,4 @@
-"""Where the rows of an epoch wait for an end that does not keep them as files: in a folder of the state."""
+"""Staging directories inside the state, for sinks that do not keep an epoch's rows as files."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ STAGED = b"staged-"
 
 
 def make_staged(place: SinkPlace) -> bytes:
-    """Returns the path of an empty folder. What an earlier run has left there is made again."""
+    """Creates an empty staging directory for a sink, and returns its path.
+
+    Files left by an earlier run are removed, because the replay recomputes them.
+    """
     path = os.path.join(place.state, STAGED + b"%d" % place.number)
     with writing(path):
         if os.path.lexists(path):
@@ -28,7 +31,7 @@ def make_staged(place: SinkPlace) -> bytes:
 
 
 def remove_epoch(staged: bytes, outputs: Sequence[Output]) -> None:
-    """Removes the rows of an epoch."""
-    for folder in dict.fromkeys(os.path.dirname(one.name.encode()) for one in outputs):
+    """Removes the staged directory that holds an epoch's files."""
+    for folder in dict.fromkeys(os.path.dirname(output.name.encode()) for output in outputs):
         with writing(staged):
             remove_tree(os.path.join(staged, folder))

@@ -3,9 +3,9 @@
 ::
 
     STATE/staged-0/epoch-N/manifest    written when the commit begins: a _Manifest as JSON
-    STATE/unfinished-0/                that folder, after the run has ended or died
+    STATE/unfinished-0/                that directory, after the run has ended or crashed
 
-Nothing here is synced or uploaded to a store. Files that are missing or damaged are not used.
+Nothing here is synced or uploaded to an object store. Missing or corrupt files are not used.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ _MANIFEST = b"manifest"
 
 class _Manifest(msgspec.Struct, frozen=True):
     checksum: str  # as in the sink's cursor
-    columns: str  # an upgraded program could not read the files
+    columns: str  # detects an upgraded program, which could not read the files
     outputs: tuple[Output, ...]
-    key_checks: list[tuple[int, str]]  # of the sort keys, which decide the order of the rows
+    key_checks: list[tuple[int, str]]  # sizes and checksums of the sort key files, which determine the row order
 
 
 class UnfinishedEpoch:
@@ -49,13 +49,13 @@ class UnfinishedEpoch:
         self._columns = repr(place.files.columns)
 
     def begin(self, checksum: str, outputs: Sequence[Output]) -> None:
-        """Marks staged files as those that are being committed."""
+        """Writes a manifest that marks an epoch's staged files as being committed."""
         folder = self._folder_of(outputs)
         manifest = _Manifest(checksum, self._columns, tuple(outputs), _key_checks(folder))
         replace_file(os.path.join(folder, _MANIFEST), msgspec.json.encode(manifest), sync=False)
 
     def save(self) -> None:
-        """Moves the marked files out of the staging folder, which is about to be emptied."""
+        """Moves an epoch with a manifest out of the staging directory, which is about to be emptied."""
         with contextlib.suppress(OSError):
             for name in list_names(self._staged):
                 if os.path.exists(os.path.join(self._staged, name, _MANIFEST)):
@@ -63,7 +63,10 @@ class UnfinishedEpoch:
                     os.rename(os.path.join(self._staged, name), self._saved)
 
     def restore(self, checksum: str, journalled: Sequence[Output]) -> tuple[Output, ...]:
-        """Stages the saved files in place of a replay's, and returns them; nothing unless they have this checksum."""
+        """Replaces a replay's staged files with the saved files, and returns them.
+
+        Returns an empty tuple unless the saved files are intact, and have this checksum and the current columns.
+        """
         try:
             manifest = msgspec.json.decode(read_own_file(os.path.join(self._saved, _MANIFEST)) or b"", type=_Manifest)
             is_intact = all(map(self._is_intact, manifest.outputs)) and _key_checks(self._saved) == manifest.key_checks
@@ -90,4 +93,5 @@ class UnfinishedEpoch:
 
 
 def _key_checks(folder: bytes) -> list[tuple[int, str]]:
+    """Returns the size and checksum of each sort key file in a directory."""
     return [file_check(os.path.join(folder, name)) for name in sorted(list_names(folder)) if name.endswith(KEYS)]

@@ -1,1 +1,4 @@
-"""A package of 0.9.0, which pickled cuts name. :mod:`mrcore.moved` finds its modules in :mod:`mrcore.connectors`."""
+"""An empty package that exists because cuts pickled by mrcore 0.9.0 refer to it.
+
+:mod:`mrcore.moved` maps its former modules to :mod:`mrcore.connectors`.
+"""

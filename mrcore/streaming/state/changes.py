@@ -18,17 +18,17 @@ if TYPE_CHECKING:
     from mrcore.kernels.groupby.grouping import States
 
 RUNS_MAX = 16
-"""Most runs of one kind, in memory or on disk, that wait for the end of the epoch. More are merged into one."""
+"""The maximum number of runs in memory, and on disk, during an epoch. More runs are merged into one."""
 
 
 class Changes(RunsInMemory):
-    """Takes the runs of a sort buffer until the epoch ends.
+    """Collects the sorted runs of a sort buffer until the epoch ends.
 
     Args:
-        memory: bytes that they may hold.
-        folder: takes what does not fit, in files that have no name once they are written.
-        states: what their values consist of; None: they are no states.
-        kind: of the records, as :mod:`mrcore.storage.intermediate.runfile` names kinds.
+        memory: the memory budget in bytes.
+        folder: the directory for spill files, which are unlinked once written.
+        states: the layout of the aggregate states; None if the values are not aggregate states.
+        kind: the record kind; see :mod:`mrcore.storage.intermediate.runfile`.
     """
 
     def __init__(self, memory: int, folder: bytes, states: States | None = None, *, kind: str = "") -> None:
@@ -39,49 +39,50 @@ class Changes(RunsInMemory):
         self._kind = kind or ("sum" if states is None else "states")
 
     def segment(self, partition: int, blocks: Iterable[memoryview | bytes], count: Callable[[], int]) -> None:
-        """Takes a run. Its blocks go straight to a file when they do not fit."""
-        held = list[bytes]()
-        left = map(bytes, blocks)
-        room = self._memory
-        for block in left:
-            held.append(block)
-            room -= len(block)
-            if room < 0:
-                self.runs.append(SortedRun(itertools.chain(held, left), self._memory + 1))
+        """Adds a sorted run. A run that exceeds the memory budget is streamed to a spill file."""
+        buffered = list[bytes]()
+        remaining = map(bytes, blocks)
+        free_bytes = self._memory
+        for block in remaining:
+            buffered.append(block)
+            free_bytes -= len(block)
+            if free_bytes < 0:
+                # Declare a size above the budget, so that the run is spilled below.
+                self.runs.append(SortedRun(itertools.chain(buffered, remaining), self._memory + 1))
                 break
         else:
-            self.runs.append(run_in_memory(held))
+            self.runs.append(run_in_memory(buffered))
         self.fit()
 
     def add(self, block: bytes) -> None:
-        """Takes a block of sorted records as a run."""
+        """Adds a block of sorted records as a run."""
         self.runs.append(run_in_memory([block]))
         self.fit()
 
     def fit(self) -> None:
-        """Makes room for what follows."""
-        held = [run for run in self.runs if run.held]
-        stored = [run for run in self.runs if not run.held]
-        if sum(run.held for run in held) > self._memory:
-            if len(stored) >= RUNS_MAX:
-                held = self.runs
-                stored = []
-            self.runs = [*stored, *write_run(self._path, self._merge(held), self._kind)]
+        """Spills the in-memory runs if they exceed the budget, or merges them if there are too many."""
+        in_memory = [run for run in self.runs if run.held]
+        on_disk = [run for run in self.runs if not run.held]
+        if sum(run.held for run in in_memory) > self._memory:
+            if len(on_disk) >= RUNS_MAX:
+                in_memory = self.runs
+                on_disk = []
+            self.runs = [*on_disk, *write_run(self._path, self._merge(in_memory), self._kind)]
             os.unlink(self._path)
-        elif len(held) > RUNS_MAX:
-            self.runs = [*stored, run_in_memory(self._merge(held))]
+        elif len(in_memory) > RUNS_MAX:
+            self.runs = [*on_disk, run_in_memory(self._merge(in_memory))]
 
-    def merged(self, taken: Sequence[Iterable[Buffer]]) -> Iterable[Buffer]:
-        """Returns what :meth:`take` has yielded, of one worker or of several, in the same form."""
-        if len(taken) == 1:
-            return taken[0]
-        return Merge(taken, "records", room=BLOCK_SIZE, kind=self._kind, states=self._states)
+    def merged(self, worker_blocks: Sequence[Iterable[Buffer]]) -> Iterable[Buffer]:
+        """Merges the results of :meth:`take` from one or more workers into one sequence of sorted blocks."""
+        if len(worker_blocks) == 1:
+            return worker_blocks[0]
+        return Merge(worker_blocks, "records", room=BLOCK_SIZE, kind=self._kind, states=self._states)
 
     def take(self) -> Iterator[Buffer]:
-        """Yields blocks of sorted records with the changes of all keys, and forgets them."""
+        """Yields the changes of all keys as blocks of sorted records, and removes them."""
         runs = self.runs
         self.runs = []
-        # A run may have several records with the states of one key, if these are large.
+        # Even a single run of states needs a merge: large states of one key may span several records.
         yield from runs[0].take(None) if len(runs) == 1 and self._kind == "sum" else self._merge(runs)
 
     def _merge(self, runs: list[SortedRun]) -> Merge:

@@ -1,7 +1,7 @@
-"""Groups of which readers have seen rows that may change: sorted runs, of which a part is read again whenever it does.
+"""Retains groups whose emitted rows may still change, in sorted runs that can be read by key range.
 
-A run is a row of chunks, each with its first key. So nobody reads more than the windows that have changed. What does
-not fit in memory goes to files that have no name once they are written: after a crash, snapshots and the input have it.
+A run is a list of chunks, each indexed by its first key, so only the windows that have changed are read. Data that
+exceeds the memory budget is spilled to unlinked files: after a crash, it is rebuilt from the checkpoint and the input.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ if TYPE_CHECKING:
     from mrcore.kernels.groupby.grouping import States
 
 RUNS_MAX = 8
-"""Most runs in memory, and most in files. More are merged into one."""
-CHUNK_BYTES = 1 << 20  # about, of a chunk in a file
+"""The maximum number of runs in memory, and in files. More runs are merged into one."""
+CHUNK_BYTES = 1 << 20  # the approximate size of a chunk in a file
 
 
 class _Chunk(NamedTuple):
-    """Some records, in memory or in a file."""
+    """Consecutive records of a run, in memory or in a file segment. ``start`` is their first key."""
 
     start: bytes
     records: bytes = b""
@@ -46,11 +46,11 @@ class _Chunk(NamedTuple):
 
 
 class KeptGroups:
-    """Groups by the bounds of their windows and their keys.
+    """Aggregate states, sorted by window bounds and group key.
 
     Args:
-        memory: bytes that they may hold.
-        path: of a file that is being written.
+        memory: the memory budget in bytes.
+        path: the temporary path for spill files.
     """
 
     def __init__(self, states: States, memory: int, path: bytes) -> None:
@@ -59,6 +59,7 @@ class KeptGroups:
         self._path = path
         self._held: list[list[_Chunk]] = []
         self._filed: list[list[_Chunk]] = []
+        # Keys below this one have been dropped.
         self._border = b""
 
     @property
@@ -68,19 +69,19 @@ class KeptGroups:
 
     @property
     def start(self) -> bytes:
-        """The first key, or one before it."""
+        """A lower bound on the first key."""
         return min([run[0].start for run in (*self._held, *self._filed)], default=b"")
 
     def add(self, blocks: Iterable[Buffer]) -> None:
-        """Adds groups, sorted by key. If they were there before, both are parts of them."""
+        """Adds a run of groups sorted by key. A key's new state is combined with, not substituted for, its old one."""
         run = list[_Chunk]()
-        left = filter(None, map(bytes, blocks))
-        room = self._memory - sum(len(chunk.records) for one in self._held for chunk in one)
-        for block in left:
+        remaining = filter(None, map(bytes, blocks))
+        free_bytes = self._memory - sum(len(chunk.records) for memory_run in self._held for chunk in memory_run)
+        for block in remaining:
             run.append(_Chunk(first_key(block), block))
-            room -= len(block)
-            if room < 0:
-                self._file(itertools.chain([chunk.records for chunk in run], left))
+            free_bytes -= len(block)
+            if free_bytes < 0:
+                self._file(itertools.chain([chunk.records for chunk in run], remaining))
                 return
         if run:
             self._held.append(run)
@@ -90,19 +91,19 @@ class KeptGroups:
             self.add([bytes(block) for block in self._merge(runs)])
 
     def read(self, low: bytes, high: bytes | None) -> list[Iterator[bytes]]:
-        """Returns runs of the records from a key on, and before another one; None: up to the last."""
+        """Returns, for each run, its blocks with keys in ``[low, high)``. ``high=None`` means no upper bound."""
         low = max(low, self._border)
         return [self._read(run, low, high) for run in (*self._filed, *self._held)]
 
     def behind(self, key: bytes | None) -> KeptGroups:
-        """Returns the groups from a key on, as others; None: there are none."""
-        found = KeptGroups(self._states, self._memory, self._path)
+        """Returns a new instance with the groups at or after ``key``, or an empty one if ``key`` is None."""
+        copy = KeptGroups(self._states, self._memory, self._path)
         if key is not None:
-            found.add(self._merge(self.read(key, None)))
-        return found
+            copy.add(self._merge(self.read(key, None)))
+        return copy
 
     def forget(self, border: bytes | None) -> None:
-        """Forgets all groups before a key; None: all."""
+        """Drops the groups with keys below ``border``, or all groups if it is None."""
         if border is None:
             self._held = []
             self._filed = []
@@ -114,6 +115,7 @@ class KeptGroups:
             runs[:] = [run for run in runs if len(run) > 1 or any(self._read(run, border, None))]
 
     def _read(self, run: list[_Chunk], low: bytes, high: bytes | None) -> Iterator[bytes]:
+        """Yields the blocks of one run, trimmed to the keys in ``[low, high)``."""
         first = max(0, bisect_right(run, low, key=lambda chunk: chunk.start) - 1)
         for chunk in run[first:]:
             if high is not None and chunk.start >= high:
@@ -124,9 +126,9 @@ class KeptGroups:
                     yield block[begin:end]
 
     def _file(self, new: Iterator[bytes]) -> None:
-        """Moves a new run and those in memory into a file, with those in files if these are many."""
-        kept = self._filed if len(self._filed) < RUNS_MAX else []
-        runs = [self._read(run, self._border, None) for run in (*self._held, *([] if kept else self._filed))]
+        """Merges a new run and the in-memory runs into a file, along with the spilled runs if there are too many."""
+        unmerged_runs = self._filed if len(self._filed) < RUNS_MAX else []
+        runs = [self._read(run, self._border, None) for run in (*self._held, *([] if unmerged_runs else self._filed))]
         starts = list[bytes]()
         merge = self._merge([*runs, new])
         written = 0
@@ -138,16 +140,16 @@ class KeptGroups:
                 starts.append(first_key(chunk[0]))
         file = RunFile(self._path)
         os.unlink(self._path)
-        made = [_Chunk(start, b"", file, file.reader.segment(number)) for number, start in enumerate(starts)]
+        new_run = [_Chunk(start, b"", file, file.reader.segment(number)) for number, start in enumerate(starts)]
         self._held = []
-        self._filed = [*kept, made]
+        self._filed = [*unmerged_runs, new_run]
 
     def _merge(self, runs: list[Iterator[bytes]]) -> Merge:
         return Merge(runs, "records", room=BLOCK_SIZE, kind="states", states=self._states)
 
 
 def _chunks(blocks: Iterable[Buffer]) -> Iterator[list[bytes]]:
-    """Yields blocks, some at a time."""
+    """Groups blocks into lists of about ``CHUNK_BYTES``."""
     chunk = list[bytes]()
     size = 0
     for block in map(bytes, blocks):

@@ -1,4 +1,4 @@
-"""Decides whether the groups of a pane are in a dense table, and for which keys: by the keys of the pane before it."""
+"""Decides from the previous pane's keys whether a pane uses a dense table, and for which key range."""
 
 from __future__ import annotations
 
@@ -11,28 +11,28 @@ if TYPE_CHECKING:
     from mrcore.kernels.groupby.grouping import GroupTable, States
 
 SPARSE = 4
-"""A dense table has room for so many keys for each that occurs, because it is read from end to end."""
+"""The maximum number of slots per distinct key in a dense table, which is always scanned in full."""
 FEW = 1024
-"""Tables for so few keys are always read at once."""
+"""A dense table with this many slots is quick to scan, however sparse it is."""
 
 
 class KeyRange(NamedTuple):
-    """The keys of a dense table."""
+    """The range of integer keys that a dense table covers."""
 
     first: int
     size: int
 
     @property
     def last(self) -> int:
-        """The greatest one."""
+        """The greatest key in the range."""
         return self.first + self.size - 1
 
 
 class KeyRanges:
-    """Chooses the keys of dense tables, one pane after the other.
+    """Chooses the key range of each successive pane's dense table.
 
     Args:
-        bytes_max: most bytes of a table.
+        bytes_max: the maximum size of a table in bytes.
     """
 
     def __init__(self, states: States, bytes_max: int) -> None:
@@ -42,32 +42,40 @@ class KeyRanges:
         self._chosen: KeyRange | None = None
 
     def choose(self, dense: DenseTable | None, others: GroupTable | None) -> KeyRange | None:
-        """Returns the keys for a new pane; None: its groups need another table.
+        """Returns the key range for a new pane, or None if it should use a hash table.
 
-        To look at all keys takes time. So this happens for the 1st, 2nd, 4th, 8th, ... pane, and when keys did not fit.
+        Scanning all keys is slow, so the range is recomputed only for the 1st, 2nd, 4th, 8th, ... pane, and after keys
+        fell outside it.
 
         Args:
-            dense, others: tables of the pane before.
+            dense, others: the previous pane's dense table and hash table.
         """
         self._begun += 1
-        is_asked = self._begun & (self._begun - 1) == 0 or (dense is not None and others is not None)
-        if is_asked and (dense is not None or others is not None):
+        should_scan = self._begun & (self._begun - 1) == 0 or (dense is not None and others is not None)
+        if should_scan and (dense is not None or others is not None):
             self._chosen = self._look(dense, others)
         return self._chosen
 
     def _look(self, dense: DenseTable | None, others: GroupTable | None) -> KeyRange | None:
-        found = [(0, 0, 0) if dense is None else dense.count(), (0, 0, 0) if others is None else others.bounds()]
-        if not (known := [one for one in found if one[0]]):
+        """Returns a padded range around the keys of both tables, or None if it would be too sparse or too large."""
+        # Each summary is (number of groups, least key, greatest key).
+        summaries = [(0, 0, 0) if dense is None else dense.count(), (0, 0, 0) if others is None else others.bounds()]
+        if not (non_empty := [summary for summary in summaries if summary[0]]):
             return None
-        groups = sum(one[0] for one in known)
-        least = min(one[1] for one in known)
-        most = max(one[2] for one in known)
-        size = most - least + 1
+        groups = sum(summary[0] for summary in non_empty)
+        min_key = min(summary[1] for summary in non_empty)
+        max_key = max(summary[2] for summary in non_empty)
+        size = max_key - min_key + 1
         if size > SPARSE * groups + FEW:
             return None
-        chosen = self._chosen
-        if chosen is not None and chosen.first <= least and most <= chosen.last and chosen.size <= 2 * size + FEW:
-            return chosen  # so that tables can be used again
+        current = self._chosen
+        if (
+            current is not None
+            and current.first <= min_key
+            and max_key <= current.last
+            and current.size <= 2 * size + FEW
+        ):
+            return current  # so that tables can be reused
         spare = size // 8 + FEW // 16
-        wanted = KeyRange(max(least - spare, -1 << 62), size + 2 * spare)
-        return wanted if dense_bytes(self._states, wanted.size) <= self._bytes_max and most < 1 << 62 else None
+        padded = KeyRange(max(min_key - spare, -1 << 62), size + 2 * spare)
+        return padded if dense_bytes(self._states, padded.size) <= self._bytes_max and max_key < 1 << 62 else None

@@ -1,4 +1,4 @@
-"""Rows that are late for some of their windows, but kept: their groups, until their windows have closed."""
+"""Groups the rows that are late but within the allowed lateness, and holds them until their windows close."""
 
 from __future__ import annotations
 
@@ -19,16 +19,16 @@ if TYPE_CHECKING:
     from mrcore.streaming.state.kept_groups import KeptGroups
 
 MAYBE_LATE = Where(Call("not", (Call("less", (Col(TIMES[1]), Col(TIMES[0]))),)))
-"""Leaves only rows behind their watermark. They are few."""
+"""Keeps only the rows at or before their partition's watermark, which are few."""
 
 
 class LateGroups:
-    """Groups of late rows.
+    """Aggregates late rows by window and key.
 
     Args:
-        columns: of the rows with their times.
-        groups: takes the groups, each time that they are wanted or do not fit.
-        memory: bytes for rows that are not in groups yet.
+        columns: the input columns, including event time and watermark.
+        groups: receives the aggregate states whenever they are requested or the grouper is full.
+        memory: the grouper's memory budget in bytes.
 
     Attributes:
         due: the least watermark at which a window with late rows is closed.
@@ -46,15 +46,16 @@ class LateGroups:
         self.due = TIME_MAX
 
     def add(self, timed: Columns) -> None:
-        """Adds those of some rows that are late."""
-        for made in self._pipeline.run(timed):
-            if made.rows:
+        """Adds the late rows of a batch, ignoring the others."""
+        for late_rows in self._pipeline.run(timed):
+            if late_rows.rows:
                 self._is_clean = False
-                self._grouper.add(made)
+                self._grouper.add(late_rows)
         self.due = min(self.due, self._pipeline.windows.due)
         self._move()
 
     def _move(self) -> None:
+        """Moves the grouper's sorted runs into the retained groups."""
         for run in self._runs.runs:
             self._groups.add(run.take(None))
         self._runs.runs.clear()
@@ -69,16 +70,16 @@ class LateGroups:
         return self._groups
 
     def take(self, border: bytes | None, due: int) -> KeptGroups:
-        """Returns the groups, and keeps those from a key on.
+        """Returns all groups, and retains only those at or after the key ``border`` (none if it is None).
 
         Args:
-            due: the least watermark at which their windows are closed.
+            due: the least watermark at which the windows of the retained groups are closed.
         """
-        taken = self.groups
+        all_groups = self.groups
         self._groups = self.groups.behind(border)
         self._pipeline.windows.due = TIME_MAX
         self.due = TIME_MAX if self._groups.is_empty else due
-        return taken
+        return all_groups
 
     def counters(self) -> tuple[tuple[str, int], ...]:
         """Returns how many rows were late for all of their windows since the last call."""

@@ -1,13 +1,12 @@
-"""Groups of a pane to which no rows come any more, and how they get into a run file while others do.
+"""The frozen parts of a pane's groups, which are written to run files while new rows keep arriving.
 
-A snapshot takes the tables of all panes as they are, and rows go on in new ones. What was set aside is sorted, merged
-and written in slices. It can be read all the time: first from the tables, and then from the file. So a snapshot writes
-only what has come since the last one, and names the runs of older ones that still count.
+A checkpoint freezes the tables of all panes, and later rows go into new tables. The frozen parts are sorted, merged and
+written in short time slices. They stay readable throughout: first from the tables, then from the file. A checkpoint
+therefore writes only the groups added since the previous one, and refers to the older runs that are still needed.
 
-Each run has the records of one pane, and its partition in the file says which: that of a pane which begins at time 0
-is :data:`ORIGIN`. If a pane has many runs, some are merged into the next one: :data:`FAN` runs of a level make one of
-the next level. So each group is written as many times as there are levels (O'Neil et al., "The log-structured
-merge-tree", Acta Informatica 33, 1996).
+Each run holds the records of one pane. Its partition number in the file is the pane's start time plus :data:`ORIGIN`.
+Runs are compacted by level: :data:`FAN` runs of one level are merged into one run of the next level. Each group is
+therefore written once per level (O'Neil et al., "The log-structured merge-tree", Acta Informatica 33, 1996).
 """
 
 from __future__ import annotations
@@ -34,11 +33,11 @@ FAN = 32
 
 
 class PaneRun(NamedTuple):
-    """Sorted records of a pane.
+    """A sorted run of one pane's records in a run file.
 
     Attributes:
-        number: of the segment.
-        level: see above.
+        number: the index of its segment in the file.
+        level: its compaction level; 0 for a run that was never merged.
     """
 
     file: RunFile
@@ -47,7 +46,7 @@ class PaneRun(NamedTuple):
 
     @property
     def start(self) -> int:
-        """The beginning of the pane."""
+        """The start time of the pane."""
         return self.file.reader.segment(self.number).partition - ORIGIN
 
     def blocks(self) -> Iterator[bytes]:
@@ -56,13 +55,13 @@ class PaneRun(NamedTuple):
 
 
 class PanePart:
-    """Some groups of a pane. They are in tables and sorted blocks, or in a run, or in both.
+    """A frozen subset of a pane's groups, held in memory, in a run file, or in both.
 
     Attributes:
-        dense: tables that have all of them; or some, if there is no run.
-        table, blocks: have some of them as long as there is no run.
-        run: has all of them.
-        is_busy: whether it is being written, so that its tables must stay as they are.
+        dense: dense tables. Once ``run`` is set, they are either absent or a complete copy of it.
+        table, blocks: a hash table and sorted runs with further groups, until ``run`` is set.
+        run: all groups of the part, once written.
+        is_busy: whether the part is being written, so that its tables must not change.
     """
 
     def __init__(
@@ -80,27 +79,27 @@ class PanePart:
 
     @property
     def has_only_dense(self) -> bool:
-        """Whether dense tables have all groups."""
+        """Whether all groups of the part are in dense tables."""
         return bool(self.dense) and self.table is None and not self.blocks
 
     @property
     def has_spare_tables(self) -> bool:
-        """Whether its tables can be taken away, because a run has their groups, too."""
+        """Whether its dense tables can be released, because the run file has the same groups."""
         return self.run is not None and bool(self.dense) and not self.is_busy
 
     def sources(self, buffer: SortBuffer) -> Generator[None, None, list[Iterable[bytes]]]:
-        """Returns sorted runs of blocks with all groups. It sorts what is not sorted yet, in slices."""
+        """Returns the part's groups as sorted runs of blocks. Yields after each time slice of sorting."""
         if self.run is not None and not self.dense:
             return [self.run.blocks()]
-        found: list[Iterable[bytes]] = [*self.blocks, *[table.records(BLOCK_SIZE) for table in self.dense]]
+        runs: list[Iterable[bytes]] = [*self.blocks, *[table.records(BLOCK_SIZE) for table in self.dense]]
         if self.table is not None:
-            found += yield from sort_table(self.table, buffer)
-        return found
+            runs += yield from sort_table(self.table, buffer)
+        return runs
 
 
 def sort_table(table: GroupTable, buffer: SortBuffer) -> Generator[None, None, list[list[bytes]]]:
-    """Returns the groups of a table as sorted blocks, and leaves the table as it is. Each item ends a slice."""
-    found = list[list[bytes]]()
+    """Returns a table's groups as sorted runs, without changing the table. Yields after each time slice."""
+    runs = list[list[bytes]]()
     slot = 0
     table.choose_ranges(buffer, table.distinct)
     yield
@@ -113,46 +112,49 @@ def sort_table(table: GroupTable, buffer: SortBuffer) -> Generator[None, None, l
                 for block in buffer.blocks(0, BLOCK_SIZE):
                     run.append(bytes(block))
                     yield
-                found.append(run)
+                runs.append(run)
             buffer.clear()
         if not slot:
-            return found
+            return runs
 
 
 def at_once(slices: Generator[None, None, T]) -> T:
-    """Takes all slices, and returns the result."""
+    """Runs a generator to completion, and returns its return value."""
     while True:
         try:
             next(slices)
         except StopIteration as done:
-            found: T = done.value
-            return found
+            result: T = done.value
+            return result
 
 
 def choose_parts(parts: Sequence[PanePart]) -> tuple[int, int]:
-    """Returns how many of the last parts are to be merged into a run, of which the last one has none yet; and the run's
-    level."""
+    """Returns how many trailing parts to merge into a new run, and that run's level.
+
+    The last part is not written yet. Whenever it would be the ``FAN``-th run of a level, the other runs of that level
+    are merged with it into the next level.
+    """
     count = 1
     level = 0
     while True:
-        before = [one.run is not None and one.run.level == level for one in parts[:-count]]
-        if sum(before) < FAN - 1:
+        is_at_level = [part.run is not None and part.run.level == level for part in parts[:-count]]
+        if sum(is_at_level) < FAN - 1:
             return count, level
-        count = count + sum(before)
+        count = count + sum(is_at_level)
         level = level + 1
 
 
 class PaneWriting:
-    """Writes parts of panes into a run file, in slices.
+    """Writes frozen parts of panes to one run file, in short time slices.
 
     Args:
-        parts: what becomes a run, by the beginning of the pane, and the level of this run.
-        named: all parts that a snapshot needs.
-        buffer: to sort with.
+        parts: by pane start, the parts to merge into one run and the level of that run.
+        named: all parts that the checkpoint refers to.
+        buffer: the sort buffer.
 
     Attributes:
-        written: the run of each pane.
-        runs: those that the snapshot names; its owner sets them when all is written.
+        written: the new run of each pane.
+        runs: the runs that the checkpoint refers to. The caller sets them with :meth:`name_runs` at the end.
     """
 
     def __init__(
@@ -170,8 +172,8 @@ class PaneWriting:
         self.written = dict[int, PaneRun]()
         self.runs: list[StateRun] = []
         self._slices = self._write(path)
-        for chosen, _ in parts.values():
-            for part in chosen:
+        for pane_parts, _ in parts.values():
+            for part in pane_parts:
                 part.is_busy = True
 
     def go_on(self) -> bool:
@@ -183,6 +185,7 @@ class PaneWriting:
         return True
 
     def _write(self, path: bytes) -> Generator[None, None, None]:
+        """Merges each pane's parts into one segment of a new run file. Yields after each time slice."""
         if not self.parts:
             return
         with RunWriter(path, PARTITIONS, kind="states", sync=False) as run:
@@ -201,6 +204,6 @@ class PaneWriting:
             self.written[start] = PaneRun(file, number, self.parts[start][1])
 
     def name_runs(self) -> None:
-        """Notes what the snapshot names. It must happen before any part gets another run."""
+        """Sets :attr:`runs` to the checkpoint's runs. Call it before any part is merged into another run."""
         runs = dict.fromkeys([part.run for part in self.named if part.run is not None])
         self.runs = [StateRun(run.file.name, run.number) for run in runs]

@@ -1,12 +1,13 @@
-"""Groups of rows by pane: the quick way for rows that are on time.
+"""Aggregates rows by pane: the fast path for rows that are on time.
 
-Each pane has tables whose keys do not name a window, so they are short, and a table that closes need not be searched
-for what belongs to others. If the key is a whole number of a narrow range, the table is dense: then most batches are
-added in one step (:class:`mrcore.kernels.streaming.dense.NearPanes`), and rows are made of the table as it is.
-Otherwise the panes of a window are sorted and merged when it closes, and its bounds are put before each key. Then the
-records are as those of all other rows.
+Here a pane is a slice of event time, and each window consists of whole panes (:mod:`mrcore.windowing.lattice`). Each
+pane has its own tables. Keys therefore omit the window and stay short, and closing a pane does not scan other panes'
+groups. If the key is an integer in a narrow range, the table is dense: most batches are then added in one step
+(:class:`mrcore.kernels.streaming.dense.NearPanes`), and result rows are read directly from the table. Otherwise a
+window's panes are sorted and merged when it closes, and each key is prefixed with the window's bounds. The records then
+have the same format as those of rows grouped by window.
 
-Snapshots and a full memory take groups out of these tables: see :mod:`mrcore.streaming.state.pane_parts`.
+Checkpoints and spills move groups out of these tables: see :mod:`mrcore.streaming.state.pane_parts`.
 """
 
 from __future__ import annotations
@@ -32,32 +33,31 @@ if TYPE_CHECKING:
     from mrcore.windowing.lattice import Lattice
 
 TABLES = 8
-"""How many of the largest tables the memory has room for. If there is no room for another one, the oldest pane is
-sorted early."""
+"""The number of maximum-size tables that fit in the budget. If another is needed, the oldest pane is sorted early."""
 DENSE_MAX = 16
-"""How many tables of a pane stay in memory though they are in a run file, too: rows are made of them sooner."""
+"""The maximum number of a pane's dense tables that stay in memory once written, because they emit rows faster."""
 SCATTERED = ("float", "string", "json", "binary")
-"""Types of values for which a dense table may need more than its rows of states. That may lie in another table."""
+"""Value types whose aggregate states may refer to data outside a dense table's rows, possibly in another table."""
 
 
 def window_bounds(start: int, end: int) -> tuple[int, int]:
-    """Returns the bounds of a window as its rows show them."""
+    """Returns a window's bounds as shown in its rows: clamped to the range of event times."""
     return max(start, EVENT_MIN), min(end, EVENT_MAX)
 
 
 def window_key(start: int, end: int) -> bytes:
-    """Returns what the keys of rows in a window begin with."""
+    """Returns the normalized key prefix of a window's groups."""
     return b"".join([encode_key([bound]) for bound in window_bounds(start, end)])
 
 
 class _Pane:
-    """The groups of a pane: any of these may have some of them."""
+    """The groups of a pane, spread over a dense table, a hash table, sorted runs and frozen parts."""
 
     def __init__(self) -> None:
         self.dense: DenseTable | None = None
         self.table: GroupTable | None = None
-        self.runs: list[list[bytes]] = []  # sorted blocks of what tables held before
-        self.parts: list[PanePart] = []  # what was written down, or is being written, the oldest first
+        self.runs: list[list[bytes]] = []  # sorted runs flushed from the tables
+        self.parts: list[PanePart] = []  # written or being written, the oldest first
 
     @property
     def has_tables(self) -> bool:
@@ -70,13 +70,13 @@ class _Pane:
 
     @property
     def dense_tables(self) -> list[DenseTable]:
-        """The dense tables that have all groups; none if others have some of them."""
-        if self.table is not None or self.runs or not all(one.has_only_dense for one in self.parts):
+        """The pane's dense tables if they hold all of its groups, and otherwise an empty list."""
+        if self.table is not None or self.runs or not all(part.has_only_dense for part in self.parts):
             return []
-        return [*[table for one in self.parts for table in one.dense], *([] if self.dense is None else [self.dense])]
+        return [*[table for part in self.parts for table in part.dense], *([] if self.dense is None else [self.dense])]
 
     def set_aside(self, *, tables: bool) -> None:
-        """Makes a part of sorted blocks, and of tables if that is wanted."""
+        """Moves the sorted runs, and with ``tables`` also the tables, into a new frozen part."""
         if self.runs or (tables and self.has_tables):
             part = PanePart([], None, self.runs)
             self.runs = []
@@ -89,15 +89,15 @@ class _Pane:
 
 
 class PaneTables:
-    """The groups of open panes.
+    """The aggregate states of all open panes.
 
     Args:
-        by: indices of the columns of a key.
-        is_counted: whether the key is one column, of whole numbers.
-        memory: bytes that it may hold.
+        by: the indexes of the key columns.
+        is_counted: whether the key is a single integer column, which allows dense tables.
+        memory: the memory budget in bytes.
 
     Attributes:
-        has_sorted: whether a table was emptied for want of room since its owner last set this to False.
+        has_sorted: whether a table was flushed to sorted runs for lack of memory since the caller last reset this.
     """
 
     def __init__(self, by: list[int], states: States, lattice: Lattice, memory: int, *, is_counted: bool) -> None:
@@ -105,26 +105,29 @@ class PaneTables:
         self._states = states
         self._lattice = lattice
         self._table_bytes = memory * 3 // 4 // TABLES
-        self._left = self._table_bytes * (TABLES - 1)  # bytes that more tables may take; the last one is for _join()
+        # The bytes available for more tables. One table's worth is reserved for _join().
+        self._left = self._table_bytes * (TABLES - 1)
         self._ranges = KeyRanges(states, self._table_bytes) if is_counted else None
         share = max(memory // 8, bytes_min(1))
-        # for snapshots
         self._buffer = SortBuffer(share, kind="values")
+        # A separate buffer for checkpoints, which sort across several time slices
         self._slow = SortBuffer(share, kind="values")
         self._writing: PaneWriting | None = None
-        is_scattered = any(of in SCATTERED for kind, of, *_ in states.kinds if kind not in ("rows", "nulls"))
-        self._keeps_dense = states.can_join and not is_scattered
+        has_out_of_line_data = any(
+            value_type in SCATTERED for kind, value_type, *_ in states.kinds if kind not in ("rows", "nulls")
+        )
+        self._keeps_dense = states.can_join and not has_out_of_line_data
         self._panes: dict[int, _Pane] = {}
         self.has_sorted = False
         self._free: list[GroupTable] = []
         self._free_dense: list[DenseTable] = []
         self._near: NearPanes | None = None
-        self._newest = 0  # the pane to which most rows come
+        self._newest = 0  # the start of the pane that receives most rows
         self._joined: DenseTable | None = None
 
     @property
     def held(self) -> int:
-        """Bytes of sorted runs in memory, beside the tables."""
+        """The bytes of sorted runs in memory, not counting the tables."""
         return sum(len(block) for pane in self._panes.values() for run in pane.runs for block in run)
 
     @property
@@ -133,15 +136,18 @@ class PaneTables:
         return not self._panes
 
     def near(self, clock: Clock) -> NearPanes:
-        """Returns what divides most batches among panes, or adds them in one step, before they have met the clock."""
+        """Returns the fast-path kernel, which splits most batches among panes or adds them in one step.
+
+        It takes batches before the clock has assigned their event times.
+        """
         self._near = NearPanes(clock)
         self._point()
         return self._near
 
     def add(self, start: int, columns: Columns) -> None:
-        """Adds rows to the pane that begins at a time."""
+        """Adds rows to the pane that begins at ``start``."""
         pane = self._panes.get(start)
-        if pane is None or not (pane.has_tables or pane.runs):  # it is new, or was set aside
+        if pane is None or not (pane.has_tables or pane.runs):  # the pane is new, or was just frozen
             dense = self._take_dense(start)
             pane = self._panes.setdefault(start, _Pane())
             pane.dense = dense
@@ -160,42 +166,45 @@ class PaneTables:
     # ---- windows that close -------------------------------------------------------------------------
 
     def ends(self, before: int, watermark: int) -> list[int]:
-        """Returns the ends of the windows with rows that end up to a watermark, and behind an earlier one."""
+        """Returns the sorted ends of the non-empty windows that close between ``before`` and ``watermark``."""
         ends = {end for start in self._panes for end in self._ends_of(start) if before < end - 1 <= watermark}
         return sorted(ends)
 
     def table(self, end: int) -> DenseTable | GroupTable | None:
-        """Returns a table with all groups of a window, valid until the next call; None: they are in several places."""
+        """Returns one table with all groups of the window ending at ``end``, or None if they need a merge.
+
+        The table is valid until the next call.
+        """
         panes = [pane for start, pane in self._panes.items() if end - self._lattice.size <= start < end]
         if len(panes) == 1 and panes[0].is_simple:
             return panes[0].dense or panes[0].table
         tables = [pane.dense_tables for pane in panes]
-        return self._join([one for some in tables for one in some]) if all(tables) else None
+        return self._join([table for pane_tables in tables for table in pane_tables]) if all(tables) else None
 
     def records(self, end: int) -> Iterator[bytes]:
-        """Yields the records of a window, sorted by key, in blocks."""
+        """Yields the records of the window ending at ``end``, in blocks sorted by key."""
         start = end - self._lattice.size
         runs: list[Iterable[bytes]] = []
-        for place, pane in self._panes.items():
-            if start <= place < end:
+        for pane_start, pane in self._panes.items():
+            if start <= pane_start < end:
                 self._sort_table(pane)
                 runs += pane.runs
                 for part in pane.parts:
                     runs += at_once(part.sources(self._buffer))
-                if pane.dense is not None:  # it stays, because the next windows may need nothing but dense tables
+                if pane.dense is not None:  # keep it dense: later windows may be computed from dense tables alone
                     runs.append(pane.dense.records(BLOCK_SIZE))
         prefix = window_key(start, end)
         for block in runs[0] if len(runs) == 1 else Merge(runs, "records", kind="states", states=self._states):
             yield put_before(block, prefix)
 
     def close(self, before: int, watermark: int) -> Iterator[bytes]:
-        """Yields the records of the windows that end up to a watermark, sorted by window and key, and forgets them."""
+        """Yields the sorted records of the windows that close at ``watermark``, and drops finished panes."""
         for end in self.ends(before, watermark):
             yield from self.records(end)
         self.forget(watermark)
 
     def forget(self, watermark: int) -> None:
-        """Forgets the panes whose windows have all ended up to a watermark."""
+        """Drops the panes whose windows have all closed at ``watermark``, and recycles their tables."""
         for start in [start for start in self._panes if self._lattice.last_end(start) - 1 <= watermark]:
             pane = self._panes.pop(start)
             self._give_tables(pane)
@@ -203,28 +212,30 @@ class PaneTables:
         self._point()
 
     def _ends_of(self, pane: int) -> range:
+        """Returns the ends of all windows that contain a pane."""
         return range(self._lattice.first_end(pane), self._lattice.last_end(pane) + 1, self._lattice.every)
 
     def _join(self, tables: list[DenseTable]) -> DenseTable | None:
+        """Merges dense tables into one, or returns None if the aggregates or the key range do not allow it."""
         if len(tables) == 1:
             return tables[0]
         if not self._states.can_join:
             return None
         first = min(table.keys[0] for table in tables)
-        wanted = KeyRange(first, max(sum(table.keys) for table in tables) - first)
-        if dense_bytes(self._states, wanted.size) > self._table_bytes:
+        key_range = KeyRange(first, max(sum(table.keys) for table in tables) - first)
+        if dense_bytes(self._states, key_range.size) > self._table_bytes:
             return None
         joined = self._joined
-        if joined is None or joined.keys != wanted:
-            joined = DenseTable(self._by[0], self._states, *wanted)
+        if joined is None or joined.keys != key_range:
+            joined = DenseTable(self._by[0], self._states, *key_range)
             self._joined = joined
         joined.clear()
         return joined if all(joined.join(table) for table in tables) else None
 
-    # ---- snapshots ------------------------------------------------------------------------------------
+    # ---- checkpoints ----------------------------------------------------------------------------------
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
-        """Writes what has come since the last call; see :meth:`StatefulOperator.write`."""
+        """Checkpoints the groups added since the last call; see :meth:`StatefulOperator.write`."""
         self._finish_writing()
         for pane in self._panes.values():
             pane.set_aside(tables=True)
@@ -244,23 +255,23 @@ class PaneTables:
         self._finish_writing()
 
     def restore(self, run: PaneRun, watermark: int) -> None:
-        """Takes back a run of a snapshot, unless the windows of its pane end up to a watermark."""
+        """Restores a run from a checkpoint, unless all windows of its pane have closed at ``watermark``."""
         if self._lattice.last_end(run.start) - 1 > watermark:
             self._panes.setdefault(run.start, _Pane()).parts.append(PanePart(run=run))
 
     def _begin_writing(self, path: bytes) -> PaneWriting:
         """Begins to write the parts that have no run yet."""
-        chosen = dict[int, tuple[list[PanePart], int]]()
+        to_write = dict[int, tuple[list[PanePart], int]]()
         for start, pane in self._panes.items():
             if pane.parts and pane.parts[-1].run is None:
                 count, level = choose_parts(pane.parts)
-                chosen[start] = pane.parts[-count:], level
-        named = [part for _, pane in sorted(self._panes.items()) for part in pane.parts]
-        self._writing = PaneWriting(path, chosen, named, self._states, self._slow)
+                to_write[start] = pane.parts[-count:], level
+        all_parts = [part for _, pane in sorted(self._panes.items()) for part in pane.parts]
+        self._writing = PaneWriting(path, to_write, all_parts, self._states, self._slow)
         return self._writing
 
     def _write_on(self) -> None:
-        """Writes a slice. Behind the last one, panes go on with the new runs."""
+        """Writes one time slice. After the last slice, replaces the written parts of each pane with its new run."""
         writing = self._writing
         if writing is None or writing.go_on():
             return
@@ -269,16 +280,16 @@ class PaneTables:
             dense = [table for part in parts for table in part.dense]
             run = writing.written[start]
             pane = self._panes.get(start)
-            is_kept = self._keeps_dense and len(dense) <= DENSE_MAX and all(part.has_only_dense for part in parts)
-            if pane is None or parts[0] not in pane.parts:  # it has closed meanwhile
-                is_kept = False
+            keeps_dense = self._keeps_dense and len(dense) <= DENSE_MAX and all(part.has_only_dense for part in parts)
+            if pane is None or parts[0] not in pane.parts:  # the pane has closed meanwhile
+                keeps_dense = False
             else:
-                at = pane.parts.index(parts[0])
-                pane.parts[at : at + len(parts)] = [PanePart(dense if is_kept else (), run=run)]
+                index = pane.parts.index(parts[0])
+                pane.parts[index : index + len(parts)] = [PanePart(dense if keeps_dense else (), run=run)]
             for part in parts:
                 part.run = run
                 part.is_busy = False
-                if is_kept:
+                if keeps_dense:
                     part.dense = []
             self._give_parts(parts)
         writing.name_runs()
@@ -288,7 +299,7 @@ class PaneTables:
             self._write_on()
 
     def _give_parts(self, parts: Iterable[PanePart]) -> None:
-        """Takes the tables of parts that are not needed any more."""
+        """Returns the tables of parts to the free lists, skipping parts that are being written."""
         for part in parts:
             if not part.is_busy:
                 for table in part.dense:
@@ -304,7 +315,10 @@ class PaneTables:
     # ---- tables ---------------------------------------------------------------------------------------
 
     def _sort(self, pane: _Pane) -> None:
-        """Makes sorted runs of the tables of a pane. It must be the oldest one: a dense table may need the next one."""
+        """Flushes a pane's tables to sorted runs.
+
+        It must be the oldest pane, because a dense table may refer to data in the next pane's table.
+        """
         if pane.dense is not None and (run := [*pane.dense.records(BLOCK_SIZE)]):
             pane.runs.append(run)
         self._sort_table(pane)
@@ -312,23 +326,26 @@ class PaneTables:
         self._point()
 
     def _sort_table(self, pane: _Pane) -> None:
+        """Flushes a pane's hash table to sorted runs, and recycles the table."""
         if pane.table is not None:
             pane.runs += self._sorted(pane.table)
             self._free.append(pane.table)
             pane.table = None
 
     def _sorted(self, table: GroupTable) -> list[list[bytes]]:
-        """Empties a table into sorted runs."""
-        found = at_once(sort_table(table, self._buffer))
+        """Returns a table's groups as sorted runs, and clears the table."""
+        runs = at_once(sort_table(table, self._buffer))
         table.clear()
-        return found
+        return runs
 
     def _take_dense(self, start: int) -> DenseTable | None:
         """Returns a dense table for a new pane, if its keys are likely to fit one."""
         if self._ranges is None:
             return None
-        before = self._panes.get(start - self._lattice.pane_size)
-        keys = self._ranges.choose(*((None, None) if before is None else (before.dense, before.table)))
+        previous_pane = self._panes.get(start - self._lattice.pane_size)
+        keys = self._ranges.choose(
+            *((None, None) if previous_pane is None else (previous_pane.dense, previous_pane.table))
+        )
         while self._free_dense:
             table = self._free_dense.pop()
             if table.keys == keys:
@@ -340,19 +357,24 @@ class PaneTables:
         return DenseTable(self._by[0], self._states, *keys)
 
     def _take_table(self) -> GroupTable:
+        """Returns an empty hash table, recycled if possible."""
         if not self._free:
             self._make_room(self._table_bytes)
         return self._free.pop() if self._free else GroupTable(self._by, self._states, self._table_bytes)
 
     def _make_room(self, size: int) -> None:
-        """Takes memory for a table. If there is not enough, the oldest panes are sorted, which get the fewest rows."""
+        """Reserves ``size`` bytes for a new table, freeing memory if necessary.
+
+        Unused tables are freed first, then dense tables that are also on disk. As a last resort the oldest pane, which
+        receives the fewest rows, is flushed to sorted runs.
+        """
         while self._left < size:
             if self._free:
                 self._free.pop()
                 self._left += self._table_bytes
             elif self._free_dense:
                 self._left += dense_bytes(self._states, self._free_dense.pop().keys[1])
-            elif written := [one for pane in self._panes.values() for one in pane.parts if one.has_spare_tables]:
+            elif written := [part for pane in self._panes.values() for part in pane.parts if part.has_spare_tables]:
                 self._give_parts(written[:1])
             elif self._writing is not None:
                 self._finish_writing()
@@ -362,6 +384,7 @@ class PaneTables:
         self._left -= size
 
     def _give_tables(self, pane: _Pane) -> None:
+        """Clears a pane's tables, and returns them to the free lists."""
         if pane.dense is not None:
             pane.dense.clear()
             self._free_dense.append(pane.dense)
@@ -372,7 +395,10 @@ class PaneTables:
         pane.table = None
 
     def _point(self) -> None:
-        """Chooses the two panes to which most rows come. One that has no neighbour may be that of a wrong time."""
+        """Points the fast-path kernel at the two newest adjacent panes, which receive most rows.
+
+        A pane without a neighbour is avoided, because it may stem from a wrong timestamp.
+        """
         if self._near is None:
             return
         lattice = self._lattice

@@ -1,16 +1,15 @@
-"""What each key of a stream has so far: in memory as far as it fits, and in sorted runs.
+"""The running total of each key of a stream: an in-memory table backed by sorted runs.
 
-A snapshot writes only the totals that have changed since the last one, as a sorted run: of several runs with a key, the
-newest has its total. A run is merged with the next older one as soon as that is not much larger. So there are few runs,
-and each total is written again only a few times (O'Neil et al., "The log-structured merge-tree", Acta Informatica 33,
-1996).
+A checkpoint writes only the totals that have changed since the previous one, as a sorted run. If several runs contain a
+key, the newest has its total. A run is merged with the next older run as soon as that is not much larger. There are
+therefore few runs, and each total is rewritten only a few times (O'Neil et al., "The log-structured merge-tree", Acta
+Informatica 33, 1996).
 
-When the memory is full, the totals in it are written down and forgotten. From then on, the totals of keys that change
-are looked up in the runs first. Changes are sorted by key, so this reads each run from its beginning to its end, and
-skips the blocks in which nothing has changed.
+When the table is full, it is spilled and cleared. From then on, a key's total is looked up in the runs before it is
+updated. Changes are sorted by key, so the lookup reads each run sequentially, and skips blocks without changed keys.
 
-Totals change only when an epoch ends. So a snapshot has until then to copy what has changed, in slices between rows; it
-merges and writes that even later.
+Totals change only when an epoch ends. A checkpoint therefore has until then to copy the changed totals, which it does
+in short time slices between reads. It can merge and write the copy even later.
 """
 
 from __future__ import annotations
@@ -36,37 +35,37 @@ if TYPE_CHECKING:
     from mrcore.kernels.groupby.grouping import States
 
 GROWTH = 2
-"""A run that is at most so many times larger than what is newer is merged with that."""
+"""An older run is merged with the newer data if it is at most this many times larger."""
 COPIED = 1 << 13
-"""How many totals a snapshot copies and sorts in a slice."""
+"""The number of totals that a checkpoint copies and sorts in one time slice."""
 
 
 class Table(Protocol):
-    """The part of the keys that is in memory, as :class:`mrcore.kernels.streaming.totals.Totals` has it."""
+    """The in-memory table of keys, with the interface of :class:`mrcore.kernels.streaming.totals.Totals`."""
 
     @property
     def changed(self) -> int:
-        """How many keys have changed since :meth:`write` gave them."""
+        """The number of keys that have changed since the last :meth:`write`."""
 
     def put(self, block: Buffer) -> bool:
-        """Takes records that were written down, unless their keys are there. Returns False if there is no room."""
+        """Loads records from a run, skipping keys that are present. Returns False if the table is full."""
 
     def write(self, block_size: int, most: int) -> Iterator[list[bytes]]:
-        """Yields the records that have changed, in sorted runs of at most so many."""
+        """Yields the changed records as sorted runs of at most ``most`` records each."""
 
     def clear(self) -> None:
-        """Forgets all keys."""
+        """Removes all keys."""
 
 
 T = TypeVar("T", bound=Table)
 
 
 class TableAndRuns(ABC, Generic[T]):
-    """A table in front of sorted runs: its spills and its snapshots.
+    """An in-memory table backed by sorted runs, which its spills and checkpoints produce.
 
     Args:
-        kind: of the records, as :mod:`mrcore.storage.intermediate.runfile` names kinds.
-        folder: takes what does not fit, in files that have no name once they are written.
+        kind: the record kind; see :mod:`mrcore.storage.intermediate.runfile`.
+        folder: the directory for spill files, which are unlinked once written.
     """
 
     def __init__(self, table: T, kind: str, folder: bytes) -> None:
@@ -74,19 +73,25 @@ class TableAndRuns(ABC, Generic[T]):
         self._kind = kind
         self._spill_path = spill_path(folder)
         self._runs: list[StoredTotals] = []  # the newest first
-        self._spills = 0  # how many of the first ones have no name
+        self._spills = 0  # how many leading runs are unlinked spill files
         self._is_whole = True  # whether the table has all totals
-        self._slices: Iterator[None] | None = None  # of the snapshot that is being written
-        self._is_copying = False  # whether it needs the table as it is
-        self._named: list[StateRun] = []  # by the last snapshot
+        self._slices: Iterator[None] | None = None  # the checkpoint in progress
+        self._is_copying = False  # whether that checkpoint still needs the table unchanged
+        self._named: list[StateRun] = []  # the runs of the last checkpoint
 
     @abstractmethod
     def _newest(self, runs: list[Iterable[Buffer]]) -> tuple[Iterable[bytes | memoryview], Callable[[], int]]:
-        """Returns blocks with the record of each key from the first run that has it, and what counts them at last."""
+        """Merges runs, keeping each key's record from the first run that contains it.
+
+        Returns:
+            The merged blocks, and a function that returns the number of records once the blocks are consumed.
+        """
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
-        """Writes what has changed into a new run file, in slices, and yields None behind each. Then it yields all runs
-        that have the totals, the newest first."""
+        """Checkpoints the changed totals to a new run file.
+
+        Yields None after each time slice, and finally all runs of the checkpoint, the newest first.
+        """
         self._go_on()
         if self._table.changed or self._spills:
             self._slices = self._write(path, COPIED)
@@ -98,16 +103,17 @@ class TableAndRuns(ABC, Generic[T]):
         yield from self._named
 
     def _take_slice(self) -> None:
+        """Advances the checkpoint in progress, if any, by one time slice."""
         if self._slices is not None and next(self._slices, "end") == "end":
             self._slices = None
 
     def _go_on(self, *, until_copied: bool = False) -> None:
-        """Writes the rest of a snapshot, or copies the rest of the table for it."""
+        """Completes the checkpoint in progress, or with ``until_copied`` only its copy of the table."""
         while self._slices is not None and (self._is_copying or not until_copied):
             self._take_slice()
 
     def restore(self, path: bytes, segment: int) -> None:
-        """Takes back a run; they come in the order in which :meth:`write` returned them."""
+        """Restores one run of a checkpoint. Runs must come in the order in which :meth:`write` yielded them."""
         run = StoredTotals(path, segment)
         self._runs.append(run)
         self._named.append(StateRun(run.name, run.number))
@@ -116,32 +122,34 @@ class TableAndRuns(ABC, Generic[T]):
             self._is_whole = False
 
     def _spill(self) -> None:
-        """Empties the table."""
+        """Writes the changed totals to a spill file, and clears the table."""
         self._go_on()
         if self._table.changed:
             for _ in self._write(self._spill_path, SORTED, spills=True):
                 pass
-            os.unlink(self._spill_path)  # it is open; after a crash, snapshots and the input have all of it
+            # It stays open. After a crash, the checkpoint and the input rebuild its contents.
+            os.unlink(self._spill_path)
             self._spills += 1
         self._table.clear()
         self._is_whole = False
 
-    def _write(self, path: bytes, most: int, *, spills: bool = False) -> Iterator[None]:
-        """Writes what has changed as a run, together with those runs that are to be merged with it; in slices."""
-        new = list[list[bytes]]()
-        for copied in self._table.write(BLOCK_SIZE, most):
-            new.append(copied)
+    def _write(self, path: bytes, slice_records: int, *, spills: bool = False) -> Iterator[None]:
+        """Merges the changed totals and the small older runs into one new run. Yields after each time slice."""
+        new_runs = list[list[bytes]]()
+        for copied in self._table.write(BLOCK_SIZE, slice_records):
+            new_runs.append(copied)
             yield
         self._is_copying = False
-        size = sum(len(block) for run in new for block in run)
+        size = sum(len(block) for run in new_runs for block in run)
         count = 0
+        # A checkpoint must also absorb all spills, whatever their size, because their files are unlinked.
         for run in self._runs:
             if run.size > GROWTH * size and (spills or count >= self._spills):
                 break
             size = size + run.size
             count = count + 1
-        old = self._runs[:count]
-        merge, records = self._newest([*new, *[run.blocks() for run in old]])
+        old_runs = self._runs[:count]
+        merge, records = self._newest([*new_runs, *[run.blocks() for run in old_runs]])
         with RunWriter(path, 1, kind=self._kind, sync=False) as writer:
             writer.begin()
             for block in merge:
@@ -150,20 +158,20 @@ class TableAndRuns(ABC, Generic[T]):
             writer.end(0, records())
         self._runs[:count] = [StoredTotals(path, 0)]
         self._spills = max(0, self._spills - count)
-        for run in old:
+        for run in old_runs:
             run.close()
         if not spills:
             self._named = [StateRun(run.name, run.number) for run in self._runs]
 
 
 class RunningTotals(TableAndRuns[Totals]):
-    """The totals of all keys.
+    """The running aggregates of all keys.
 
     Args:
-        memory: bytes that they may take.
-        folder: takes what does not fit.
-        states: what totals consist of; None: they are sums, and come as lines.
-        least: smaller sums are kept, but not given.
+        memory: the memory budget in bytes.
+        folder: the directory for spill files.
+        states: the layout of the aggregate states; None for plain sums, which are emitted as lines of text.
+        least: sums below this value are kept, but not emitted.
     """
 
     def __init__(self, memory: int, folder: bytes, *, states: States | None = None, least: int = 0) -> None:
@@ -172,10 +180,10 @@ class RunningTotals(TableAndRuns[Totals]):
         super().__init__(Totals(memory, kind, states=states, lines=states is None, least=least), kind, folder)
 
     def add(self, changes: Buffer) -> Iterator[tuple[int, memoryview]]:
-        """Adds a block of sorted records to the totals of their keys. Yields the new totals, and how many they are.
+        """Adds a block of sorted records to their keys' totals. Yields (count, block) pairs of the new totals.
 
         Raises:
-            BudgetError: the totals of a few keys do not fit the memory.
+            BudgetError: the totals of even a few keys exceed the memory budget.
         """
         self._go_on(until_copied=True)
         table = self._table
@@ -192,31 +200,31 @@ class RunningTotals(TableAndRuns[Totals]):
                 start = table.added
             if start < len(block):
                 if has_spilled and start == before:
-                    raise BudgetError("the aggregates of a few keys do not fit in memory: give the stream more")
+                    raise BudgetError("the aggregates of a few keys do not fit in memory: give the stream more memory")
                 has_spilled = True
                 self._spill()
 
     def leave_out_known(self, changes: Buffer) -> bytes:
         """Returns those records of a sorted block whose keys have no total yet."""
         self._go_on(until_copied=True)
-        wanted = self._table.missing(changes)
+        missing = self._table.missing(changes)
         for run in () if self._is_whole else self._runs:
-            if not wanted:
+            if not missing:
                 break
-            known = b"".join(run.find(wanted))
-            self._table.put(known)  # for the next blocks; what has no room is looked up again
-            wanted = leave_out(wanted, match(wanted, known, self._kind), self._kind)
-        return wanted
+            matches = b"".join(run.find(missing))
+            self._table.put(matches)  # cache them for later blocks; any that do not fit are looked up again
+            missing = leave_out(missing, match(missing, matches, self._kind), self._kind)
+        return missing
 
     def _load(self, changes: memoryview) -> bool:
-        """Fetches the totals of keys that are about to change. Returns False if there is no room for them."""
-        wanted = self._table.missing(changes)
+        """Loads the totals of the keys in ``changes`` from the runs. Returns False if they do not fit."""
+        missing = self._table.missing(changes)
         for run in self._runs:
-            if not wanted:
+            if not missing:
                 break
-            if not all(map(self._table.put, run.find(wanted))):
+            if not all(map(self._table.put, run.find(missing))):
                 return False
-            wanted = self._table.missing(wanted)
+            missing = self._table.missing(missing)
         return True
 
     def _newest(self, runs: list[Iterable[Buffer]]) -> tuple[Merge, Callable[[], int]]:

@@ -1,7 +1,7 @@
-"""What Python functions keep of each key of a stream: in a dict as far as it fits, and in sorted runs.
+"""The per-key state of a stream's Python functions: a dict backed by sorted runs.
 
-Spills, snapshots and the merging of runs are those of :mod:`mrcore.streaming.state.running_totals`. A record has a key
-and one value, which replaces those in older runs.
+Spills, checkpoints and merges work as in :mod:`mrcore.streaming.state.running_totals`. A record has a key and one
+value, which supersedes the key's values in older runs.
 """
 
 from __future__ import annotations
@@ -26,24 +26,24 @@ if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import StateRun
 
 Stored = bytes | tuple[bytes, ...]
-"""The value of a key. Most keys have bytes alone, which Python's garbage collector need not look at."""
+"""The value of a key. Most are plain bytes, which Python's garbage collector does not have to scan."""
 New = TypeVar("New")
 
 VALUES = b"-values.run"
-"""Ends the names of the runs in a snapshot."""
-ENTRY_BYTES = 200  # two objects, and their entries in two dicts that may just have grown
-# that are looked up at a time
+"""The file name suffix of a checkpoint's runs."""
+ENTRY_BYTES = 200  # per-key overhead: two objects, and entries in two dicts that may just have grown
+# The maximum number of keys and bytes per batched lookup
 LOOKUP_KEYS = 4096
 LOOKUP_BYTES = 256 << 10
 
 
 def record_of(key: bytes, value: Stored) -> bytes:
-    """Returns a record that :func:`mrcore.kernels.python.groups.read_groups` reads."""
+    """Encodes a key and value as a record for :func:`mrcore.kernels.python.groups.read_groups`."""
     return encode_bytes_record(key, encode_values((value,), pickle.dumps))
 
 
 def blocks_of(records: Iterable[bytes]) -> Iterator[bytes]:
-    """Yields records in blocks of about the size that run files have."""
+    """Concatenates records into blocks of about ``BLOCK_SIZE`` bytes."""
     block = bytearray()
     for record in records:
         block += record
@@ -55,7 +55,10 @@ def blocks_of(records: Iterable[bytes]) -> Iterator[bytes]:
 
 
 class _Table:
-    """See :class:`mrcore.streaming.state.running_totals.Table`. Bytes count twice, because a snapshot copies them."""
+    """A :class:`mrcore.streaming.state.running_totals.Table` backed by a dict.
+
+    Keys and values are charged twice against the budget, because a checkpoint copies them.
+    """
 
     def __init__(self, memory: int) -> None:
         self._memory = memory
@@ -83,8 +86,8 @@ class _Table:
     def write(self, block_size: int, most: int) -> Iterator[list[bytes]]:
         keys = list(self._changed)
         self._changed = {}
-        for at in range(0, len(keys), most):
-            yield list(blocks_of(record_of(key, self.values[key]) for key in sorted(keys[at : at + most])))
+        for start in range(0, len(keys), most):
+            yield list(blocks_of(record_of(key, self.values[key]) for key in sorted(keys[start : start + most])))
 
     def clear(self) -> None:
         self.room = self._memory
@@ -97,12 +100,13 @@ def _size(value: Stored) -> int:
 
 
 class RunningValues(TableAndRuns[_Table]):
-    """The values of all keys. That of the key at work is in memory, however large it is.
+    """The values of all keys. The value being updated is always in memory, however large it is.
 
     Args:
-        memory: bytes that they may take.
-        folder: takes what does not fit.
-        is_expired: whether a value, and any that its key had before, means the same as none. Merges drop these.
+        memory: the memory budget in bytes.
+        folder: the directory for spill files.
+        is_expired: returns whether a value, and every older value of its key, is equivalent to having none. Merges drop
+            such values.
     """
 
     def __init__(self, memory: int, folder: bytes, is_expired: Callable[[Stored], bool] | None = None) -> None:
@@ -112,22 +116,23 @@ class RunningValues(TableAndRuns[_Table]):
     def update(
         self, changes: Iterable[tuple[bytes, New]], combine: Callable[[bytes, Stored | None, New], Stored | None]
     ) -> Iterator[tuple[bytes, Stored]]:
-        """Changes the values of keys. Yields each key that has changed, with its new value.
+        """Applies updates to the values, and yields each changed key with its new value.
 
         Args:
-            changes: pairs of a key and what is new of it, sorted by key. Each key comes once.
-            combine: gets a key, its value or None, and what is new. It returns the new value; None: it stays.
+            changes: (key, update) pairs, sorted by key, each key at most once.
+            combine: called with a key, its value or None, and its update. It returns the new value, or None to keep the
+                old one.
         """
         self._go_on(until_copied=True)
         table = self._table
-        left = iter(changes)
-        while some := self._next_of(left):
-            while some:
-                found = self._look_up([key for key, _ in some if key not in table.values])
-                while some and table.room >= 0:
-                    key, new = some.pop()
-                    before = table.values.get(key)
-                    value = combine(key, next(found) if before is None else before, new)
+        remaining = iter(changes)
+        while batch := self._next_of(remaining):
+            while batch:
+                disk_values = self._look_up([key for key, _ in batch if key not in table.values])
+                while batch and table.room >= 0:
+                    key, new = batch.pop()
+                    cached = table.values.get(key)
+                    value = combine(key, next(disk_values) if cached is None else cached, new)
                     if value is not None:
                         table.set(key, value)
                         yield key, value
@@ -135,34 +140,34 @@ class RunningValues(TableAndRuns[_Table]):
                     self._spill()
 
     def migrate(self, old: dict[bytes, Any], convert: Callable[[Any], Stored]) -> None:
-        """Takes all keys out of the dict that a snapshot of an earlier version has."""
+        """Moves all entries out of ``old``, the state dict of a checkpoint from an earlier version."""
         moved = ((key, convert(old.pop(key))) for key in sorted(old))
         for _ in self.update(moved, lambda key, before, new: new):
             pass
 
     def write(self, path: bytes) -> Iterator[StateRun | None]:
-        """Writes a snapshot as the base class does, into a file whose name ends with :data:`VALUES` instead."""
+        """Writes a checkpoint like the base class, with the file's extension replaced by :data:`VALUES`."""
         return super().write(os.path.splitext(path)[0] + VALUES)
 
     @staticmethod
     def _next_of(changes: Iterator[tuple[bytes, Any]]) -> list[tuple[bytes, Any]]:
-        """Returns the next changes, the last one first. What is new of a key is bytes, or a sequence of them."""
-        some = []
+        """Returns the next batch of (key, update) pairs, reversed. An update is bytes or a sequence of bytes."""
+        batch = []
         size = 0
         for key, new in itertools.islice(changes, LOOKUP_KEYS):
-            some.append((key, new))
+            batch.append((key, new))
             size += len(key) + (len(new) if isinstance(new, bytes) else sum(map(len, new)))
             if size >= LOOKUP_BYTES:
                 break
-        return some[::-1]
+        return batch[::-1]
 
     def _look_up(self, keys: list[bytes]) -> Iterator[Stored | None]:
-        """Yields the value that the runs have of each key, or None. The keys descend, and their values ascend."""
+        """Yields each key's newest value in the runs, or None, in ascending key order. ``keys`` is descending."""
         if self._is_whole or not keys:
             yield from itertools.repeat(None, len(keys))
             return
-        wanted = b"".join([encode_bytes_record(key, b"") for key in reversed(keys)])
-        groups = self._groups_of([filter(None, run.find(wanted)) for run in self._runs])
+        key_records = b"".join([encode_bytes_record(key, b"") for key in reversed(keys)])
+        groups = self._groups_of([filter(None, run.find(key_records)) for run in self._runs])
         group = next(groups, None)
         for key in reversed(keys):
             if group is not None and group[0] == key:
@@ -173,12 +178,15 @@ class RunningValues(TableAndRuns[_Table]):
 
     def _groups_of(self, runs: list[Iterable[Buffer]]) -> Iterator[tuple[bytes, list[Stored]]]:
         """Yields each key with its values, in the order of the runs."""
-        return read_groups(Merge(runs, "records", room=BLOCK_SIZE, kind="values"), pickle.loads)  # the files are ours
+        # Safe to unpickle: the stream wrote these files.
+        return read_groups(Merge(runs, "records", room=BLOCK_SIZE, kind="values"), pickle.loads)
 
     def _newest(self, runs: list[Iterable[Buffer]]) -> tuple[Iterable[bytes], Callable[[], int]]:
         count = itertools.count()
         is_expired = self._is_expired
-        groups = enumerate(self._groups_of(runs))  # the first one stays, because a run is never empty
-        kept = (one for at, one in groups if is_expired is None or not at or not is_expired(one[1][0]))
-        numbered = zip(kept, count, strict=False)
+        groups = enumerate(self._groups_of(runs))  # the first group is always kept, because a run cannot be empty
+        live_groups = (
+            group for index, group in groups if is_expired is None or not index or not is_expired(group[1][0])
+        )
+        numbered = zip(live_groups, count, strict=False)
         return blocks_of(record_of(key, values[0]) for (key, values), _ in numbered), count.__next__

@@ -1,8 +1,9 @@
-"""The sessions of a stream that may still change: what a worker keeps of them, and the rows that come out.
+"""A worker's state for session windows that may still change, and the rows that they emit.
 
-Rows are grouped into pieces of sessions, as in a batch job (``csrc/streaming/mr_pieces.h``). A *look* merges the new
-pieces with what the last look has kept, by key. That gives the rows that are due, and what is kept for the next look.
-So a look takes as long as there are open sessions, and none is begun before one of them can be due.
+Rows are grouped into partial sessions ("pieces"), as in a batch job (``csrc/streaming/mr_pieces.h``). A *pass* merges
+the new pieces by key with the sessions retained by the previous pass. It produces the rows that are due, and the
+sessions to retain. A pass takes time proportional to the number of open sessions, so none starts until a session can be
+due.
 """
 
 from __future__ import annotations
@@ -38,17 +39,17 @@ if TYPE_CHECKING:
     from mrcore.streaming.program import Aggregate
     from mrcore.streaming.state.sorted_runs import SortedRun
 
-SHARES = 5  # of the memory: for new pieces, two sort buffers, the rows of one key, and what is kept
-TIME_LEAST = -4 * DURATION_MAX  # before all sessions, and far from where ints end
+SHARES = 5  # The budget is split evenly: new pieces, two sort buffers, the rows of one key, and retained sessions.
+TIME_LEAST = -4 * DURATION_MAX  # before all sessions, yet far from int64 overflow
 
 
 class SessionState:
-    """Sessions and their new pieces.
+    """The retained sessions of a worker, and the partial sessions (pieces) added since the last pass.
 
     Args:
-        columns: of the rows.
-        memory: bytes that it may hold.
-        spill: path of a file for what does not fit.
+        columns: the input columns.
+        memory: the memory budget in bytes.
+        spill: the path for a spill file.
     """
 
     def __init__(self, aggregate: Aggregate, columns: tuple[Column, ...], memory: int, spill: bytes) -> None:
@@ -77,12 +78,12 @@ class SessionState:
         self._runs: list[SortedRun] = []
         self._new = Changes(share, os.path.dirname(spill), self._states)
         self._is_clean = True  # whether the grouper is empty
-        self._border = TIME_LEAST  # that of the last look
+        self._border = TIME_LEAST  # the latest closed session end, as of the last pass
         self._close_delay = step.close_delay
         self._late = 0
         self._grouper.begin(self._new, 0)
         self.due = TIME_MAX
-        """The least watermark at which a session of the last look is due."""
+        """The least watermark at which a retained session is due."""
 
     @property
     def is_empty(self) -> bool:
@@ -90,7 +91,7 @@ class SessionState:
         return self._is_clean and not self._runs
 
     def add(self, columns: Columns) -> None:
-        """Adds rows with what makes them pieces."""
+        """Adds rows that already have the key columns of partial sessions."""
         self._is_clean = False
         self._grouper.add(columns)
 
@@ -101,35 +102,36 @@ class SessionState:
         return self._late - before
 
     def close(self) -> Iterator[Buffer]:
-        """Yields the new pieces, sorted by key, and forgets them."""
+        """Yields the new partial sessions, sorted by key, and removes them."""
         runs = self._take_new()
         yield from runs[0].take(None) if len(runs) == 1 else self._merge([run.take(None) for run in runs])
 
     def look(
         self, closed: Sequence[Iterable[Buffer]], watermark: int, *, early: bool, prompt: bool
     ) -> Iterator[Columns]:
-        """Yields the rows of sessions that are due, by their ends, and keeps those that may still change.
+        """Yields the rows of the sessions that are due, ordered by end, and retains those that may still change.
 
         Args:
-            closed: new pieces, as :meth:`close` yields them, of one worker or of several.
-            early: open sessions that have changed give rows, too.
-            prompt: rows whose partitions had just this watermark are taken now. Otherwise they wait until it moves,
-                because another partition may yet have rows that come before them.
+            closed: the new partial sessions that :meth:`close` yielded in one or more workers.
+            early: whether open sessions that have changed emit rows too.
+            prompt: whether to process rows whose partition's watermark was exactly ``watermark``. Otherwise they wait
+                until it advances, because another partition may still have rows that precede them.
         """
         border = self._border_at(watermark)
         self._writer.look(self._border, border, early=early, prompt=prompt)
         self._border = border
-        staying = RunsWithin(self._runs_max, self._spill)
+        retained = RunsWithin(self._runs_max, self._spill)
         due = Changes(self._runs_max, os.path.dirname(self._spill), self._shown)
         for block in self._merge([*[run.take(None) for run in self._runs], *closed]):
-            self._read(functools.partial(self._writer.read, block), staying, due)
-        self._read(self._writer.finish, staying, due)
-        _empty(self._staying, staying)
+            self._read(functools.partial(self._writer.read, block), retained, due)
+        self._read(self._writer.finish, retained, due)
+        _empty(self._staying, retained)
         _empty(self._due, due)
-        self._runs = staying.finish()
+        self._runs = retained.finish()
         self.due = min(self._writer.due + self._close_delay, TIME_MAX)
         rows = [run.take(None) for run in due.runs]
-        for records in Merge(rows, "records", kind="states", states=self._shown):  # equal values of series become one
+        # The merge combines equal values of a series.
+        for records in Merge(rows, "records", kind="states", states=self._shown):
             yield from self._reader.read(records)
         yield from self._reader.finish()
 
@@ -137,19 +139,19 @@ class SessionState:
         """Returns the latest end of a session that is closed at a watermark."""
         return min(max(watermark + 1 - self._close_delay, self._border), TIME_MAX)
 
-    def _read(self, read: Callable[[SortBuffer], bool], staying: RunsWithin, due: Changes) -> None:
-        """Gives pieces to the writer, as often as one of its sort buffers becomes full."""
+    def _read(self, read: Callable[[SortBuffer], bool], retained: RunsWithin, due: Changes) -> None:
+        """Calls ``read`` until it completes, flushing whichever of the writer's two sort buffers is full."""
         try:
             while not read(self._due):
                 if self._writer.is_kept_full:
-                    _empty(self._staying, staying)
+                    _empty(self._staying, retained)
                 else:
                     _empty(self._due, due)
         except MemoryError as error:
             raise BudgetError(f"{error}: give the stream more memory") from error
 
     def write(self, path: bytes, watermark: int) -> int:
-        """Moves all pieces into a run file, when sessions up to a watermark have closed. Returns its number of runs."""
+        """Checkpoints all sessions and pieces to a run file as of ``watermark``. Returns the number of runs."""
         runs = [*self._runs, *self._take_new()]
         self._runs = write_run(path, self._merge([run.take(None) for run in runs]), "states")
         if self._runs:
@@ -157,12 +159,13 @@ class SessionState:
         return len(self._runs)
 
     def restore(self, run: SortedRun, watermark: int) -> None:
-        """Takes back what :meth:`write` wrote, when sessions up to a watermark had closed."""
+        """Restores a run that :meth:`write` wrote at ``watermark``."""
         self._border = self._border_at(watermark)
         self._runs.append(run)
-        self.due = TIME_MIN + 1  # nobody knows; the next look does
+        self.due = TIME_MIN + 1  # unknown, so force a pass, which computes it
 
     def _take_new(self) -> list[SortedRun]:
+        """Flushes the grouper, and removes and returns the runs of new partial sessions."""
         if not self._is_clean:
             self._grouper.finish()
             self._is_clean = True
@@ -175,24 +178,28 @@ class SessionState:
 
 
 def _empty(buffer: SortBuffer, runs: Changes | RunsWithin) -> None:
+    """Moves the contents of a sort buffer into ``runs``."""
     while buffer.begin_run():
         runs.segment(0, buffer.blocks(0, BLOCK_SIZE), lambda: buffer.records)
     buffer.clear()
 
 
 def _reader_of(grouping: Grouping, *, has_panes: bool) -> tuple[States, GroupReader]:
-    """Returns the states of sessions, and what makes rows of them."""
+    """Returns the aggregate state layout of finished sessions, and the reader that converts them to rows."""
     layout = layout_of(grouping)
     keys = [grouping.type_of(name) for name in grouping.by]
     states = layout.states
     results = layout.results
-    if has_panes:  # behind the end is the kind of the row
+    if has_panes:  # the key has the pane kind after the session's end
         keys.insert(1, "int")
         results = tuple(
-            [one._replace(source=one.source + 1) if one.kind == "key" and one.source else one for one in results]
+            [
+                result._replace(source=result.source + 1) if result.kind == "key" and result.source else result
+                for result in results
+            ]
         )
-        places = range(len(states), len(states) + len(PANES))  # their own words say that they are not null
-        results += tuple([Result("state", at, nulls=at) for at in places])
+        pane_states = range(len(states), len(states) + len(PANES))  # each serves as its own non-null marker
+        results += tuple([Result("state", index, nulls=index) for index in pane_states])
         states += tuple([(*kind, 0, 0, 0) for kind in PANES])
-    found = States(states)
-    return found, GroupReader(keys, found, results, apart=bool(layout.series))
+    session_states = States(states)
+    return session_states, GroupReader(keys, session_states, results, apart=bool(layout.series))
