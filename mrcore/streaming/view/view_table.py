@@ -1,7 +1,7 @@
-"""The rows of a view: the newest one of each key, in the order of the keys.
+"""The table of a view: the latest row of each key, in key order.
 
-Rows of windows that have closed come as blocks, and most never change. A block of which a row changes becomes single
-rows. What does not fit in memory goes to disk: first blocks, and then single rows of windows, as blocks again.
+Rows of closed windows arrive as blocks, and most never change. If a row of a block changes, the block is split into
+single rows. When memory is full, blocks are spilled to disk first, and then single window rows, repacked as blocks.
 """
 
 from __future__ import annotations
@@ -22,15 +22,15 @@ if TYPE_CHECKING:
     from mrcore.streaming.view.view_on_disk import BlockStore
 
 ROW_BYTES = 300
-"""About what a row takes beside the bytes of its key and its text."""
+"""The approximate memory overhead of a single row, in addition to its key and text."""
 
 
 class ViewTable:
-    """Rows.
+    """A sorted map from encoded keys to row text, held as single rows and as blocks.
 
     Args:
-        memory: bytes that they may take.
-        store: takes blocks to disk; None: all must fit in memory.
+        memory: the memory budget in bytes.
+        store: spills blocks to disk; with None, all rows must fit in memory.
     """
 
     def __init__(self, memory: int, store: BlockStore | None = None) -> None:
@@ -38,13 +38,13 @@ class ViewTable:
         self._store = store
         self._held = 0
         self._rows: dict[bytes, bytes] = {}
-        self._ends: dict[bytes, int] = {}  # of the windows of rows that have one
-        self._keys: dict[int, set[bytes]] = {}  # by the end of their windows
-        self._changed: dict[bytes, None] = {}  # since the last take_changes()
+        self._ends: dict[bytes, int] = {}  # the window end of each single row that has a window
+        self._keys: dict[int, set[bytes]] = {}  # the keys of those rows, by window end
+        self._changed: dict[bytes, None] = {}  # keys changed since the last take_changes()
         self._sorted: list[bytes] = []  # keys as of the last scan
-        self._new: dict[bytes, None] = {}  # those that have come since then
-        self._has_lost = False  # whether others have gone since then
-        self._greatest = b""  # no single row ever had a key behind this one
+        self._new: dict[bytes, None] = {}  # keys added since then
+        self._has_lost = False  # whether keys were removed since then
+        self._greatest = b""  # the greatest key that a single row has ever had
         self._blocks = Blocks()
         self._forgotten = TIME_MIN  # the last argument of forget()
 
@@ -52,24 +52,24 @@ class ViewTable:
         return len(self._rows) + len(self._blocks)
 
     def get(self, key: bytes) -> bytes | None:
-        """Returns the row of a key."""
+        """Returns the row of a key, or None."""
         row = self._rows.get(key)
         if row is None and (block := self._blocks.find(key)) is not None:
             return block.get(key)
         return row
 
     def scan(self, start: bytes | None, stop: bytes | None, limit: int) -> list[tuple[bytes, bytes]]:
-        """Returns keys and rows from one key on, up to another one without it."""
+        """Returns up to ``limit`` (key, row) pairs with keys in ``[start, stop)``."""
         self._sort()
         first = 0 if start is None else bisect_left(self._sorted, start)
         last = len(self._sorted) if stop is None else bisect_left(self._sorted, stop)
-        found = [(key, self._rows[key]) for key in self._sorted[first : min(last, first + limit)]]
+        rows = [(key, self._rows[key]) for key in self._sorted[first : min(last, first + limit)]]
         if len(self._blocks):
-            found = sorted([*found, *self._blocks.scan(start, stop, limit)])[:limit]
-        return found
+            rows = sorted([*rows, *self._blocks.scan(start, stop, limit)])[:limit]
+        return rows
 
     def _sort(self) -> None:
-        """Brings the keys in order. Most are already, so that this takes little time."""
+        """Updates the sorted key list. This is quick, because most keys are already in order."""
         if self._has_lost:
             self._sorted = [key for key in self._sorted if key in self._rows and key not in self._new]
         if self._new:
@@ -79,13 +79,13 @@ class ViewTable:
         self._has_lost = False
 
     def apply(self, changes: Iterable[Change], *, keeps_later: bool = True) -> None:
-        """Takes rows, each in the place of the last one of its key.
+        """Inserts, replaces or deletes single rows.
 
         Args:
-            keeps_later: the last one stays if it is of a later window.
+            keeps_later: whether to keep an existing row that belongs to a later window than the new row.
 
         Raises:
-            BudgetError: they do not fit the memory.
+            BudgetError: the rows exceed the memory budget.
         """
         for change in changes:
             self._open_block(change.key)
@@ -97,13 +97,13 @@ class ViewTable:
                 self._make_room()
 
     def add(self, blocks: Iterable[Block]) -> None:
-        """Takes rows in blocks, as :meth:`apply` takes single ones."""
+        """Adds blocks of rows. A block that does not sort after all existing keys is applied as single rows."""
         for block in blocks:
             if not self._append(block):
                 self.apply(_changes_of(block))
 
     def _append(self, block: Block) -> bool:
-        """Takes a block, if its keys are behind all others. Returns whether they are."""
+        """Appends a block if its keys sort after all existing keys, and returns whether it did."""
         if block.first <= self._greatest or not self._blocks.follows(block):
             return False
         self._blocks.append(block)
@@ -112,15 +112,15 @@ class ViewTable:
         return True
 
     def _open_block(self, key: bytes) -> None:
-        """Makes single rows of the block that has a key. So no key is there twice."""
+        """Splits the block that contains ``key``, if any, into single rows, so that no key is stored twice."""
         block = self._blocks.find(key) if len(self._blocks) else None
         if block is not None and block.get(key) is not None:
             self._blocks.remove(block)
-            for (other, row), end in zip(block.rows(), block.ends(), strict=True):
-                self._put(other, row, end)
+            for (row_key, row), end in zip(block.rows(), block.ends(), strict=True):
+                self._put(row_key, row, end)
 
     def restore(self, changes: Iterable[Change], blocks: Iterable[Block] = (), forgotten: int = TIME_MIN) -> None:
-        """Takes back what :meth:`take_changes` or :meth:`all_rows` returned, and :meth:`take_blocks` before."""
+        """Restores the results of :meth:`take_blocks`, and then of :meth:`take_changes` or :meth:`all_rows`."""
         if forgotten > self._forgotten:
             self.forget(forgotten)
         for block in blocks:
@@ -133,7 +133,7 @@ class ViewTable:
         return self._held + self._blocks.held > self._memory
 
     def _make_room(self) -> None:
-        """Takes rows to disk, so that the others fit the memory."""
+        """Spills rows until the rest fit in the memory budget, or raises BudgetError."""
         if self._store is not None:
             self._blocks.shrink(self._memory - self._held, self._store.put)
             if self._is_full:
@@ -146,11 +146,12 @@ class ViewTable:
             )
 
     def _pack(self, store: BlockStore) -> None:
-        """Makes blocks of all single rows, if they are of windows."""
+        """Packs all single rows into spilled blocks, if they are window rows."""
         self._sort()
         if blocks := pack(self._blocks, self._sorted, self._rows, store):
             self._blocks = Blocks(blocks)
-            self._changed = {key: None for key in self._changed if key not in self._rows}  # blocks know if they are new
+            # Blocks track changes through is_new.
+            self._changed = {key: None for key in self._changed if key not in self._rows}
             self._rows = {}
             self._ends = {}
             self._keys = {}
@@ -166,24 +167,24 @@ class ViewTable:
                 self._remove(key)
 
     def take_blocks(self, *, all_of_them: bool = False) -> tuple[list[Block], int]:
-        """Returns the blocks that are new since the last call, or all of them, for :meth:`restore`.
+        """Returns the blocks added since the last call, or all blocks, for :meth:`restore`.
 
         Returns:
-            And the time before which windows ended whose blocks are no longer wanted.
+            The blocks, and the expiry time: windows that ended before it have been removed.
         """
-        taken = [block for block in self._blocks if block.is_new or all_of_them]
-        for block in taken:
+        blocks = [block for block in self._blocks if block.is_new or all_of_them]
+        for block in blocks:
             block.is_new = False
-        return taken, self._forgotten
+        return blocks, self._forgotten
 
     def take_changes(self) -> list[Change]:
-        """Returns what has changed since the last call, so that :meth:`restore` can bring it back."""
+        """Returns the changes to single rows since the last call, for :meth:`restore`."""
         changed = self._changed
         self._changed = {}
         return [Change(key, self._rows.get(key), self._ends.get(key, TIME_MIN)) for key in changed]
 
     def all_rows(self) -> list[Change]:
-        """Returns all rows in the same way."""
+        """Returns all single rows as changes, for :meth:`restore`, and resets change tracking."""
         self._changed = {}
         return [Change(key, row, self._ends.get(key, TIME_MIN)) for key, row in self._rows.items()]
 
@@ -215,6 +216,7 @@ class ViewTable:
             self._leave_window(key, end)
 
     def _leave_window(self, key: bytes, end: int) -> None:
+        """Removes a key from the index of keys by window end."""
         keys = self._keys[end]
         keys.remove(key)
         if not keys:
@@ -222,6 +224,6 @@ class ViewTable:
 
 
 def _changes_of(block: Block) -> Iterator[Change]:
-    """Yields the rows of a block as single ones."""
+    """Yields each row of a block as a change."""
     for (key, row), end in zip(block.rows(), block.ends(), strict=True):
         yield Change(key, row, end)

@@ -1,16 +1,17 @@
 """Decides whether a worker may skip a bad row, and writes the dead letter if so.
 
-A row is bad if it cannot be parsed, or if an expression or a function fails on it. Readers and operators ask the
-:func:`current` :class:`BadRows`, which is a context variable as :mod:`mrcore.base.findings` has one. If a row may not
-be skipped, they stop before it; the stream then publishes what it has read, and ends with :attr:`BadRows.error`.
+A row is bad if it cannot be parsed, or if an expression or a user function fails on it. Readers and operators consult
+the :func:`current` :class:`BadRows`, a context variable like that of :mod:`mrcore.base.findings`. If a row may not be
+skipped, they stop before it. The stream then publishes the rows read so far, and fails with :attr:`BadRows.error`.
 
-To skip a row, an operator must take rows one by one, and hold back what it makes of each: it must be *careful*. That
-takes time, so a stream without ``skip_bad`` is not. When one of its operators fails, it goes back to the last snapshot,
-and reads the same rows again with care.
+To skip a row, an operator must process rows one at a time and buffer the output of each, which is called *careful*
+mode. That is slow, so a stream without ``skip_bad`` does not use it. If an operator of such a stream fails, the stream
+restarts from the last checkpoint and rereads the same rows in careful mode.
 
-A rate applies to the last 50,000 to 100,000 rows of a partition, and so depends on nothing but these rows. It counts
-1,000 good rows more, because the share in the first rows says little. A replay skips what the journal says
-(:class:`mrcore.storage.epochs.epoch_records.Skips`); further failures of functions follow ``skip_bad``.
+A rate limit applies to the last 50,000 to 100,000 rows of a partition, and so depends only on those rows. It assumes
+1,000 additional good rows, because the rate among the first few rows is not meaningful. A replay skips the rows
+recorded in the journal (:class:`mrcore.storage.epochs.epoch_records.Skips`); further failures of user functions are
+subject to ``skip_bad``.
 """
 
 from __future__ import annotations
@@ -34,14 +35,17 @@ if TYPE_CHECKING:
     from mrcore.storage.epochs.epoch_records import Skips
 
 TEXT_BYTES = 64 << 10
-"""Of the text in a letter."""
+"""The maximum size of a row's text in a dead letter."""
 
 Recent = tuple[int, int, int]
-"""The number of the block with the last bad row, and how many bad rows it and the block before it have."""
+"""The index of the block of rows with the last bad row, and the bad-row counts of that and the previous block."""
 
 
 class Retry(NamedTuple):
-    """A failure that is to be found again with care: in a partition, before it has so many records."""
+    """A failure whose row new workers must locate.
+
+    It occurred within the first ``records`` records of ``partition``.
+    """
 
     partition: str
     records: int
@@ -49,13 +53,13 @@ class Retry(NamedTuple):
 
 
 class Skipping(NamedTuple):
-    """What a worker must know to skip rows.
+    """A worker's settings for skipping bad rows.
 
     Attributes:
-        state: the folder of the stream.
-        takes_unreadable: rows that cannot be parsed have no limit.
-        journalled: the epochs of the journal have skipped at most so many rows.
-        is_strict: whether a replay may skip no others.
+        state: the stream's state directory.
+        takes_unreadable: whether unparsable rows are skipped without a limit.
+        journalled: an upper bound on the rows skipped in the journal's epochs.
+        is_strict: whether a replay may skip only the rows that the journal records.
     """
 
     limit: SkipLimit = SkipLimit()
@@ -67,24 +71,24 @@ class Skipping(NamedTuple):
 
 
 class History:
-    """The bad rows of a partition.
+    """The record of a partition's bad rows.
 
     Attributes:
-        failed, failed_offsets: as of :class:`mrcore.storage.epochs.epoch_records.Skips`, since the last cut.
-        replayed: what the epoch that is read again has skipped.
-        known: its rows that functions failed on.
+        failed, failed_offsets: for the current epoch; see :class:`mrcore.storage.epochs.epoch_records.Skips`.
+        replayed: the journaled skips of the epoch being replayed.
+        known: the numbers of that epoch's rows on which user functions failed.
     """
 
     def __init__(self, skips: Skips | None) -> None:
         self.recent: Recent = (0, 0, 0) if skips is None else skips.recent
         self.failed: list[int] = []
         self.failed_offsets: list[int] = []
-        self.known_offsets: dict[int, int] = {}  # the journal's entry in ``failed`` for each of its offsets
+        self.known_offsets: dict[int, int] = {}  # maps a message offset to its journaled entry in ``failed``
         self.replayed: Skips | None = None
         self.known: frozenset[int] = frozenset()
 
     def replay(self, skips: Skips | None) -> None:
-        """Begins to read an epoch again; None: it has skipped nothing, or is over."""
+        """Loads the journaled skips of an epoch to replay. Pass None if it has none, or when the replay ends."""
         self.replayed = skips
         self.known = frozenset(() if skips is None else skips.failed)
         self.recent = self.recent if skips is None else skips.recent
@@ -92,27 +96,27 @@ class History:
 
     def renumber(self, first: int, offsets: Sequence[int]) -> None:
         """Sets ``known`` for a replayed batch of messages, whose first record has the number ``first``."""
-        known = self.known_offsets
+        entry_by_offset = self.known_offsets
         self.known = frozenset(
             [
-                ~number if known[offset] < 0 else number
+                ~number if entry_by_offset[offset] < 0 else number
                 for number, offset in enumerate(offsets, first)
-                if offset in known
+                if offset in entry_by_offset
             ]
         )
 
 
 class BadRows:
-    """The bad rows of a worker. Inside of ``with``, it is the current one.
+    """Handles the bad rows of a worker. Inside a ``with`` block, :func:`current` returns it.
 
     Attributes:
-        file, history: of the partition that is being read; the worker sets them.
-        first: number of the first record of the file's batch.
-        is_forked: whether several operators read that batch, of which one may skip a row that the others take.
-        is_replaying: whether the epoch at work is one of the journal.
-        count: rows that were skipped since :meth:`take_count`.
-        results: number of rows of groups that have come to steps behind the groups.
-        error: why the stream has to end; None: it goes on.
+        file, history: the reader and the bad-row record of the partition being read; the worker sets them.
+        first: the number of the first record in the current batch.
+        is_forked: whether several operators read that batch, so that one may skip a row that the others accept.
+        is_replaying: whether the current epoch is replayed from the journal.
+        count: the number of rows skipped since :meth:`take_count`.
+        results: the number of aggregated rows that have reached the steps after an aggregation.
+        error: the error with which the stream must end, or None.
     """
 
     def __init__(self, skipping: Skipping, worker: int) -> None:
@@ -121,7 +125,7 @@ class BadRows:
         self._is_careful = bool(skipping.limit or skipping.takes_unreadable or skipping.retry)
         self._tokens: list[Token[BadRows]] = []
         self._of_results = History(None)
-        self._journalled = skipping.journalled  # less the results that the replay has skipped
+        self._journalled = skipping.journalled  # decremented for each result that the replay skips
         self.file: PartitionReader[Any]
         self.history = History(None)
         self.is_replaying = False
@@ -140,24 +144,24 @@ class BadRows:
 
     @property
     def is_careful(self) -> bool:
-        """Whether operators have to find out on which row they fail."""
+        """Whether operators must identify the individual row on which they fail."""
         return self._is_careful or self.history.replayed is not None
 
     @property
     def may_skip_results(self) -> bool:
-        """Whether :meth:`skip_result` may return."""
+        """Whether :meth:`skip_result` can skip a row, rather than always raising."""
         return bool(self._skipping.limit or (self.is_replaying and self._journalled))
 
     @property
     def skips_unreadable(self) -> bool:
-        """Whether it is worth looking for the end of a row that cannot be parsed."""
+        """Whether an unparsable row might be skipped, so that searching for its end is worthwhile."""
         return bool(self._skipping.limit or self._skipping.takes_unreadable) and not self.is_replaying
 
     def skip_unreadable(self, row: SkippedRow, error: Callable[[], MrcoreError]) -> bool:
-        """Returns whether the next row of the file, which cannot be parsed, is skipped.
+        """Skips the file's next row, which cannot be parsed, if that is allowed. Returns whether it did.
 
         Args:
-            error: returns what to tell the user if it is not.
+            error: builds the error to report if the row may not be skipped.
         """
         file = self.file
         replayed = self.history.replayed
@@ -166,8 +170,8 @@ class BadRows:
                 raise error()
         elif self._skipping.takes_unreadable and not self._skipping.limit:
             self._write(row)
-        elif why := self._refusal(self.history, file.rows + file.unreadable):
-            self.error = _with(error(), why)
+        elif refusal := self._refusal(self.history, file.rows + file.unreadable):
+            self.error = _with(error(), refusal)
             return False
         else:
             self._write(row)
@@ -175,24 +179,26 @@ class BadRows:
         return True
 
     def skip_failed(self, index: int, error: MrcoreError, reason: str, *, is_partial: bool = False) -> bool:
-        """Returns whether a row of the batch is skipped. If not, the file goes back to it.
+        """Skips a row on which an expression or a user function failed, if allowed. Returns whether it did.
+
+        Otherwise :attr:`error` is set, and the reader is rewound to that row.
 
         Args:
-            index: of the row; in text, of the line's first byte.
-            error: of a function, or else of an expression.
-            is_partial: something of the row counts, so a replay has to run the functions on it.
+            index: the row's index in the batch; for text, the index of the line's first byte.
+            error: a UserCodeError from a user function, or else the error of an expression.
+            is_partial: whether part of the row's output was kept, so that a replay must run the functions on it.
         """
         is_function = isinstance(error, UserCodeError)
         if self.is_replaying and (not is_function or ~(self.first + index) in self.history.known):
-            self.count += not is_function  # the worker counts those that the journal lists
+            self.count += not is_function  # the worker counts the function failures that the journal lists
             return True
         row, number = self.file.locate(index)
-        if why := self._refusal(self.history, number):
+        if refusal := self._refusal(self.history, number):
             place = f"{shown(row.path)}, " + (f"byte {row.byte:,}" if row.byte >= 0 else f"row {row.before + 1:,}")
             if row.unit == OFFSET:
                 place = f"{shown(row.path)}, offset {row.at}"
-            self.error = _with(error, why if f"{place}:" in str(error) else f"The row is in {place}. {why}")
-            if self.is_replaying:  # whose cut is fixed
+            self.error = _with(error, refusal if f"{place}:" in str(error) else f"The row is in {place}. {refusal}")
+            if self.is_replaying:  # a replayed epoch cannot end early
                 raise self.error
             self.file.go_back(index)
             return False
@@ -204,35 +210,35 @@ class BadRows:
         return True
 
     def skip_result(self, row: object, error: MrcoreError, reason: str) -> None:
-        """Skips the row of a group on which a step behind the groups has failed, which :attr:`results` includes.
+        """Skips an aggregated row on which a later step failed. :attr:`results` must already count that row.
 
         Raises:
-            MrcoreError: the error, if it may not be skipped.
+            MrcoreError: ``error``, if the row may not be skipped.
         """
         if not is_of_row(error):
             raise error
-        if self.is_replaying and self._journalled:  # the journal does not say which results have failed
+        if self.is_replaying and self._journalled:  # the journal does not record which results failed
             self._journalled -= 1
-        elif why := self._refusal(self._of_results, self.results - 1):
-            raise _with(error, why)
+        elif refusal := self._refusal(self._of_results, self.results - 1):
+            raise _with(error, refusal)
         self._write(SkippedRow(b"", -1, -1, -1, "row", "", reason, text_of(row)))
 
     def take_count(self) -> list[tuple[str, int]]:
-        """Hands the letters over to the coordinator. Returns the counter of their rows, unless there are none."""
+        """Flushes the dead letters for the coordinator, and returns and resets the skip counter, if nonzero."""
         self._spool.close()
         count = self.count
         self.count = 0
         return [("records_skipped", count)] if count else []
 
     def _refusal(self, history: History, number: int) -> str:
-        """Counts a bad row that has so many before it. Returns why it may not be skipped; empty: it may."""
+        """Returns why the bad row with index ``number`` may not be skipped, or counts it and returns ""."""
         if self.is_replaying and self._skipping.is_strict:
             return "It did not fail before the restart"
         (block, in_block, in_previous) = history.recent
-        if (now := number // BLOCK_ROWS) != block:
-            in_previous = in_block if now == block + 1 else 0
+        if (current_block := number // BLOCK_ROWS) != block:
+            in_previous = in_block if current_block == block + 1 else 0
             in_block = 0
-            block = now
+            block = current_block
         bad = 1 + in_block + in_previous
         rows = 1 + number - max(0, block - 1) * BLOCK_ROWS
         if objection := self._skipping.limit.stream_objection(bad, rows, self._spool.next_number):
@@ -241,6 +247,7 @@ class BadRows:
         return ""
 
     def _write(self, row: SkippedRow) -> None:
+        """Writes a row's dead letter to the spool, and counts the row."""
         reason = f"in a replay: {row.reason}" if self.is_replaying else row.reason
         row = msgspec.structs.replace(row, reason=plain_text(reason), text=row.text[:TEXT_BYTES].rstrip(b"\r\n"))
         self._spool.add(msgspec.json.encode(row.as_dict()))
@@ -251,17 +258,17 @@ _CURRENT = ContextVar[BadRows]("bad rows")
 
 
 def current() -> BadRows:
-    """Returns the bad rows of the worker that runs in this thread. Outside of a worker, none is skipped."""
+    """Returns the bad-row handler of this thread's worker; outside a worker, a handler that skips nothing."""
     return _CURRENT.get(None) or BadRows(Skipping(), 0)
 
 
-def row_at(path: bytes, at: int, text: bytes | bytearray, column: str = "", reason: str = "") -> SkippedRow:
-    """Returns the letter for a row that begins at an offset of a file."""
-    return SkippedRow(path, at, at, -1, "row", column, reason, bytes(text[:TEXT_BYTES]))
+def row_at(path: bytes, offset: int, text: bytes | bytearray, column: str = "", reason: str = "") -> SkippedRow:
+    """Returns the dead letter for the row that starts at a byte offset of a file."""
+    return SkippedRow(path, offset, offset, -1, "row", column, reason, bytes(text[:TEXT_BYTES]))
 
 
 def is_of_row(error: MrcoreError) -> bool:
-    """Whether an error may be the fault of a row. It is not if memory has run out, or a function wants to exit."""
+    """Returns whether a row may have caused an error, as opposed to a lack of memory or a request to exit."""
     cause = error.__cause__
     if isinstance(error, UserCodeError):
         return cause is None or (isinstance(cause, Exception) and not isinstance(cause, MemoryError))
@@ -276,10 +283,11 @@ def expression_error(reason: str) -> MrcoreError:
 
 
 def reason_of(error: UserCodeError, where: str) -> str:
-    """Returns what the error of a function says before it names the place."""
+    """Returns a user function's error message up to the location ``where``."""
     return str(error).partition(f": {where}")[0]
 
 
 def _with(error: MrcoreError, remedy: str) -> MrcoreError:
+    """Appends a sentence to an error's message, and returns the error."""
     error.args = (f"{error}. {remedy}",)
     return error

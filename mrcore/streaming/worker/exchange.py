@@ -1,9 +1,10 @@
-"""Brings the records that an operator closes to the workers that make rows of them.
+"""The shuffle of a stream: moves an operator's closed records to the workers that turn them into rows.
 
-Each worker groups what it reads, so a key may have a part in each of them. When an operator closes, a worker lays down
-its records in a file of its own, divided by their keys. The others read there what belongs to them, and then close the
-next operator. The files have no names and are written over at the next end of an epoch, so the bytes rarely reach a
-disk. Yet they may be more than fit in memory. ``docs/internals/design/streams.md`` has the reasons.
+Each worker aggregates the rows that it reads, so every worker may hold partial state for a key. When an operator
+closes, each worker writes its records to its own file, divided by key into *parts*. Each worker reads its parts from
+all files, and then closes the next operator. The files are anonymous and are overwritten at the end of the next epoch,
+so the data rarely reaches the disk, yet may be larger than memory. ``docs/internals/design/streams.md`` explains the
+design.
 """
 
 from __future__ import annotations
@@ -24,19 +25,19 @@ if TYPE_CHECKING:
     """See :meth:`mrcore.streaming.operators.base.StatefulOperator.divide`."""
 
 KEPT_BYTES = 16 << 20
-"""A file that has grown larger gives its bytes back."""
+"""An exchange file that has grown beyond this size is truncated before it is reused."""
 
 Pieces = tuple[tuple[int, int], ...]
-"""Places and sizes of blocks in the file of a worker. Their records are in order."""
+"""The (offset, size) of each block of one sorted run in a worker's exchange file."""
 Strands = tuple[tuple[Pieces, ...], ...]
-"""What a worker has laid down for a part, by strand; see :meth:`StatefulOperator.close`."""
+"""A worker's runs for one part, by strand (a sorted output of :meth:`StatefulOperator.close`)."""
 
 
 class Laid(NamedTuple):
-    """A worker has laid down the records that an operator has closed.
+    """Reports that a worker has written an operator's closed records to its exchange file.
 
     Attributes:
-        parts: where those of each part are, which becomes a file of rows.
+        parts: the locations of each part's records. A part is the set of keys that goes into one output file.
     """
 
     worker: int
@@ -45,10 +46,10 @@ class Laid(NamedTuple):
 
 
 class Merge(NamedTuple):
-    """Have a worker make the rows of its parts.
+    """Instructs a worker to merge its parts from the exchange files into rows.
 
     Attributes:
-        parts: the number of each, and what the workers have laid down for it.
+        parts: for each part, its number and the locations of its records in each worker's file.
     """
 
     worker: int
@@ -57,11 +58,11 @@ class Merge(NamedTuple):
 
 
 class Exchange:
-    """The place of one worker among all.
+    """One worker's access to the exchange: it writes its own file, and reads the files of all workers.
 
     Args:
-        files: descriptors, one of each worker, from :func:`open_files`.
-        folder: in which they are, for errors.
+        files: one descriptor per worker, from :func:`open_files`.
+        folder: the directory of the files, for error messages.
     """
 
     def __init__(self, files: Sequence[int], number: int, folder: bytes) -> None:
@@ -71,47 +72,48 @@ class Exchange:
         self._size = 0
 
     def begin_epoch(self) -> None:
-        """Has the next records written over those of the epoch before, which nobody reads any more."""
+        """Rewinds this worker's file, so that new records overwrite the previous epoch's, which are consumed."""
         if self._size > KEPT_BYTES:
             os.ftruncate(self._own, 0)
         self._size = 0
 
     def lay(self, closed: Sequence[Sequence[Iterable[Buffer]]], parts: int, divide: Divide) -> tuple[Strands, ...]:
-        """Lays down records, behind those of the operators that have closed before.
+        """Appends an operator's closed records to this worker's file, and returns their locations by part.
 
         Args:
-            closed: the strands of one operator, in each part of the worker.
+            closed: the operator's strands (sorted outputs), for each of the worker's operator graphs.
         """
-        laid = [[self._lay(one, parts, divide) for one in strand] for strand in zip(*closed, strict=True)]
+        # Indexed by [strand][graph][part]. The result is indexed by [part][strand], without empty runs.
+        locations = [[self._lay(blocks, parts, divide) for blocks in strand] for strand in zip(*closed, strict=True)]
         return tuple(
             [
-                tuple([tuple([found[part] for found in strand if found[part]]) for strand in laid])
+                tuple([tuple([by_part[part] for by_part in strand if by_part[part]]) for strand in locations])
                 for part in range(parts)
             ]
         )
 
     def _lay(self, blocks: Iterable[Buffer], parts: int, divide: Divide) -> list[Pieces]:
-        """Returns where the records of each part are."""
-        found: list[list[tuple[int, int]]] = [[] for _ in range(parts)]
+        """Writes a sorted run divided into parts, and returns the (offset, size) of each part's blocks."""
+        locations: list[list[tuple[int, int]]] = [[] for _ in range(parts)]
         for block in blocks:
             divided, sizes = divide(block, parts)
-            at = self._write(divided)
+            offset = self._write(divided)
             for part, size in enumerate(sizes):
                 if size:
-                    found[part].append((at, size))
-                    at += size
-        return list(map(tuple, found))
+                    locations[part].append((offset, size))
+                    offset += size
+        return list(map(tuple, locations))
 
     def read(self, part: Sequence[Strands]) -> list[list[Iterator[bytes]]]:
-        """Returns what the workers have laid down for a part: of each strand, the blocks of all who have some."""
+        """Returns, for each strand of a part, the sorted runs that the workers wrote, as iterators of blocks."""
         return [
-            [_blocks(file, pieces) for file, laid in zip(self._files, strand, strict=True) for pieces in laid]
+            [_blocks(file, pieces) for file, runs in zip(self._files, strand, strict=True) for pieces in runs]
             for strand in zip(*part, strict=True)
         ]
 
     def _write(self, data: bytes) -> int:
-        """Appends bytes, and returns where they are."""
-        at = self._size
+        """Appends bytes to this worker's file, and returns their offset."""
+        offset = self._size
         view = memoryview(data)
         try:
             while view:
@@ -120,32 +122,32 @@ class Exchange:
                 view = view[written:]
         except OSError as error:
             raise write_error(self._folder, error) from error
-        return at
+        return offset
 
 
 def open_files(folder: bytes, workers: int) -> list[int]:
-    """Returns descriptors of new files without names, one for each worker."""
-    found = list[int]()
+    """Creates one anonymous temporary file per worker, and returns their descriptors."""
+    fds = list[int]()
     with writing(folder):
         for _ in range(workers):
             with tempfile.TemporaryFile(dir=folder, buffering=0) as file:
-                found.append(os.dup(file.fileno()))
-    return found
+                fds.append(os.dup(file.fileno()))
+    return fds
 
 
-def merges_of(laid: Sequence[Laid], workers: int) -> list[Merge]:
-    """Returns what each worker has to merge, when all have laid down their records.
+def merges_of(reports: Sequence[Laid], workers: int) -> list[Merge]:
+    """Returns a merge instruction for each worker, assigning the parts round-robin.
 
     Args:
-        laid: in the order of the workers.
+        reports: every worker's report of its written records, in worker order.
     """
-    numbers = range(len(laid[0].parts))
-    parts = [(part, tuple([one.parts[part] for one in laid])) for part in numbers]
-    return [Merge(worker, laid[0].epoch, tuple(parts[worker::workers])) for worker in range(workers)]
+    numbers = range(len(reports[0].parts))
+    parts = [(part, tuple([report.parts[part] for report in reports])) for part in numbers]
+    return [Merge(worker, reports[0].epoch, tuple(parts[worker::workers])) for worker in range(workers)]
 
 
 def _blocks(file: int, pieces: Pieces) -> Iterator[bytes]:
-    for at, size in pieces:
-        block = os.pread(file, size, at)
-        assert len(block) == size, "a worker has laid down less than it says"
+    for offset, size in pieces:
+        block = os.pread(file, size, offset)
+        assert len(block) == size, "the exchange file is shorter than its worker reported"
         yield block

@@ -1,6 +1,7 @@
-"""Reads a partition as it grows: a file, and all that it is rotated into.
+"""Reads a partition as it grows: a file, and its successors after rotation.
 
-What reads rows or text out of it knows where they end. A line that somebody is writing waits for its end.
+Subclasses parse rows or text, and determine where records end. An unterminated last line (the *tail*) is held back
+until the writer completes it.
 """
 
 from __future__ import annotations
@@ -29,12 +30,12 @@ _TOO_LONG = "a row that is too long for the memory of the stream, or a quote tha
 
 
 class Opened(NamedTuple):
-    """The present file of a partition, for those who look back in it.
+    """The current file of a partition, for code that rereads earlier parts of it.
 
     Attributes:
-        fd, path: of the file as it is.
-        packing: the format in which it is compressed; empty: it is not.
-        padding: how many NUL bytes its text begins with.
+        fd, path: the raw file on disk.
+        packing: its compression format; empty if it is not compressed.
+        padding: the number of NUL bytes at the start of its text.
     """
 
     fd: int
@@ -44,44 +45,47 @@ class Opened(NamedTuple):
 
 
 class FollowedFile(PartitionReader[B]):
-    """A partition of files.
+    """The base class for readers of a growing, possibly rotated file.
 
     Args:
-        position: where to begin; None: at the beginning.
-        records: number of records before the position.
+        position: where to start; None for the beginning.
+        records: the number of records before that position.
 
     Attributes:
-        complete: returns a batch with what the file itself does not have; None: it has all.
+        complete: adds to a batch the columns that are not stored in the file; None if there are none.
     """
 
     def __init__(self, lineage: Growing, position: Position | None, records: int = 0) -> None:
         super().__init__(records)
         self._lineage = lineage
         self._offset = lineage.open(position)
-        self._tail = b""  # what stands behind the last record, when the last read found no record
+        self._tail = b""  # the bytes after the last complete record, if the last read found no record
         self.complete: Callable[[B], B] | None = None
         self._until: Position | None = None  # where a replay stops
-        self._jumps_ahead: list[tuple[Position, int]] = []  # of the epoch that is read again; the next one is the last
-        self._long: tuple[MrcoreError, int] | None = None  # the tail is too long: its error, and how far it has no end
-        self._before_tail: tuple[Position | None, int] | None = None  # while it is taken: position and rows before it
+        # The lines that the replayed epoch skipped, as (position, end offset), the next one last.
+        self._jumps_ahead: list[tuple[Position, int]] = []
+        # Set if the tail is too long: its error, and the offset up to which no newline was found.
+        self._long: tuple[MrcoreError, int] | None = None
+        # While the tail is being parsed: the position and the row count before it.
+        self._before_tail: tuple[Position | None, int] | None = None
 
     @property
     def is_costly_to_leave(self) -> bool:
-        """Whether to read on here, although others are behind."""
+        """Whether to keep reading this partition even if others lag in event time."""
         return self._lineage.is_costly_to_leave
 
     @property
     def position(self) -> Position | None:
-        """Behind the last record that was read; None: there is no file yet."""
+        """The position after the last record read; None if there is no file yet."""
         return self._lineage.position(self._offset) if self._before_tail is None else self._before_tail[0]
 
     @property
     def has_moved(self) -> bool:
-        """Whether a file was left since the last call of :meth:`take_position`."""
+        """Whether the reader has moved to another file since the last :meth:`take_position`."""
         return isinstance(self._lineage, Lineage) and bool(self._lineage.passed)
 
     def take_position(self) -> Position | None:
-        """Returns the position for the journal: with the ends of the files that were left since the last call."""
+        """Returns the position for the journal, including the ends of the files finished since the last call."""
         position = self.position
         lineage = self._lineage
         if position is None or not isinstance(lineage, Lineage):
@@ -92,24 +96,26 @@ class FollowedFile(PartitionReader[B]):
 
     @property
     def can_halt(self) -> bool:
-        """Whether :attr:`position` is right after a read has stopped before a row. Amid a tail, nobody knows it."""
+        """Whether :attr:`position` is exact after stopping before a bad row. It is not partway through a tail."""
         return self._before_tail is None or self._before_tail[1] == self.records + self.unreadable
 
     @property
     def file_key(self) -> tuple[int, int]:
-        place = self.position
-        return (0, 0) if place is None else (place.file.inode, place.file.born_ns)
+        position = self.position
+        return (0, 0) if position is None else (position.file.inode, position.file.born_ns)
 
     def cut(self, *, is_first: bool) -> bytes:
-        place = self.take_position()
-        if place is not None and is_first:
-            place = msgspec.structs.replace(place, began=self._lineage.beginning)
-        return b"" if place is None else msgspec.msgpack.encode(place)
+        position = self.take_position()
+        if position is not None and is_first:
+            position = msgspec.structs.replace(position, began=self._lineage.beginning)
+        return b"" if position is None else msgspec.msgpack.encode(position)
 
     def begin_replay(self, position: bytes, jumps: Iterable[tuple[bytes, int]]) -> None:
-        """Also has the next reads skip the lines that were skipped when the same epoch was read first."""
+        """Limits reads to ``position``, and makes them skip the lines (``jumps``) that the first read skipped."""
         self._until = msgspec.msgpack.decode(position, type=Position) if position else None
-        self._jumps_ahead = [(msgspec.msgpack.decode(place, type=Position), end) for place, end in jumps][::-1]
+        self._jumps_ahead = [
+            (msgspec.msgpack.decode(jump_position, type=Position), end) for jump_position, end in jumps
+        ][::-1]
 
     def end_replay(self, *, is_finished: bool) -> None:
         self.catch_up(self._until, is_finished=is_finished)
@@ -117,11 +123,11 @@ class FollowedFile(PartitionReader[B]):
         self._until = None
 
     def read(self, now_s: float, until: Position | None = None) -> Iterator[B]:
-        """Yields the batches of one read, each valid until the next one. If there is none, it is at its end for now.
+        """Yields the batches of one read, each valid until the next. Yields none if there is no new input.
 
         Args:
             now_s: seconds since 1970.
-            until: a position behind which nothing is read. It must not be before the present one.
+            until: the position at which to stop. It must not precede the current position.
         """
         until = until or self._until
         if until is not None and until.passed is not None and isinstance(self._lineage, Lineage):
@@ -138,9 +144,10 @@ class FollowedFile(PartitionReader[B]):
                 self._taken += self._size_since(before)
             is_done = 0 <= stop <= self._offset
             if self._offset > before and (records, unreadable) == (self.records, self.unreadable) and not is_done:
-                continue  # a window of empty lines is not the end
+                continue  # a buffer of empty lines is not the end of the input
             if self._offset > before or before == stop:
                 return
+            # No complete record is left. The lineage decides whether to wait, retry or move to the next file.
             lineage = self._lineage
             fd = os.dup(lineage.fd) if self._tail else -1  # because the lineage may close it
             file = Opened(fd, lineage.path, lineage.packing)
@@ -151,7 +158,8 @@ class FollowedFile(PartitionReader[B]):
                     return
                 if end is End.AGAIN:
                     continue
-                if end in (End.NEXT, End.FINISHED) and self._tail:  # the file is complete: its last line needs no end
+                # The file is complete, so its last line needs no newline.
+                if end in (End.NEXT, End.FINISHED) and self._tail:
                     self._before_tail = before_tail
                     yield from self._take_last_line(file)
             finally:
@@ -163,7 +171,7 @@ class FollowedFile(PartitionReader[B]):
                 return
 
     def _read_again(self, lineage: Lineage, ends: Sequence[Position]) -> Iterator[B]:
-        """Yields all batches up to the last of some positions, and leaves a file at each of the others."""
+        """Yields all batches up to the last position in ``ends``, switching files at each earlier position."""
         for end, following in zip(ends, [*ends[1:], None], strict=True):
             if end.number < lineage.number:
                 continue
@@ -176,6 +184,7 @@ class FollowedFile(PartitionReader[B]):
                 self._change_file()
 
     def _take_up_to(self, end: Position) -> Iterator[B]:
+        """Yields the current file's batches up to ``end``, including an unterminated last line if it is complete."""
         self._offset = self._offset or self._lineage.begin(is_replay=True)
         stop = self._offset_of(end)
         before = -1
@@ -192,6 +201,7 @@ class FollowedFile(PartitionReader[B]):
             self._long = None
 
     def _take_last_line(self, file: Opened) -> Iterator[B]:
+        """Yields the unterminated last line of a complete file, or skips it if it is too long."""
         self._taken += len(self._tail)
         if self._long is None:
             yield from self._completed(self._take_tail(file))
@@ -199,9 +209,11 @@ class FollowedFile(PartitionReader[B]):
             self._skip_line(file.path, self._tail, _TOO_LONG, self._long[0])
 
     def _completed(self, batches: Iterator[B]) -> Iterator[B]:
+        """Applies :attr:`complete`, if set, to each batch."""
         return batches if self.complete is None else map(self.complete, batches)
 
     def _change_file(self) -> None:
+        """Resets the per-file state for the next file."""
         self._offset = 0
         self._tail = b""
         self._long = None
@@ -209,13 +221,13 @@ class FollowedFile(PartitionReader[B]):
         self._begin_file()
 
     def catch_up(self, position: Position | None, *, is_finished: bool) -> None:
-        """Goes on to a position of an earlier run, before which all rows were read.
+        """Advances to a position from an earlier run. All rows before it must have been read already.
 
         Args:
-            is_finished: that run has found the end there, so this one ends whatever was written behind it since.
+            is_finished: whether the partition ended there in that run. It then ends now too, ignoring later writes.
 
         Raises:
-            InputError: there are rows before that which nobody has read.
+            InputError: there are unread rows before the position.
         """
         if position is not None and (position.passed is not None or (is_finished and self._offset_of(position) < 0)):
             for _ in self.read(math.inf, position):
@@ -230,11 +242,11 @@ class FollowedFile(PartitionReader[B]):
 
     @property
     def _end(self) -> int:
-        """The offset behind all that was there at the last read."""
+        """The end offset of the data seen by the last read."""
         return self._offset + len(self._tail) if self._long is None else self._long[1]
 
     def _take_or_jump(self, stop: int) -> Iterator[B]:
-        """Does what :meth:`_take` does, unless a line has to be skipped first."""
+        """Returns the next batches, or none if this call skips a line: one that is too long, or was skipped before."""
         jump = self._offset_of(self._jumps_ahead[-1][0]) if self._jumps_ahead else -1
         if jump == self._offset:
             self._offset = self._jumps_ahead.pop()[1]
@@ -247,13 +259,13 @@ class FollowedFile(PartitionReader[B]):
         return iter(())
 
     def _note_unread(self) -> None:
-        """Notes that :attr:`bytes_max` has ended a read before the last line that is there."""
+        """Records that :attr:`bytes_max` ended a read before the last available line."""
         self.is_at_end = False
         if isinstance(self._lineage, Lineage):
             self._lineage.note_unread()
 
     def _skip_long_line(self, text: bytearray, error: MrcoreError) -> None:
-        """Skips the line at the offset, of whose row a full buffer has the beginning, as soon as it has an end."""
+        """Skips the current line, whose row overflows the buffer ``text``, as soon as its newline is found."""
         bad = bad_rows.current()
         end = text.find(b"\n") + 1
         self._tail = bytes(text[: min(end or len(text), bad_rows.TEXT_BYTES)])
@@ -262,17 +274,18 @@ class FollowedFile(PartitionReader[B]):
         else:
             self._find_end_of_line(error, self._offset + len(text))
 
-    def _find_end_of_line(self, error: MrcoreError, at: int) -> None:
+    def _find_end_of_line(self, error: MrcoreError, offset: int) -> None:
+        """Searches from ``offset`` for the end of an overlong line and skips it, or saves the search position."""
         buffer = bytearray(bad_rows.TEXT_BYTES)
-        while held := self._lineage.read_into(buffer, at):
-            if end := buffer.find(b"\n", 0, held) + 1:
-                self._jump(at + end, self._tail, _TOO_LONG, error)
+        while bytes_read := self._lineage.read_into(buffer, offset):
+            if end := buffer.find(b"\n", 0, bytes_read) + 1:
+                self._jump(offset + end, self._tail, _TOO_LONG, error)
                 return
-            at += held
-        self._long = error, at
+            offset += bytes_read
+        self._long = error, offset
 
     def _jump(self, end: int, text: bytes, reason: str, error: MrcoreError) -> None:
-        """Skips the text up to an offset, and notes that for a replay, which might decide otherwise."""
+        """Skips to the offset ``end``, and records the skip so that a replay makes the same decision."""
         self._skip_line(self._lineage.path, text, reason, error)
         if not bad_rows.current().is_replaying:
             self.jumps.append((msgspec.msgpack.encode(self.position), end))
@@ -281,35 +294,36 @@ class FollowedFile(PartitionReader[B]):
         self._long = None
 
     def _skip_line(self, path: bytes, text: bytes, reason: str, error: MrcoreError) -> None:
+        """Reports the current line as unparsable, and raises Halted if it may not be skipped."""
         if not bad_rows.current().skip_unreadable(bad_rows.row_at(path, self._offset, text, "", reason), lambda: error):
             raise Halted
 
     def _offset_of(self, position: Position) -> int:
-        """Returns the offset of a position in the present file; -1: it is in another one."""
+        """Returns the offset of a position in the current file, or -1 if it is in another file."""
         return self._lineage.offset_of(position)
 
     def _size_since(self, offset: int) -> int:
-        """Returns the bytes between an offset of the present file and the present one."""
+        """Returns the number of bytes read since ``offset`` in the current file."""
         return self._offset - offset
 
     def _begin_file(self) -> None:
-        """Called when the lineage has gone on to another file."""
+        """A hook that is called after the lineage has moved to another file."""
 
     def _take(self, stop: int) -> Iterator[B]:
-        """Yields what is there, up to a window, and moves the offset. If there is no record, keeps the tail.
+        """Yields up to one buffer of records and advances the offset. Without a complete record, sets the tail.
 
         Args:
-            stop: only records that begin before this offset are wanted; -1: all.
+            stop: only records that begin before this offset are read; -1 means no limit.
         """
         raise NotImplementedError
 
     def _take_tail(self, file: Opened) -> Iterator[B]:
-        """Yields the tail as the last record of a complete file."""
+        """Yields the unterminated last line of a complete file as a record."""
         raise NotImplementedError
 
 
 def _has_other_bytes(before: Position | None, now: Position | None) -> bool:
-    """Whether two positions are the same place of one file, and different bytes precede it."""
+    """Returns whether two positions have the same file and offset, but different bytes before them."""
     if before is None or now is None:
         return False
     is_same_place = (before.file.key, before.offset, before.checked) == (now.file.key, now.offset, now.checked)

@@ -1,6 +1,6 @@
-"""Reads the rows of a partition as they come, in batches of columns.
+"""Reads the rows of a growing text file, in batches of columns.
 
-A row counts when its line has ended. So a writer may be in the middle of a row, and the reader waits for the rest.
+A row is read only once its line is terminated. If a writer is in the middle of a row, the reader waits for the rest.
 """
 
 from __future__ import annotations
@@ -34,19 +34,19 @@ if TYPE_CHECKING:
     from mrcore.kernels.values.columns import Columns, TextReader
 
 QUOTE_S = 2.0
-"""With ``skip_bad``, a quote is a stray one if it stays open for so long although a sound row follows its line."""
+"""With ``skip_bad``, a quote counts as stray if it stays open this long although a valid row follows its line."""
 QUOTE_LINES = 100
-"""So many lines behind it are tried."""
+"""The number of lines after an open quote that are checked for a valid row."""
 HEADER_MAX = 16 << 10
-"""Bytes of a header that the positions of a log keep."""
+"""The maximum size in bytes of a header that is stored in a log's positions."""
 
 
 class RowFormat:
-    """Finds the rows in the text of a format. The partitions of a worker share one, and its buffer.
+    """The parser and read buffer for a text format, shared by the partitions of a worker.
 
     Args:
-        source: the form of the files, and the columns to read.
-        memory: bytes that a row may make it hold.
+        source: the file format and the columns to read.
+        memory: the memory budget in bytes, which limits the size of a row.
     """
 
     def __init__(self, source: RowSource, memory: int) -> None:
@@ -58,82 +58,85 @@ class RowFormat:
         self.buffer = bytearray(WINDOW)
 
     def open(self, file: Opened, header: bytes, *, may_grow: bool = True) -> tuple[TextReader, int, bytes] | None:
-        """Returns what reads a file, the offset of its first row, and its header; None: that is not there yet.
+        """Returns a file's reader, the offset of its first row and its header; None if the header is incomplete.
 
         Args:
-            header: that of the file before. It holds for this one, too, if the writer has not noticed the rotation.
+            header: the previous file's header. It applies to this file too if the writer has not noticed the rotation.
         """
         with head_of(file, len(self.buffer)) as fd:
             if not isinstance(self._files, CsvRows):
                 reader, start = self._files.open(fd, file.path)
                 return reader, file.padding + start, b""
+            # The file starts with NUL padding and no header, so parse the previous header instead. Here fd is an
+            # in-memory copy.
             if file.padding and header and not header.startswith(os.pread(fd, len(header), 0)):
                 os.ftruncate(fd, 0)
                 os.pwrite(fd, header, 0)
-                found = self._files.open(fd, file.path)
-                return found and (found[0], file.padding, header)
+                opened = self._files.open(fd, file.path)
+                return opened and (opened[0], file.padding, header)
             assert isinstance(self.form, Csv)
-            own = read_header(fd, file.path, replace(self.form, implied_header=header), may_grow=may_grow)
+            file_header = read_header(fd, file.path, replace(self.form, implied_header=header), may_grow=may_grow)
             try:
-                found = self._files.open_below(own, file.path)
+                opened = self._files.open_below(file_header, file.path)
             except InputError as error:
                 if self.form.names is not None:
                     raise
                 raise InputError(f"{error}. If the file has no header, {_name_columns(self.form.header)}") from error
-            if found and own.first_row and not _is_row(found[0], own.first_row + b"\n"):
+            if opened and file_header.first_row and not _is_row(opened[0], file_header.first_row + b"\n"):
                 raise InputError(
                     f"the first line is neither the log's header nor a valid row: {shown(file.path)}: "
-                    f"{shown(own.first_row[:80])}. If it is a bad row, {_name_columns(own.names)}"
+                    f"{shown(file_header.first_row[:80])}. If it is a bad row, {_name_columns(file_header.names)}"
                 )
-            if found and not own.first_row:
-                header = os.pread(fd, found[1], 0) if found[1] <= HEADER_MAX else b""
-            return found and (found[0], file.padding + found[1], header)
+            if opened and not file_header.first_row:
+                header = os.pread(fd, opened[1], 0) if opened[1] <= HEADER_MAX else b""
+            return opened and (opened[0], file.padding + opened[1], header)
 
     def report(self, file: Opened, reader: TextReader, text: bytearray) -> None:
-        """Reports what a reader has left out or respelled in a text."""
+        """Reports the values that a reader dropped or respelled while parsing ``text``."""
         self._files.report(reader, text, file.path)
 
     def mended(self, reader: TextReader, end: int) -> bytearray:
-        """Returns what the faulty row at which a reader stopped stands for; no bytes if it is a fault."""
+        """Returns a repaired copy of the malformed row at which a reader stopped; empty if it cannot be repaired."""
         return bytearray(mended(self._files, reader, self.buffer[reader.next : end]))
 
     def grow(self) -> bool:
-        """Makes room for a row that is larger than the buffer. Returns False if the memory does not allow that."""
+        """Doubles the buffer for a row that does not fit. Returns False if the memory budget forbids that."""
         if len(self.buffer) > self._memory // ROW_SHARE:
             return False
         self.buffer += bytes(len(self.buffer))
         return True
 
     def fault_of(self, reader: TextReader) -> tuple[str, str]:
-        """Returns the column with the fault at which a reader has stopped, if there is one, and what the fault is."""
+        """Returns the column, if any, and the description of the parse error at which a reader stopped."""
         return self._files.fault_of(reader)
 
-    def error(self, file: Opened, header: bytes, reader: TextReader, at: int, held: int) -> BadRecordError:
-        """Returns the error for that fault. The reader's text has so many bytes, and begins at an offset."""
-        if file.padding:  # its rows have no numbers
+    def error(self, file: Opened, header: bytes, reader: TextReader, offset: int, size: int) -> BadRecordError:
+        """Builds the exception for a reader's parse error. Its text is ``size`` bytes at ``offset`` in the file."""
+        if file.padding:  # row numbers are unknown in a padded file
             column, fault = self.fault_of(reader)
-            place = f"{shown(file.path)}, byte {at + reader.fault_at}" + (f", column {column}" if column else "")
+            place = f"{shown(file.path)}, byte {offset + reader.fault_at}" + (f", column {column}" if column else "")
             return BadRecordError(f"{fault}: {place}: fix the row")
         form = replace(self.form, implied_header=header) if isinstance(self.form, Csv) else self.form
-        with piece_of(file, replace(self._source, form=form), at, at + held) as (fd, span):
+        with piece_of(file, replace(self._source, form=form), offset, offset + size) as (fd, span):
             if isinstance(self._files, CsvRows) and isinstance(form, Csv):
-                return self._files.error(fd, span, reader, at, form)
-            return self._files.error(fd, span, reader, at)
+                return self._files.error(fd, span, reader, offset, form)
+            return self._files.error(fd, span, reader, offset)
 
 
 class FollowedRows(FollowedFile["Columns"]):
-    """The rows of one partition; see :class:`mrcore.streaming.worker.followed_file.FollowedFile`."""
+    """A :class:`mrcore.streaming.worker.followed_file.FollowedFile` that parses text into rows."""
 
     def __init__(self, lineage: Growing, text: RowFormat, position: Position | None, records: int = 0) -> None:
         super().__init__(lineage, position, records)
         self._text = text
         self._opened: tuple[TextReader, int, bytes] | None = None
         self._padding = 0
-        self._batch: tuple[bytes, bytearray, int, int]  # its file, its text, the offset of that, and its first record
-        self._waits = -1, 0.0  # the offset of a row that is not complete, and since when
+        # The current batch: path, text, the text's file offset, and the number of its first record.
+        self._batch: tuple[bytes, bytearray, int, int]
+        self._waits = -1, 0.0  # the offset of an incomplete row, and when it was first seen
 
     def locate(self, index: int) -> tuple[SkippedRow, int]:
-        """See :class:`mrcore.streaming.worker.followed_file.FollowedFile`, as for the other method."""
+        """Returns the dead letter for row ``index`` of the current batch, and its number in the partition."""
         assert self._opened is not None
         reader = self._opened[0]
         (path, text, base, first) = self._batch
@@ -141,6 +144,7 @@ class FollowedRows(FollowedFile["Columns"]):
         return bad_rows.row_at(path, base + start, text[start:stop]), first + self.unreadable + index
 
     def go_back(self, index: int) -> None:
+        """Rewinds the reader to row ``index`` of the current batch."""
         self._offset = self.locate(index)[0].at
         self.records = self._batch[3] + index
 
@@ -150,7 +154,7 @@ class FollowedRows(FollowedFile["Columns"]):
 
     def _take_tail(self, file: Opened) -> Iterator[Columns]:
         file = file._replace(padding=self._padding)
-        if self._opened is None and self._lineage.header:  # the only line is a row, or else a part of a header
+        if self._opened is None and self._lineage.header:  # the only line is either a row or a truncated header
             with contextlib.suppress(InputError, BadRecordError):
                 opened = self._text.open(file, self._lineage.header, may_grow=False)
                 self._opened = opened if opened is not None and opened[1] == self._offset else None
@@ -158,45 +162,46 @@ class FollowedRows(FollowedFile["Columns"]):
         return self._parse(file, len(self._tail), len(self._tail))
 
     def _take(self, stop: int) -> Iterator[Columns]:
-        """Yields the rows of the present file that begin before an offset; -1: all that are there, up to a window."""
+        """Yields up to one buffer of the current file's rows that begin before ``stop`` (-1: no limit)."""
         text = self._text
         lineage = self._lineage
         if self._opened is None:
             self._padding = self._offset and lineage.begin(is_replay=True)
-        held = lineage.read_into(text.buffer, self._offset)
+        bytes_read = lineage.read_into(text.buffer, self._offset)
         file = Opened(lineage.fd, lineage.path, lineage.packing, self._padding)
-        if self._opened is None and held:
+        if self._opened is None and bytes_read:
             self._opened = text.open(file, lineage.header)
             lineage.header = lineage.header if self._opened is None else self._opened[2]
             if self._opened is not None and self._opened[1] > self._offset:
                 self._offset = self._opened[1]
-                held = lineage.read_into(text.buffer, self._offset)
-        self.is_at_end = stop < 0 and held < len(text.buffer) and not lineage.packing
+                bytes_read = lineage.read_into(text.buffer, self._offset)
+        self.is_at_end = stop < 0 and bytes_read < len(text.buffer) and not lineage.packing
         before = self._offset
         self._tail = b""
         if 0 <= stop <= before:
             return
-        if end := text.buffer.rfind(b"\n", 0, held) + 1:
+        if end := text.buffer.rfind(b"\n", 0, bytes_read) + 1:
             last = min(end, self.bytes_max if stop < 0 else stop - self._offset)
             yield from self._parse(file, end, last, may_go_on=True)
             if self.bytes_max <= self._offset - before < end:
                 self._note_unread()
-        if self._offset == before and held < len(text.buffer):
-            self._tail = bytes(text.buffer[:held])
+        # If no row was consumed: wait for the rest of it, grow the buffer, or skip the row as too long.
+        if self._offset == before and bytes_read < len(text.buffer):
+            self._tail = bytes(text.buffer[:bytes_read])
             if isinstance(text.form, Csv) and b"\n" in self._tail:
                 self._skip_stray_quote(file)
         elif self._offset == before and text.grow():
             yield from self._take(stop)
         elif self._offset == before:
             error = BudgetError(
-                f"a row of {len(text.buffer):,} bytes or more: {shown(file.path)}, byte {before}: is a quote never "
-                "closed? If not, raise the memory of the stream"
+                f"a row of {len(text.buffer):,} bytes or more does not fit in memory: {shown(file.path)}, byte "
+                f"{before}: is a quote never closed? If not, raise the memory of the stream"
             )
             self._skip_long_line(text.buffer, error)
             del text.buffer[WINDOW:]
 
     def _skip_stray_quote(self, file: Opened) -> None:
-        """Skips the first line of the tail, if a quote in it has been open for too long."""
+        """Skips the first unparsed line if its quote has been open for ``QUOTE_S`` and a valid row follows."""
         if self._opened is None or not bad_rows.current().skips_unreadable:
             return
         if self._waits[0] != self._offset:
@@ -212,14 +217,16 @@ class FollowedRows(FollowedFile["Columns"]):
             error = BadRecordError(f"{reason}: {shown(file.path)}, byte {self._offset}: {shown(lines[0][:80])}")
             self._jump(self._offset + len(lines[0]) + 1, lines[0], reason, error)
 
-    def _parse(self, file: Opened, held: int, last: int, *, may_go_on: bool = False) -> Iterator[Columns]:
-        """Yields the rows in the first bytes of the buffer, which stand at the present offset of the file.
+    def _parse(self, file: Opened, size: int, last: int, *, may_go_on: bool = False) -> Iterator[Columns]:
+        """Yields the rows in the buffer's first ``size`` bytes, and advances the file offset past them.
+
+        Malformed rows are repaired or skipped.
 
         Args:
-            last: rows that begin behind so many bytes are left for later.
-            may_go_on: the text ends with a line, which need not be the end of a row: the next one may belong to it.
+            last: rows that begin after this many bytes are left for the next read.
+            may_go_on: whether the last line may be part of a row that continues on the next line.
         """
-        if self._opened is None:  # the file has no more than a header without its end
+        if self._opened is None:  # the file has only an unterminated header
             return
         text = self._text
         reader = self._opened[0]
@@ -227,47 +234,49 @@ class FollowedRows(FollowedFile["Columns"]):
             reader.set_growing(may_go_on)
         reader.begin(text.buffer)
         while True:
-            yield from self._batches(file, text.buffer, self._offset, held, last)
+            yield from self._batches(file, text.buffer, self._offset, size, last)
             if not reader.fault or (may_go_on and reader.fault == "open quote"):
                 break
             start = reader.next
-            behind = fault_end(reader, text.buffer, held, final=True)
-            if row := text.mended(reader, behind):
+            row_end = fault_end(reader, text.buffer, size, final=True)
+            if row := text.mended(reader, row_end):
                 reader.begin(row)
                 yield from self._batches(file, row, self._offset + start, len(row), len(row))
                 if reader.fault:
-                    self._skip(file, start, behind, self._offset + start, len(row))
+                    self._skip(file, start, row_end, self._offset + start, len(row))
             else:
-                self._skip(file, start, behind, self._offset, held)
-            reader.begin(text.buffer, behind)
-        done = reader.next
+                self._skip(file, start, row_end, self._offset, size)
+            reader.begin(text.buffer, row_end)
+        consumed = reader.next
         reader.end()
-        self._offset += done
+        self._offset += consumed
 
-    def _batches(self, file: Opened, text: bytearray, base: int, held: int, last: int) -> Iterator[Columns]:
-        """Yields the rows of a text that begins at an offset of the file, up to a fault."""
+    def _batches(self, file: Opened, text: bytearray, base: int, size: int, last: int) -> Iterator[Columns]:
+        """Yields the rows of ``text``, which starts at file offset ``base``, up to the first parse error."""
         assert self._opened is not None
         reader = self._opened[0]
         path = file.path
         columns = self._text.columns
-        while rows := reader.read(held, last, True):
+        while rows := reader.read(size, last, True):
             self._batch = path, text, base, self.records
             self.records += rows
             yield columns
         self._text.report(file, reader, text)
 
-    def _skip(self, file: Opened, start: int, stop: int, base: int, held: int) -> None:
-        """Skips the faulty row in a range of the buffer. The reader's text has so many bytes from an offset on.
+    def _skip(self, file: Opened, start: int, stop: int, base: int, size: int) -> None:
+        """Skips the malformed row at ``buffer[start:stop]``.
+
+        The reader's text is ``size`` bytes at file offset ``base``.
 
         Raises:
-            Halted: it may not be skipped.
+            Halted: the row may not be skipped.
         """
         assert self._opened is not None
         text = self._text
         reader = self._opened[0]
         row = bad_rows.row_at(file.path, self._offset + start, text.buffer[start:stop], *text.fault_of(reader))
         header = self._opened[2]
-        if not bad_rows.current().skip_unreadable(row, lambda: text.error(file, header, reader, base, held)):
+        if not bad_rows.current().skip_unreadable(row, lambda: text.error(file, header, reader, base, size)):
             self._offset += start
             raise Halted
 
@@ -277,6 +286,7 @@ def _name_columns(names: tuple[str, ...]) -> str:
 
 
 def _is_row(reader: TextReader, line: bytes) -> bool:
+    """Returns whether a line parses as a valid row."""
     reader.begin(line)
     found = reader.read(len(line), len(line), True) > 0
     reader.end()

@@ -1,7 +1,7 @@
 """Reads the rows of a partition whose files are columnar, in batches of columns.
 
-Such a file has no rows before it is complete, and is then read by the reader of batch jobs. So a position has the size
-of the file, behind which it must not have changed, and the number of rows that were read.
+Such a file is read only once it is complete, with the reader of batch jobs. A position therefore holds the file's size,
+which must not change afterwards, and the number of rows read.
 """
 
 from __future__ import annotations
@@ -35,10 +35,10 @@ if TYPE_CHECKING:
 
 
 class FollowedTables(FollowedFile["Columns"]):
-    """The rows of one partition; see :class:`mrcore.streaming.worker.followed_file.FollowedFile`. Its offsets are rows.
+    """A :class:`mrcore.streaming.worker.followed_file.FollowedFile` for columnar files. Its offsets count rows.
 
     Args:
-        memory: bytes of the worker, of which the pages of a file may take a part.
+        memory: the worker's memory budget in bytes, of which a file's pages may take a part.
     """
 
     def __init__(
@@ -48,26 +48,27 @@ class FollowedTables(FollowedFile["Columns"]):
         self._source = source
         self._format = file_format(source.form)
         self._memory = memory
-        self._size = self._offset  # bytes of the present file, if it is complete; 0: it is not
+        self._size = self._offset  # the size of the current file in bytes; 0 until it is complete
         self._is_read = self._size > 0 and (position is None or position.inner < 0)  # whether no rows are left in it
         self._offset = position.inner if self._size and position is not None and not self._is_read else 0
-        self._scan: Iterator[tuple[Columns, bool]] | None = None  # of the present file; see _scan_file()
-        self._scan_stop = -1  # the row before which that ends
+        self._scan: Iterator[tuple[Columns, bool]] | None = None  # the current file's scan; see _scan_file()
+        self._scan_stop = -1  # the row before which that scan ends
         self._last: tuple[bytes, Segment, Columns | None] | None = None  # the file, segment and columns last read
-        self._rows = 0  # of the last batch of columns
+        self._rows = 0  # the number of rows in the last batch
 
     def locate(self, index: int) -> tuple[SkippedRow, int]:
-        """See :class:`mrcore.streaming.worker.followed_file.FollowedFile`, as for the other method."""
+        """Returns the dead letter for row ``index`` of the current batch, and its number in the partition."""
         index -= self._rows
         return self._row_at(self._offset + index), self.records + self.unreadable + index
 
     def go_back(self, index: int) -> None:
+        """Rewinds the reader to row ``index`` of the current batch."""
         self._offset = self._offset + index - self._rows
         self.records = self.records + index - self._rows
         self._is_read = False
 
     def _row_at(self, number: int, column: str = "", reason: str = "") -> SkippedRow:
-        """Returns the letter for a row of the file that is in the last batch, or that cannot be read."""
+        """Returns the dead letter for row ``number`` of the file, which is in the last batch or is unreadable."""
         assert self._last is not None
         path, segment, columns = self._last
         text = b""
@@ -75,34 +76,34 @@ class FollowedTables(FollowedFile["Columns"]):
             if segment.batch is not None:
                 text = text_of(segment.batch.slice(number - segment.start, 1).to_pylist()[0])
             elif columns is not None:
-                names = tuple([wanted.name for wanted in self._source.columns])
+                names = tuple([source_column.name for source_column in self._source.columns])
                 index = number - (self._offset - self._rows)
                 text = text_of(columns.dicts(names, index, index + 1)[0])
-        except (ValueError, OverflowError):  # Python has no such value either
+        except (ValueError, OverflowError):  # Python cannot represent the value either
             text = b""
         return SkippedRow(path, number, -1, number, "row", column, reason, text)
 
     @property
     def is_costly_to_leave(self) -> bool:
-        """Whether a file is being read, of which much is in memory."""
+        """Whether a scan is in progress, which holds much of its file in memory."""
         return self._scan is not None
 
     @property
     def position(self) -> Position | None:
-        """Behind the last row that was read; None: there is no file yet."""
+        """The position after the last row read; None if there is no file yet."""
         if self._before_tail is not None:
             return self._before_tail[0]
-        place = self._lineage.position(self._size)
-        if place is None or self._lineage.fd < 0 or not self._size or self._is_read:
-            return place
-        return msgspec.structs.replace(place, inner=self._offset)
+        position = self._lineage.position(self._size)
+        if position is None or self._lineage.fd < 0 or not self._size or self._is_read:
+            return position
+        return msgspec.structs.replace(position, inner=self._offset)
 
     @property
     def _end(self) -> int:
         return self._size or (os.fstat(self._lineage.fd).st_size if self._lineage.fd >= 0 else 0)
 
     def _size_since(self, offset: int) -> int:
-        """Offsets are rows here, so a file counts with its first rows."""
+        """Returns the whole file's size for the read of its first rows, and otherwise 0: offsets count rows here."""
         return self._size if self._offset and not offset else 0
 
     def _offset_of(self, position: Position) -> int:
@@ -120,7 +121,9 @@ class FollowedTables(FollowedFile["Columns"]):
             return
         size = os.fstat(file.fd).st_size
         if self._size and size > self._size:
-            raise InputError(f"modified after it was complete: {shown(file.path)}: put new rows into a new file")
+            raise InputError(
+                f"the file was modified after it was complete: {shown(file.path)}: put new rows into a new file"
+            )
         if not self._size and self._format.is_complete(file.fd):
             self._size = size
         self._tail = b"" if self._size else b"?"
@@ -128,7 +131,7 @@ class FollowedTables(FollowedFile["Columns"]):
             yield from self._read_batch(file, stop)
 
     def _take_tail(self, file: Opened) -> Iterator[Columns]:
-        """Yields all rows of a file without an end, to which nobody writes any more. Only a stream of Arrow may be."""
+        """Yields all rows of a finished file that lacks an end marker. Only an Arrow stream is valid without one."""
         while not self._is_read:
             yield from self._read_batch(file, -1)
 
@@ -137,7 +140,7 @@ class FollowedTables(FollowedFile["Columns"]):
         if self._is_read:
             return
         scan = self._scan if self._scan is not None and stop == self._scan_stop else self._scan_file(file, stop)
-        self._scan = None  # a scan that raises cannot go on
+        self._scan = None  # a scan that raises cannot be resumed
         for columns, ends_read in scan:
             yield columns
             if ends_read:
@@ -146,10 +149,10 @@ class FollowedTables(FollowedFile["Columns"]):
                 return
 
     def _scan_file(self, file: Opened, stop: int) -> Iterator[tuple[Columns, bool]]:
-        """Yields the batches from the offset on, each with whether a read ends with it."""
-        # Partitions take turns amid a row group, so each needs cursors of its own.
+        """Yields (batch, whether it ends a read) from the current row offset on."""
+        # Partitions alternate in the middle of a row group, so each needs its own reader.
         reader = cast("ParquetReader", reader_of(self._source, self._memory))
-        fd = os.dup(file.fd)  # the lineage may close its own between two reads
+        fd = os.dup(file.fd)  # the lineage may close its descriptor between reads
         try:
             with reading(file.path):
                 for segment in reader.segments(fd, file.path, self._offset):
@@ -165,10 +168,10 @@ class FollowedTables(FollowedFile["Columns"]):
             self._is_read = True
         finally:
             os.close(fd)
-            self._last = None  # which holds the reader's pages
+            self._last = None  # releases the reader's pages
 
     def _read_rows(self, path: bytes, segment: Segment, stop: int) -> Iterator[Columns]:
-        """Yields the rows of a segment from the offset up to a row of the file, around those with a bad value."""
+        """Yields a segment's rows from the current offset up to row ``stop``, skipping rows with a bad value."""
         failed: BadValue | None = None
         message = ""
         while self._offset < stop:

@@ -1,4 +1,4 @@
-"""Reads the text of a partition as it comes, in pieces that end with a line."""
+"""Reads the text of a growing file, in blocks of whole lines."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ if TYPE_CHECKING:
 
 
 class TextBuffer:
-    """Where the partitions of a worker read text.
+    """The read buffer that the text partitions of a worker share.
 
     Args:
-        memory: bytes of the worker, of which a line may take a part.
+        memory: the worker's memory budget in bytes, which limits the size of a line.
     """
 
     def __init__(self, memory: int) -> None:
@@ -31,7 +31,7 @@ class TextBuffer:
         self._memory = memory
 
     def grow(self) -> bool:
-        """Makes room for a line that is longer. Returns False if the memory does not allow that."""
+        """Doubles the buffer for a line that does not fit. Returns False if the memory budget forbids that."""
         if len(self.buffer) > self._memory // ROW_SHARE:
             return False
         self.buffer = bytearray(2 * len(self.buffer))
@@ -39,17 +39,18 @@ class TextBuffer:
 
 
 class FollowedText(FollowedFile[memoryview]):
-    """The lines of one partition; a record is a byte of them."""
+    """Reads the lines of one partition. ``records`` counts bytes, and ``lines`` counts lines."""
 
     def __init__(self, lineage: Growing, text: TextBuffer, position: Position | None, records: int = 0) -> None:
         super().__init__(lineage, position, records)
         self._text = text
         self.lines: int = 0
-        self._batch: tuple[bytes, bytes | bytearray, int, int]  # its file, what begins with its text, offset and size
-        self._counted = 0, 0  # an index of the batch, and the number of lines before it in the partition
+        # The current batch: path, a buffer that starts with its text, file offset, and size.
+        self._batch: tuple[bytes, bytes | bytearray, int, int]
+        self._counted = 0, 0  # a byte index in the batch, and the number of the partition's lines before it
 
     def locate(self, index: int) -> tuple[SkippedRow, int]:
-        """See :class:`mrcore.streaming.worker.followed_file.FollowedFile`, as for the other method."""
+        """Returns the dead letter for the line at byte ``index`` of the batch, and its number in the partition."""
         (path, text, base, size) = self._batch
         (start, lines) = self._counted
         self._counted = index, lines + text.count(b"\n", start, index)
@@ -57,6 +58,7 @@ class FollowedText(FollowedFile[memoryview]):
         return row_at(path, base + index, line), self._counted[1] + self.unreadable
 
     def go_back(self, index: int) -> None:
+        """Rewinds the reader to the line at byte ``index`` of the current batch."""
         row, number = self.locate(index)
         self._offset = row.at
         self.lines = number - self.unreadable
@@ -65,10 +67,10 @@ class FollowedText(FollowedFile[memoryview]):
     def _take(self, stop: int) -> Iterator[memoryview]:
         text = self._text
         path = self._lineage.path
-        held = self._lineage.read_into(text.buffer, self._offset)
-        last = held if stop < 0 else min(held, stop - self._offset)
+        bytes_read = self._lineage.read_into(text.buffer, self._offset)
+        last = bytes_read if stop < 0 else min(bytes_read, stop - self._offset)
         end = text.buffer.find(b"\n", self.bytes_max, last) + 1 or text.buffer.rfind(b"\n", 0, last) + 1
-        self.is_at_end = stop < 0 and held < len(text.buffer) and not self._lineage.packing
+        self.is_at_end = stop < 0 and bytes_read < len(text.buffer) and not self._lineage.packing
         if text.buffer.find(b"\n", end, last) >= 0:
             self._note_unread()
         if end:
@@ -78,14 +80,16 @@ class FollowedText(FollowedFile[memoryview]):
             self.records += end
             self.lines += count(memoryview(text.buffer)[:end], "lines")
             yield memoryview(text.buffer)[:end]
-        elif held < len(text.buffer):
-            self._tail = bytes(text.buffer[:held])
+        elif bytes_read < len(text.buffer):
+            self._tail = bytes(text.buffer[:bytes_read])
         elif text.grow():
             yield from self._take(stop)
         else:
             size = len(text.buffer)
             place = f"{shown(path)}, byte {self._offset}"
-            error = BudgetError(f"a line of {size:,} bytes or more: {place}: raise the stream's memory")
+            error = BudgetError(
+                f"a line of {size:,} bytes or more does not fit in memory: {place}: raise the stream's memory"
+            )
             self._skip_long_line(text.buffer, error)
             text.buffer = bytearray(WINDOW)
 

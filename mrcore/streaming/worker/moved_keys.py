@@ -1,6 +1,6 @@
-"""Gives workers the state of their keys when there are more or fewer of them than before.
+"""Redistributes keyed state when the number of workers changes.
 
-Each one reads the runs of all workers before it, and copies what belongs to it from now on.
+Each new worker reads the runs of all previous workers, and copies the keys that it now owns.
 """
 
 from __future__ import annotations
@@ -19,18 +19,18 @@ if TYPE_CHECKING:
 
 
 def move_keys(
-    runs: Sequence[StateRun], before: bytes, stem: bytes, part: int, parts: int, operator: StatefulOperator
+    runs: Sequence[StateRun], old_dir: bytes, stem: bytes, part: int, parts: int, operator: StatefulOperator
 ) -> Iterator[tuple[bytes, StateRun]]:
-    """Yields the paths of new runs with an operator's state of a part, each with the old run, in the order of these.
+    """Copies one part's keys out of an operator's runs, and yields (new path, old run) in the runs' order.
 
     Args:
-        before: the folder of the old ones.
-        stem: begins the paths of the new ones.
-        parts: how many there are from now on.
+        old_dir: the directory of the old runs.
+        stem: the path prefix of the new runs.
+        parts: the new number of parts.
     """
     for index, run in enumerate(runs if part < parts else ()):
         path = b"%s-moved%d.run" % (stem, index)
-        with RunReader(os.path.join(before, run.file.encode())) as reader:
+        with RunReader(os.path.join(old_dir, run.file.encode())) as reader:
             if _copy(reader, run.segment, path, part, parts, operator):
                 yield path, run
             else:
@@ -38,18 +38,18 @@ def move_keys(
 
 
 def _copy(reader: RunReader, number: int, path: bytes, part: int, parts: int, operator: StatefulOperator) -> int:
-    """Copies the records of a part. Returns in how many segments they are: one, or none."""
+    """Copies one part's records from segment ``number`` to a new file. Returns its segment count: 0 or 1."""
     kind = reader.kind
     segment = reader.segment(number)
 
     def own() -> Iterator[memoryview]:
         for block in reader.blocks(segment):
             records, sizes = operator.divide(block, parts, segment.partition)
-            before = sum(sizes[:part])
-            yield memoryview(records)[before : before + sizes[part]]
+            start = sum(sizes[:part])
+            yield memoryview(records)[start : start + sizes[part]]
 
     with RunWriter(path, reader.partitions, kind=kind, sync=False, compress=operator.compresses) as writer:
-        # There is one run, so nothing is combined: this makes blocks of the usual size, and counts records.
+        # With a single run nothing is combined: the merge only rebuilds full-size blocks and counts the records.
         merge = Merge([own()], "records", room=operator.block_bytes, kind="sum" if kind == "sum" else "values")
         writer.segment(segment.partition, merge, lambda: merge.records_out)
         return writer.segments

@@ -1,17 +1,18 @@
-"""Lets work rest that takes long whatever there is to do, so that rows are read in between."""
+"""Throttles recurring work with a high fixed cost, so that rows are read in between."""
 
 from __future__ import annotations
 
 import time
 
-REST = 3  # times as long as the work took
+REST = 3  # the pause after the work, as a multiple of its duration
 REST_MAX_S = 1.0
 
 
 class Pace:
-    """Work, as a context manager. It takes about a quarter of the time at most, as long as it takes no seconds.
+    """A context manager that times some work, and then requires a proportional pause.
 
-    That decides when an epoch ends, and never what is in it.
+    The work takes at most about a quarter of the time, unless it is so slow that the pause reaches its limit. This
+    affects when an epoch ends, never the results.
     """
 
     def __init__(self) -> None:

@@ -1,7 +1,7 @@
-"""Makes plain files of parts of a followed file that may be compressed, for those who look back in it.
+"""Exposes parts of a possibly compressed followed file as plain files, for random access.
 
-These are its header, which says what the fields of all rows are, and the place of a faulty row, of which the error says
-the number.
+This is needed for the header, which defines the fields of all rows, and for the text around a malformed row, whose
+number the error reports.
 """
 
 from __future__ import annotations
@@ -26,14 +26,14 @@ _PIECE = 16 << 20  # bytes of text that are in memory at a time, while its rows 
 
 
 def _text_of(file: Opened) -> Decompressor:
-    """Returns what reads the text from its beginning. All others read the file at places that they name."""
+    """Returns a decompressor at the start of the file. Seeking is safe: all other readers use explicit offsets."""
     os.lseek(file.fd, 0, os.SEEK_SET)
     return Decompressor(reader_of(file.fd), file.packing, file.path, may_grow=True)
 
 
 @contextlib.contextmanager
 def head_of(file: Opened, size: int) -> Iterator[int]:
-    """Yields a descriptor of a plain file that begins with so many bytes of the text at least, without padding."""
+    """Yields a descriptor of a plain file that starts with the first ``size`` bytes of text after any padding."""
     if not file.packing and not file.padding:
         yield file.fd
         return
@@ -52,11 +52,11 @@ def head_of(file: Opened, size: int) -> Iterator[int]:
 
 @contextlib.contextmanager
 def piece_of(file: Opened, source: RowSource, start: int, stop: int) -> Iterator[tuple[int, Span]]:
-    """Yields a descriptor of a plain file that has a part of the text at its place, and a span of what is there.
+    """Yields a descriptor of a plain file with the text ``[start, stop)`` at its original offset, and its span.
 
     Args:
-        source: says how rows are counted.
-        start: where a row begins.
+        source: determines how rows are counted.
+        start: the offset at which a row begins.
     """
     if not file.packing:
         size = os.fstat(file.fd).st_size
@@ -67,17 +67,17 @@ def piece_of(file: Opened, source: RowSource, start: int, stop: int) -> Iterator
         for until in (*range(_PIECE, start, _PIECE), start):
             cutter.write(piece.fileno(), until)
             os.ftruncate(piece.fileno(), 0)
-        found = cutter.write(piece.fileno(), stop)
+        written = cutter.write(piece.fileno(), stop)
         yield (
             piece.fileno(),
             Span(
                 file.path,
-                found.start,
-                found.stop,
-                found.stop,
+                written.start,
+                written.stop,
+                written.stop,
                 raw=True,
                 packing=file.packing,
-                rows=found.rows,
+                rows=written.rows,
                 file=b"/proc/self/fd/%d" % piece.fileno(),
             ),
         )
