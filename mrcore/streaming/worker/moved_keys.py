@@ -42,7 +42,7 @@ def _copy(reader: RunReader, number: int, path: bytes, part: int, parts: int, op
     kind = reader.kind
     segment = reader.segment(number)
 
-    def own() -> Iterator[memoryview]:
+    def part_records() -> Iterator[memoryview]:
         for block in reader.blocks(segment):
             records, sizes = operator.divide(block, parts, segment.partition)
             start = sum(sizes[:part])
@@ -50,6 +50,6 @@ def _copy(reader: RunReader, number: int, path: bytes, part: int, parts: int, op
 
     with RunWriter(path, reader.partitions, kind=kind, sync=False, compress=operator.compresses) as writer:
         # With a single run nothing is combined: the merge only rebuilds full-size blocks and counts the records.
-        merge = Merge([own()], "records", room=operator.block_bytes, kind="sum" if kind == "sum" else "values")
+        merge = Merge([part_records()], "records", room=operator.block_bytes, kind="sum" if kind == "sum" else "values")
         writer.segment(segment.partition, merge, lambda: merge.records_out)
         return writer.segments
