@@ -1,8 +1,8 @@
 """The operators and sinks of a worker, with their checkpoints.
 
-A worker has one graph of operators. While it reads again epochs that more workers have made, it has one for each part
-of the keys that it stands in for (:class:`mrcore.storage.epochs.epoch_records.Layout`), so that it writes the same
-files.
+A worker normally has one operator graph. While it replays epochs that were written by more workers, it has one graph
+for each key part that it stands in for (:class:`mrcore.storage.epochs.epoch_records.Layout`), so that it writes the
+same files.
 """
 
 from __future__ import annotations
@@ -39,18 +39,18 @@ if TYPE_CHECKING:
 
 
 class PartGraphs:
-    """The graphs of a worker.
+    """The operator graphs of a worker, one per key part, and their sink writers.
 
     Attributes:
-        entries: take what is read; see :class:`mrcore.streaming.operators.graph.OperatorGraph`.
+        entries: the entry point for each source's batches; see :class:`mrcore.streaming.operators.graph.OperatorGraph`.
     """
 
     def __init__(self, program: Program, functions: Functions, settings: Settings) -> None:
         self._program = program
         self._settings = settings
         self._sinks: dict[str, SinkWriter] = {}
-        self._added: dict[str, StagedStates] = {}  # by the name of the operator whose changes they write
-        self._unwanted: list[str] = []  # operators of which nobody wants more than these changes
+        self._added: dict[str, StagedStates] = {}  # writers of per-epoch partial aggregates, by operator name
+        self._unwanted: list[str] = []  # operators whose sinks need only those aggregates, and no rows
         first_end = 0
         for sink in program.sinks:
             self._sinks[sink.name] = SinkWriter(
@@ -63,18 +63,18 @@ class PartGraphs:
                 self._unwanted.append(sink.inputs[0].origin)
         self._memory = settings.memory - (settings.memory // TABLES_SHARE if program.lookups else 0)
         self._make = functools.partial(OperatorGraph, program, functions, self._sinks, folder=settings.state)
-        self._is_ordered = True  # the epoch at its end
+        self._is_ordered = True  # whether the closing epoch stages sort keys
         self._use_graphs({settings.number: self._make(self._memory)})
         self._rows_written = dict.fromkeys(self._sinks, 0)
 
     def _use_graphs(self, graphs: dict[int, OperatorGraph]) -> None:
         self._graphs = graphs
-        self._own = graphs[self._settings.number]  # which takes what is read
+        self._own = graphs[self._settings.number]  # the graph that receives the input
         self.entries = self._own.entries
 
     @property
     def due(self) -> int:
-        """The least watermark at which rows may come out; ``TIME_MAX``: none will."""
+        """The least watermark at which rows may be emitted; ``TIME_MAX`` if none are pending."""
         for sink in self._sinks.values():
             if sink.holds_rows:
                 return TIME_MIN
@@ -82,7 +82,7 @@ class PartGraphs:
 
     @property
     def is_full(self) -> bool:
-        """See :attr:`mrcore.streaming.operators.base.StatefulOperator.is_full`."""
+        """Whether an operator would have to spill further rows of this epoch."""
         return any(operator.is_full for operator in self._own.stateful.values())
 
     def operator(self, name: str) -> StatefulOperator:
@@ -90,7 +90,7 @@ class PartGraphs:
         return self._own.stateful[name]
 
     def counters(self) -> dict[str, int]:
-        """Returns what was counted since the last call, such as ``rows_late``."""
+        """Returns the counter increments since the last call, such as ``rows_late``."""
         totals: dict[str, int] = {}
         for graph in self._graphs.values():
             for name, count in graph.counters().items():
@@ -112,14 +112,14 @@ class PartGraphs:
             sink.prepare(epoch)
 
     def close(self) -> None:
-        """Removes what was prepared, and the rows of an epoch that has not ended."""
+        """Removes the files opened in advance, and the rows of an unfinished epoch."""
         for sink in self._sinks.values():
             sink.close()
 
     # ---- the end of an epoch
 
     def end_reading(self, action: Close) -> list[Output]:
-        """Stages the rows that have come out as they were read."""
+        """Ends an epoch's input, stages the rows that went straight to a sink, and returns their files."""
         self._is_ordered = action.is_ordered
         for graph in self._graphs.values():
             graph.end_reading(action.watermark, dict(action.latest), is_ordered=action.is_ordered)
@@ -130,11 +130,11 @@ class PartGraphs:
         return outputs
 
     def close_operator(self, name: str, action: Close) -> list[Sequence[Iterable[Any]]]:
-        """Returns what :meth:`mrcore.streaming.operators.base.StatefulOperator.close` does in each graph."""
+        """Closes an operator at the action's watermark in each graph, and returns each graph's closed records."""
         return [graph.close(name, action.watermark, is_early=action.is_early) for graph in self._graphs.values()]
 
     def emit(self, name: str, epoch: int, part: int, closed: Sequence[Sequence[Iterable[Any]]]) -> list[Output]:
-        """Has an operator make the rows of a part, and stages those that reach a sink."""
+        """Turns one part's closed records into rows, stages those that reach a sink, and returns the files."""
         graph = self._graphs.get(part, self._own)
         added = self._added.get(name)
         strands = closed if added is None else [[added.tee(closed[0], file_name(epoch, part))]]
@@ -147,18 +147,18 @@ class PartGraphs:
         outputs = [output for sink in self._sinks.values() for output in sink.end_part()]
         return outputs if added is None else outputs + added.take_outputs()
 
-    def take_counts(self, read: Mapping[str, int]) -> tuple[OperatorCounts, ...]:
-        """Returns what each operator has done since the last call, given the rows that each source has read."""
-        counts = [OperatorCounts(name, rows, rows, None) for name, rows in read.items()]
+    def take_counts(self, rows_read: Mapping[str, int]) -> tuple[OperatorCounts, ...]:
+        """Returns each operator's state size and its row counts since the last call, given each source's rows."""
+        counts = [OperatorCounts(name, rows, rows, None) for name, rows in rows_read.items()]
         graphs = self._graphs.values()
         for operator in self._program.stateful:
             name = operator.name
             origin = self._program.named[operator.inputs[0].origin]
             source = origin.inputs[0].origin if isinstance(origin, FunctionsOperator) else origin.name
-            taken = sum([graph.taken[name] for graph in graphs]) if name in self._own.taken else read[source]
+            rows_in = sum([graph.taken[name] for graph in graphs]) if name in self._own.taken else rows_read[source]
             sizes = [graph.stateful[name].size for graph in graphs]
             size = None if sizes[0] is None else sum([size or 0 for size in sizes])
-            counts.append(OperatorCounts(name, taken, sum([graph.made[name] for graph in graphs]), size))
+            counts.append(OperatorCounts(name, rows_in, sum([graph.made[name] for graph in graphs]), size))
         for graph in graphs:
             graph.taken.update(dict.fromkeys(graph.taken, 0))
             graph.made.update(dict.fromkeys(graph.made, 0))
@@ -171,7 +171,10 @@ class PartGraphs:
     # ---- checkpoints
 
     def write(self, epoch: int) -> Iterator[StateRun | None]:
-        """Returns the runs of all operators; see :meth:`mrcore.streaming.operators.base.StatefulOperator.write`."""
+        """Starts a checkpoint of all operators. The returned iterator yields their runs, and None between slices.
+
+        See :meth:`mrcore.streaming.operators.base.StatefulOperator.write`.
+        """
         written = []
         for part, graph in self._graphs.items():
             for number, (name, state) in enumerate(graph.states.items()):
@@ -180,15 +183,16 @@ class PartGraphs:
         return itertools.chain.from_iterable(written)
 
     def _stem(self, epoch: int, part: int, number: int) -> bytes:
+        """Returns the path, without extension, of the checkpoint file for state ``number`` of a part."""
         return os.path.join(self._settings.state, b"%012d-%d-s%d" % (epoch, part, number))
 
     def restore(self, action: Restore) -> None:
-        """Takes over the part of the state that this worker has from now on."""
+        """Restores this worker's share of the operator state from a checkpoint."""
         number = self._settings.number
         parts = range(number, action.now.parts, self._settings.workers)
         keeps_keys = any(operator.keeps_keys for operator in self._own.stateful.values())
         key_takers = {name: sink.take_keys for name, sink in self._sinks.items() if sink.is_ordered}
-        if keeps_keys and len(parts) > 1:  # more workers have made the epochs that are read again
+        if keeps_keys and len(parts) > 1:  # the epochs to replay were written by more workers
             self._use_graphs({part: self._make(self._memory // len(parts), key_takers=key_takers) for part in parts})
         elif key_takers and action.now.parts > 1:
             self._use_graphs({number: self._make(self._memory, key_takers=key_takers)})
@@ -204,11 +208,11 @@ class PartGraphs:
                         graph.stateful[name].restore_types(path)
                     else:
                         graph.restore(name, path, run.segment, run.watermark)
-                if name in graph.watermarks and runs:  # also if another worker has all of these runs
+                if name in graph.watermarks and runs:  # even if all these runs went to other workers
                     graph.watermarks[name] = max([run.watermark for run in runs])
 
     def _runs_of(self, action: Restore, runs: list[StateRun], part: int, name: str) -> Iterable[tuple[bytes, StateRun]]:
-        """Returns the path and the entry of those runs of an operator that the graph of a part gets."""
+        """Returns (path, run) for the runs of an operator that one part restores, repartitioning them if needed."""
         settings = self._settings
         folder = settings.begun or settings.state
         operator = self._own.stateful.get(name)
@@ -217,10 +221,11 @@ class PartGraphs:
         elif not operator.keeps_keys:
             runs = runs[settings.number :: settings.workers] if part == settings.number else []
         elif action.before == action.now and action.now.parts <= action.now.workers:
-            # All workers must decide alike, because the runs of each may have keys of the others' parts.
+            # All workers must take the same branch, because each one's runs may contain keys of the others' parts.
             runs = [run for run in runs if run.worker == settings.number]
         else:
-            epoch = 1 + max([int(run.file.partition("-")[0]) for run in action.runs], default=0)  # no run has the name
+            # Use an epoch that no existing run has in its name.
+            epoch = 1 + max([int(run.file.partition("-")[0]) for run in action.runs], default=0)
             stem = self._stem(epoch, part, list(self._own.states).index(name))
             moved = move_keys(runs, folder, stem, part, action.now.parts, operator)
             return ((path, replace(run, segment=0)) for path, run in moved)
@@ -228,5 +233,6 @@ class PartGraphs:
 
 
 def _with_operator(runs: Iterable[StateRun | None], name: str, watermark: int) -> Iterator[StateRun | None]:
+    """Tags each run with its operator's name and watermark, passing None through."""
     for run in runs:
         yield None if run is None else replace(run, operator=name, watermark=watermark)

@@ -1,8 +1,8 @@
-"""Keeps reads short where Python functions run on the input, and other workers or a sink wait for them.
+"""Keeps reads short when Python functions run on the input while other workers or a sink are waiting.
 
-A cut waits until every worker has finished its read. A usual read has a MiB of rows, which takes a slow function
-seconds. The other workers would stand still for that time, and so would a sink that could commit meanwhile. This
-decides where epochs end, never their results.
+An epoch can end only when every worker has finished its read. A normal read is one MiB of rows, which takes a slow
+function seconds. The other workers would be idle for that time, as would a sink that could be committing. The limit
+affects where epochs end, never their results.
 """
 
 from __future__ import annotations
@@ -14,21 +14,22 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.connectors.partitions import PartitionReader
 
-READ_S = 0.05  # a read and its report cost about a millisecond
-GROWTH_MAX = 4  # the last rows may have been unusually cheap
+READ_S = 0.05  # the target duration of a read; a read and its report have about 1 ms of overhead
+GROWTH_MAX = 4  # limits growth per read, because the last rows may have been unusually cheap
+# With a backlog, an epoch lasts this many reads, but at most EPOCH_MAX_S.
 EPOCH_READS = 20
 EPOCH_MAX_S = 2.0
 BATCH_ROWS_MIN = 1000  # a function of batches may take as long for one row as for a full batch
 
 
 class ReadLimit:
-    """The size of a worker's next read of one source.
+    """Adapts the size of a worker's reads from one source to the speed of the user functions.
 
     Args:
-        is_alone: no other worker waits at a cut, so a small input is read at once, and epochs need not be longer.
+        is_alone: whether this is the only worker. A small input is then read at once, and epochs are not extended.
 
     Attributes:
-        epoch_s: how long an epoch should last while input waits, so that the wait at its cut is a small part of it.
+        epoch_s: how long an epoch should last under a backlog, so that the wait at its end is a small fraction of it.
     """
 
     def __init__(self, *, has_batches: bool, is_alone: bool) -> None:
@@ -40,13 +41,13 @@ class ReadLimit:
         self.epoch_s = 0.0
 
     def begin(self, reader: PartitionReader[Any]) -> None:
-        """Limits the read that begins now."""
+        """Applies the limit to a reader, and starts timing the read."""
         reader.rows_max = self._rows
         reader.bytes_max = 1 + int(self._rows * self._row_bytes)
         self._began_s = time.perf_counter()
 
     def end(self, rows: int, size: int) -> None:
-        """Adapts the limit to the time that the read took for so many rows and bytes."""
+        """Adapts the limit to the time that it took to read ``rows`` rows of ``size`` bytes in total."""
         if rows:
             elapsed_s = max(1e-6, time.perf_counter() - self._began_s)
             self._rows = max(self._rows_min, min(GROWTH_MAX * self._rows, int(rows * READ_S / elapsed_s)))

@@ -1,4 +1,4 @@
-"""How a worker reads its partitions: as rows of text or of tables, or as text."""
+"""Chooses the reader for a source's files: rows of a text format, rows of a columnar format, or plain text."""
 
 from __future__ import annotations
 
@@ -24,10 +24,11 @@ if TYPE_CHECKING:
 
 
 def reading_of(rows: RowSource | None, memory: int) -> OpenPartition:
-    """Returns what opens the partitions of a source, which may have rows. Those of text share one buffer.
+    """Returns a function that opens a source's partitions. Readers of text formats share one buffer.
 
     Args:
-        memory: bytes of the worker, of which a single record may take a part.
+        rows: the row format; None for plain text.
+        memory: the worker's memory budget in bytes, which limits the size of a record.
     """
     if rows is None:
         buffer = TextBuffer(memory)
@@ -39,7 +40,7 @@ def reading_of(rows: RowSource | None, memory: int) -> OpenPartition:
     folders = FolderColumns(rows)
 
     def open_with_folders(lineage: Growing, position: Position | None, records: int) -> FollowedFile[Any]:
-        """Adds to the rows the columns that the folders of their files stand for."""
+        """Opens a partition whose rows also get the columns encoded in their file's directory names."""
         file = open_rows(lineage, position, records)
         file.complete = lambda columns: folders.program_of(lineage.path).run(columns)
         return file
@@ -48,6 +49,7 @@ def reading_of(rows: RowSource | None, memory: int) -> OpenPartition:
 
 
 def _reading_rows(source: RowSource, memory: int) -> OpenPartition:
+    """Returns a function that opens partitions as rows of a columnar or text format."""
     if isinstance(source.form, Columnar):
         return lambda lineage, position, records: FollowedTables(lineage, source, memory, position, records)
     row_format = RowFormat(source, memory)

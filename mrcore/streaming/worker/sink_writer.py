@@ -1,8 +1,8 @@
-"""Writes the rows that come to a sink of a stream into files that nobody reads yet.
+"""Writes the rows that reach a stream's sink to staged files, which readers cannot see yet.
 
-Rows that come out as they are read have a file for each partition, and wait in memory until their epoch ends. Rows of
-an operator have a file for each part of its keys. Each input of a sink has files of its own. So the files are the same
-for any number of workers, and whenever a partition was read. An end that merges the parts also gets their sort keys
+Rows that pass straight from a source get one file per partition, and are buffered until their epoch ends. Rows from a
+stateful operator get one file per key part. Each input of a sink has its own files. The files therefore depend neither
+on the number of workers nor on when a partition was read. A destination that merges the parts also gets their sort keys
 (:mod:`mrcore.streaming.sinks.part_merge`).
 """
 
@@ -28,26 +28,26 @@ if TYPE_CHECKING:
     from mrcore.streaming.worker.staged_keys import StagedKeys
 
 HELD_BYTES = 4 << 20
-"""Text of an epoch that is held in memory. If there is more, all of it goes into a file without a name."""
+"""The bytes of an epoch's text that are buffered in memory. Beyond this, all of it moves to a temporary file."""
 
 
 def file_name(epoch: int, part: int, input_number: int = 0) -> str:
-    """Returns the name of the files with a part of an epoch, without what says their form."""
+    """Returns the relative path, without extension, of one part file of an epoch."""
     return f"epoch-{epoch:012}/part-{part:05}" + (f"-{input_number}" if input_number else "")
 
 
 class SinkWriter:
-    """One sink of a worker.
+    """Stages the rows of one sink operator, which may feed several destinations ("ends").
 
     Args:
-        output: what the text is, and what the files are to be.
-        first_end: the number of its first end.
-        staged: the folder of each end of the stream.
-        folder: takes what does not fit.
-        ordered_ends: as of :class:`mrcore.streaming.worker.worker.Settings`.
+        output: the format of the text, and of each destination's files.
+        first_end: the number of its first destination.
+        staged: the staging directory of each of the stream's destinations.
+        folder: the directory for spill files.
+        ordered_ends: see :class:`mrcore.streaming.worker.worker.Settings`.
 
     Attributes:
-        rows: how many it has taken in all.
+        rows: the total number of rows received.
     """
 
     def __init__(
@@ -61,8 +61,8 @@ class SinkWriter:
         self._ahead = StageAhead(self._folders, output)
         self._is_prepared = False  # whether its first files can be opened before there are rows
         self._open: dict[int, _OpenFiles] = {}  # by input
-        self._name = (0, 0)  # the epoch and the part of the rows that operators make now
-        self._ordered = [  # the folder and the ending of the files of each end that needs sort keys
+        self._name = (0, 0)  # the epoch and part that operators are emitting
+        self._ordered = [  # the directory and file extension of each destination that needs sort keys
             (staged[number], end.ending) for number, end in enumerate(output.ends, first_end) if number in ordered_ends
         ]
         self._keys: dict[int, list[StagedKeys]] = {}  # by input
@@ -70,7 +70,10 @@ class SinkWriter:
         self.rows = 0
 
     def input(self, number: int, *, is_read: bool) -> Take:
-        """Returns what takes the batches or lines of an input, which may be rows as they are read."""
+        """Returns the function that receives the batches or lines of input ``number``.
+
+        With ``is_read``, rows come straight from a source and are buffered until the epoch ends.
+        """
         lines = LineWriter(self._output.form, self._names) if self._has_lines_of_columns else None
         self._is_prepared |= not number and not is_read and self._output.has_rows
 
@@ -96,11 +99,11 @@ class SinkWriter:
 
     @property
     def is_ordered(self) -> bool:
-        """Whether one of its ends merges the parts of an epoch."""
+        """Whether one of the destinations merges the parts of an epoch, and so needs sort keys."""
         return bool(self._ordered)
 
     def take_keys(self, number: int, keys: list[bytes]) -> None:
-        """Takes the sort keys of the next rows of an input, at least one."""
+        """Stages the sort keys of the next rows of input ``number``. ``keys`` must not be empty."""
         if self._stages_keys and number not in self._keys:
             from mrcore.streaming.worker.staged_keys import StagedKeys
 
@@ -117,13 +120,14 @@ class SinkWriter:
 
     @property
     def _has_lines_of_columns(self) -> bool:
+        """Whether batches of columns can be formatted as lines of the output format."""
         return self._output.form in ("csv", "jsonl", "tabs") or bool(
             self._output.columns and self._output.form == "tsv"
         )
 
     @property
     def holds_rows(self) -> bool:
-        """Whether rows that were read wait for the end of the epoch."""
+        """Whether rows are buffered until the end of the epoch."""
         return bool(self._held.pieces)
 
     def prepare(self, epoch: int) -> None:
@@ -132,7 +136,7 @@ class SinkWriter:
             self._ahead.open(file_name(epoch, 0))
 
     def stage_held(self, epoch: int) -> list[Output]:
-        """Writes the rows that were read in an epoch."""
+        """Writes the epoch's buffered rows to one file per partition and input, and returns the files."""
         outputs: list[Output] = []
         if self._held.pieces:
             for partition, number in sorted(self._held.pieces):
@@ -144,12 +148,12 @@ class SinkWriter:
         return outputs
 
     def begin_part(self, epoch: int, part: int, *, stages_keys: bool) -> None:
-        """Says to which files the rows belong that an operator makes next."""
+        """Selects the epoch and part for the rows that an operator emits next."""
         self._name = (epoch, part)
         self._stages_keys = stages_keys
 
     def end_part(self) -> list[Output]:
-        """Completes these files."""
+        """Completes the files of the current part, and returns them."""
         outputs: list[Output] = []
         for number in sorted(self._open):
             outputs += self._open[number].finish()
@@ -159,7 +163,7 @@ class SinkWriter:
         return outputs
 
     def close(self) -> None:
-        """Removes what was prepared, and the rows of an epoch that has not ended."""
+        """Removes the files opened in advance, and the rows of an unfinished epoch."""
         self._ahead.close()
         self._held.close()
         while self._open:
@@ -178,7 +182,7 @@ class _OpenFiles:
         self._unwritten = 0  # rows whose text has not been written yet, or only in part
 
     def add(self, batch: Columns | Lines) -> int:
-        """Takes rows, and returns how many."""
+        """Writes a batch, and returns its number of rows."""
         if isinstance(batch, tuple):
             self.staged.write(*batch)
             return batch[0]
@@ -199,10 +203,10 @@ class _OpenFiles:
 
 
 class _HeldText:
-    """The text of an epoch.
+    """Buffers an epoch's output text in memory, or in a temporary file once it is large.
 
     Attributes:
-        pieces: by partition and input: the number of rows, the place and the size of each.
+        pieces: by (partition, input), the row count, offset and size of each piece of text.
     """
 
     def __init__(self, folder: bytes) -> None:
@@ -212,14 +216,14 @@ class _HeldText:
         self.pieces: dict[tuple[int, int], list[tuple[int, int, int]]] = {}
 
     def add(self, partition: int, number: int, rows: int, text: Buffer) -> None:
-        place = self._text.tell()
+        offset = self._text.tell()
         with writing(self._folder):
             size = self._text.write(text)
-        self.pieces.setdefault((partition, number), []).append((rows, place, size))
+        self.pieces.setdefault((partition, number), []).append((rows, offset, size))
 
     def lines(self, partition: int, number: int) -> Iterator[tuple[int, bytes]]:
-        for rows, place, size in self.pieces[partition, number]:
-            self._text.seek(place)
+        for rows, offset, size in self.pieces[partition, number]:
+            self._text.seek(offset)
             yield rows, self._text.read(size)
 
     def close(self) -> None:

@@ -23,7 +23,7 @@ class StagedKeys:
         self._block = bytearray()  # batches may be small, and each block costs the coordinator a read
 
     def add(self, keys: list[bytes]) -> None:
-        """Takes the keys of the next rows, at least one."""
+        """Appends the sort keys of the next rows. ``keys`` must not be empty."""
         if len(self._block) >= BLOCK_SIZE:
             self._run.block(bytes(self._block))
             self._block.clear()
@@ -38,5 +38,5 @@ class StagedKeys:
             self._run.end(self._part, self._count)
 
     def discard(self) -> None:
-        """Removes the file, which is not complete."""
+        """Removes the incomplete file."""
         self._run.abandon()

@@ -1,7 +1,7 @@
-"""Writes the rows of an epoch into files that nobody reads yet: one for each end of the stream.
+"""Writes an epoch's rows to staged files, one for each destination of the stream.
 
-To open a file and write its first bytes takes the file system longer than to add a thousand rows. So a worker that has
-nothing to do opens those of the next epoch, and writes their headers.
+Creating a file and writing its first bytes takes the file system longer than appending a thousand rows. An idle worker
+therefore opens the next epoch's files in advance, and writes their headers.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ class StageAhead:
     """The files of an epoch, opened before there are rows.
 
     Args:
-        folders, output: as of :class:`StagedFiles`.
+        folders, output: see :class:`StagedFiles`.
     """
 
     def __init__(self, folders: tuple[bytes, ...], output: Files) -> None:
@@ -39,28 +39,28 @@ class StageAhead:
         self._parts = list[Part]()
 
     def open(self, name: str) -> None:
-        """Opens files and writes their headers, unless they are open. Those of another name are removed."""
+        """Opens the files for ``name`` and writes their headers, removing any opened for another name."""
         if name == self.name:
             return
         self.close()
         for path, end in _places(self._folders, name, self._output):
-            if end.table is None:  # a file of another form takes longer to write
+            if end.table is None:  # a file that needs format conversion takes longer to write anyway
                 self._parts.append(_part(path, end).__enter__())
         self.name = name
 
     def take(self, name: str) -> list[Part]:
-        """Returns the open files of this name, which belong to the caller. All others are removed."""
+        """Hands the files opened for ``name`` over to the caller. Files opened for another name are removed."""
         if name != self.name:
             self.close()
-        taken = self._parts
+        parts = self._parts
         self._parts = []
         self.name = ""
-        return taken
+        return parts
 
     def close(self) -> None:
-        """Removes files that nobody has taken."""
+        """Removes the files that were opened but never taken."""
         for part in self._parts:
-            with contextlib.suppress(OSError):  # somebody has removed it, or there is another one in its folder
+            with contextlib.suppress(OSError):  # the file is already gone, or its directory is not empty
                 part.discard()
                 os.rmdir(os.path.dirname(part.path))
         self._parts = []
@@ -68,13 +68,13 @@ class StageAhead:
 
 
 class StagedFiles:
-    """A file in the folder of each end, which is opened for the first row.
+    """Writes the same rows to one file in each destination's directory, opening the files at the first row.
 
     Args:
-        name: of the files, without the ending that says their form.
-        output: what the text is, and what the files are to be.
-        first: number of the first of these ends.
-        ahead: may have opened the files.
+        name: the relative path of the files, without extension.
+        output: the format of the text, and of each destination's files.
+        first: the number of the first of these destinations.
+        ahead: holds files that were opened in advance, if any.
     """
 
     def __init__(
@@ -90,7 +90,7 @@ class StagedFiles:
         self._rows = 0
 
     def write(self, count: int, text: Buffer) -> None:
-        """Writes a piece of text, in which so many rows are new."""
+        """Writes a piece of text that adds ``count`` rows."""
         if count and not self._parts:
             self._open()
         self._rows += count
@@ -104,12 +104,14 @@ class StagedFiles:
         if len(ready) == len(self._folders):
             self._parts = ready
             return
-        there = {part.path: part for part in ready}
+        ready_by_path = {part.path: part for part in ready}
         for path, end in _places(self._folders, self._name, self._output):
-            self._parts.append(there[path] if path in there else self._opened.enter_context(_part(path, end)))
+            self._parts.append(
+                ready_by_path[path] if path in ready_by_path else self._opened.enter_context(_part(path, end))
+            )
 
     def finish(self) -> tuple[Output, ...]:
-        """Completes the files. Without rows there are none."""
+        """Completes the files and returns their descriptions. There are none if no row was written."""
         self._opened.close()
         return tuple(
             [
@@ -119,7 +121,7 @@ class StagedFiles:
         )
 
     def discard(self) -> None:
-        """Removes the files, which are not complete."""
+        """Removes the incomplete files."""
         self._opened.__exit__(GeneratorExit, GeneratorExit(), None)
 
 
@@ -131,7 +133,7 @@ def stage_rows(
     first: int = 0,
     ahead: StageAhead | None = None,
 ) -> tuple[Output, ...]:
-    """Writes pieces of text, each with the number of its new rows. See :class:`StagedFiles` for the others."""
+    """Writes (row count, text) pieces with a :class:`StagedFiles`, and returns the completed files."""
     files = StagedFiles(folders, name, output, first, ahead)
     try:
         for count, text in rows:
@@ -143,12 +145,13 @@ def stage_rows(
 
 
 def _places(folders: tuple[bytes, ...], name: str, output: Files) -> list[tuple[bytes, Files]]:
-    """Returns the path of each file of a name, and what it is to be."""
+    """Returns the path and format of the file ``name`` for each destination."""
     ends = zip(folders, output.ends, strict=False)
     return [(os.path.join(folder, f"{name}.{end.ending}".encode()), end) for folder, end in ends]
 
 
 def _part(path: bytes, output: Files) -> Part:
+    """Creates a staged file's directory, and returns a writer for the file's format."""
     os.makedirs(os.path.dirname(path), exist_ok=True)
     target = PartWrite(head=output.head, table=output.table, text=output.text)
     if output.table is not None and output.table.form in ("jsonl", "tabs"):
@@ -157,7 +160,7 @@ def _part(path: bytes, output: Files) -> Part:
 
 
 class _ConvertedPart(RowPart):
-    """JSON lines or TSV, which the rows of CSV become."""
+    """A part file that converts CSV rows to JSON lines or TSV."""
 
     _file: Part
 

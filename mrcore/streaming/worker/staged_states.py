@@ -1,8 +1,8 @@
-"""Writes what an epoch has added to each key, for views that merge it with a batch part (:mod:`mrcore.views`).
+"""Writes each epoch's partial aggregates, for views that merge them with a batch part (:mod:`mrcore.views`).
 
-The rows of an epoch have totals, from which nobody can take away what a batch part has: think of a maximum. So these
-ends get the records that are about to be added to the totals. Equal states have equal bytes, so an epoch that is read
-again gives the same file, by any number of workers.
+An epoch's rows hold running totals, from which a batch part's share cannot be subtracted (consider a maximum). These
+views therefore receive the records that are about to be added to the totals. Equal states have equal bytes, so a
+replayed epoch produces the same file with any number of workers.
 """
 
 from __future__ import annotations
@@ -28,11 +28,11 @@ if TYPE_CHECKING:
 
 
 class StagedStates:
-    """The files of the ends that :attr:`mrcore.streaming.program.Output.added` names.
+    """Stages partial aggregates for the destinations listed in :attr:`mrcore.streaming.program.Output.added`.
 
     Args:
-        sink: whose one input is a count, or groups without windows.
-        folders: that of each end of the stream for epochs that are not shown yet.
+        sink: a sink whose only input is a count, or an aggregation without windows.
+        folders: the staging directory of each of the stream's destinations.
     """
 
     def __init__(self, program: Program, sink: Sink, folders: tuple[bytes, ...]) -> None:
@@ -44,26 +44,26 @@ class StagedStates:
         self._has_rows = sink.output.has_rows
         self._outputs = list[Output]()
 
-    def tee(self, taken: Sequence[Iterable[Buffer]], name: str) -> Iterator[Buffer]:
-        """Yields the merged records of all workers, and writes them into files of a name, unless there are none."""
+    def tee(self, worker_blocks: Sequence[Iterable[Buffer]], name: str) -> Iterator[Buffer]:
+        """Yields the merged records of all workers, and also writes them, if any, to each destination's file."""
         kind = "sum" if self._states is None else "states"
         name = name + ADDED
-        merge = Merge(taken, "records", room=BLOCK_SIZE, kind=kind, states=self._states)
-        with contextlib.ExitStack() as opened:
+        merge = Merge(worker_blocks, "records", room=BLOCK_SIZE, kind=kind, states=self._states)
+        with contextlib.ExitStack() as stack:
             parts = dict[int, PartWriter]()
             for block in merge:
                 for end, folder in self._folders.items():
                     if end not in parts:
                         path = os.path.join(folder, name.encode())
                         os.makedirs(os.path.dirname(path), exist_ok=True)
-                        parts[end] = opened.enter_context(PartWriter(path, sync=False))
+                        parts[end] = stack.enter_context(PartWriter(path, sync=False))
                     parts[end].write(block)
                 yield block
-        rows = 0 if self._has_rows else merge.records_out  # else the end's other file counts them
+        rows = 0 if self._has_rows else merge.records_out  # a file of rows, if any, carries the count
         self._outputs += [Output(name, rows, part.size, part.check, end) for end, part in parts.items()]
 
     def take_outputs(self) -> list[Output]:
-        """Returns the files that are complete since the last call."""
+        """Returns the files completed since the last call."""
         outputs = self._outputs
         self._outputs = []
         return outputs

@@ -1,6 +1,6 @@
-"""Says where the time of a process of a stream goes. At any moment the process is in one stage, so all add up.
+"""Measures where a stream's process spends its time. It is always in exactly one stage, so the times add up.
 
-A turn reads the clock once. There are a few for each batch of rows, and none for a row.
+Switching stages reads the clock once. That happens a few times per batch, and never per row.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from time import perf_counter_ns
 from typing import NamedTuple
 
 STAGES = ("source", "operator", "exchange", "sink", "journal", "snapshot", "blocked", "idle")
-"""In the order in which rows pass them. A worker is blocked while it may not read, because an epoch ends."""
+"""The stages, in the order in which rows pass them. A worker is blocked while it waits for an epoch to end."""
 SOURCE, OPERATOR, EXCHANGE, SINK, JOURNAL, SNAPSHOT, BLOCKED, IDLE = range(len(STAGES))
 
 
@@ -22,15 +22,15 @@ class Spent(NamedTuple):
 
     def plus(self, other: Spent, sign: int = 1) -> Spent:
         """Returns the sum; with ``sign=-1``, the difference."""
-        ns = tuple([own + sign * its for own, its in zip(self.ns, other.ns, strict=True)])
+        ns = tuple([own_ns + sign * other_ns for own_ns, other_ns in zip(self.ns, other.ns, strict=True)])
         return Spent(ns, self.rows + sign * other.rows, self.size + sign * other.size)
 
 
 class Stopwatch:
-    """One thread turns it, and any may read it.
+    """Accumulates time by stage. One thread switches stages, and any thread may read the totals.
 
     Attributes:
-        rows, size: how many rows and bytes were read.
+        rows, size: the numbers of rows and bytes read.
     """
 
     def __init__(self, stage: int = OPERATOR) -> None:
@@ -41,7 +41,7 @@ class Stopwatch:
         self.size = 0
 
     def turn(self, stage: int) -> int:
-        """Counts the time from now on for a stage; returns the one before."""
+        """Charges the time from now on to ``stage``, and returns the previous stage."""
         now = perf_counter_ns()
         before = self._stage
         self._ns[before] += now - self._since
@@ -51,12 +51,12 @@ class Stopwatch:
 
     @property
     def last_turn(self) -> tuple[int, int]:
-        """The present stage, and when it began."""
+        """The current stage, and when it began."""
         return self._stage, self._since
 
     def read(self) -> Spent:
-        """Returns all up to now, so that a function which never returns shows, too."""
-        # no call, so no other thread comes between
+        """Returns the totals including the current stage, so that a function that never returns is visible too."""
+        # These three reads contain no call, so no other thread can run between them.
         ns = self._ns[:]
         stage = self._stage
         since = self._since
