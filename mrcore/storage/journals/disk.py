@@ -1,26 +1,24 @@
-"""The directory that a journal writes to: a small protocol, and the real disk behind it.
+"""The disk interface that a journal writes to, and its implementation on the real file system.
 
-The simulator has another disk behind the protocol, so that the same journal runs in both. All methods raise plain
-``OSError``, as the system does, and their callers say what they tried to do.
+The simulator implements the same interface, so that the same journal code runs in both. All methods raise plain
+``OSError``, and their callers add the context.
 
-The contract says what survives a loss of power, and promises no more than this:
+After a power failure, the interface guarantees only the following:
 
 1. After ``DiskFile.sync`` has returned, the file has the bytes and the size that it had when ``sync`` was called.
-   Before that, each block that was written may have reached the disk or not, in any combination and order. The file may
-   have its old size, its new one, or one in between. Bytes inside its size that did not reach the disk are the old
-   ones, zeros, or whatever those blocks held when they belonged to something else. (Pillai et al., "All File Systems
-   Are Not Created Equal", OSDI 2014: an append is not atomic, and its content and its size reach the disk in either
-   order.)
-2. Synced bytes stay what they are when others are written, even in the same block: a block is replaced as a whole or
-   not at all, or at least its unchanged bytes stay. SQLite calls this powersafe overwrite; disks and flash with sectors
-   that are written atomically have it.
-3. A name that was created, renamed or unlinked is durable after ``Disk.sync_directory`` has returned. Before that, the
-   change may be undone. A rename is atomic: the target's name stands for the old file or for the new one. To sync a
-   file says nothing about its name, and to sync the directory says nothing about the bytes of its files.
-4. When ``sync`` raises, nothing is known about what was written since the last one, and to call it again proves
-   nothing. The kernel marks pages clean even if it failed to write them, so the second call has nothing to do and
-   succeeds, while the file still reads as if all were well (Rebello et al., "Can Applications Recover from fsync
-   Failures?", USENIX ATC 2020). To make such bytes durable, the caller has to write them again.
+   Before that, written blocks may have reached the disk in any combination and order. The file may have its old size,
+   its new size, or any size in between. Bytes within that size that did not reach the disk read as the old content,
+   zeros, or stale data from an earlier use of those blocks. (Pillai et al., "All File Systems Are Not Created Equal",
+   OSDI 2014: an append is not atomic, and its content and its size reach the disk in either order.)
+2. A write never corrupts other synced bytes, even in the same block: a block is replaced atomically, or at least keeps
+   its unchanged bytes. SQLite calls this powersafe overwrite; disks and flash with atomic sector writes provide it.
+3. Creating, renaming or unlinking a file is durable after ``Disk.sync_directory`` has returned. Before that, the change
+   may be undone. A rename is atomic: the target name refers to either the old or the new file. Syncing a file does not
+   make its name durable, and syncing the directory does not make file contents durable.
+4. If ``sync`` raises, the state of all writes since the previous sync is unknown, and a retry proves nothing. The
+   kernel marks pages clean even if it failed to write them, so the second call has nothing to do and succeeds, while
+   reads still return the new data (Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020).
+   To make such bytes durable, the caller has to write them again.
 
 If only the process dies and not the machine, nothing that it wrote is lost.
 """
@@ -36,7 +34,7 @@ from mrcore.storage.filesystem.locks import lock_file
 from mrcore.storage.filesystem.ownership import open_own_file, open_own_folder
 
 LOCK = "journal.lock"
-# because whoever asks whether the lock is held takes it for a moment
+# Locking is retried, because a process that tests the lock holds it briefly.
 _LOCK_TRIES = 4
 _LOCK_AGAIN_S = 0.005
 
@@ -45,22 +43,22 @@ class DiskFile(Protocol):
     """An open file; its owner closes it."""
 
     def size(self) -> int:
-        """Returns how many bytes the file has."""
+        """Returns the size of the file in bytes."""
 
     def read(self, offset: int, size: int) -> bytes:
-        """Returns ``size`` bytes from ``offset`` on; fewer only at the end of the file."""
+        """Returns ``size`` bytes starting at ``offset``, or fewer at the end of the file."""
 
     def write(self, offset: int, data: bytes | bytearray) -> None:
-        """Writes all of ``data`` at ``offset``, over old bytes and beyond. If it raises, any part may be written."""
+        """Writes all of ``data`` at ``offset``, extending the file if needed. On an error, any part may be written."""
 
     def truncate(self, size: int) -> None:
-        """Cuts the file off after ``size`` bytes. Like a write, this is durable after ``sync``."""
+        """Truncates the file to ``size`` bytes. Like a write, this is durable after ``sync``."""
 
     def sync(self) -> None:
-        """Returns when the file's bytes and its size are durable. Callers never call it again after it raised."""
+        """Makes the file's content and size durable. Must not be called again after it has raised."""
 
     def close(self) -> None:
-        """Closes the file; makes nothing durable."""
+        """Closes the file without syncing it."""
 
 
 class Disk(Protocol):
@@ -71,7 +69,7 @@ class Disk(Protocol):
         """The directory, for messages."""
 
     def lock(self) -> None:
-        """Takes the lock of the directory until ``close`` or the end of the process, however that comes.
+        """Locks the directory until ``close`` is called or the process ends for any reason.
 
         Raises:
             BlockingIOError: another process, or another ``Disk``, holds the lock.
@@ -81,16 +79,16 @@ class Disk(Protocol):
         """Returns the names of the files, in any order."""
 
     def open(self, name: str) -> DiskFile:
-        """Returns the file of that name, for reading and writing; a new and empty one if there is none."""
+        """Opens a file for reading and writing, creating it if it does not exist."""
 
     def rename(self, source: str, target: str) -> None:
-        """Gives the file another name, at once, in place of the file that has it."""
+        """Atomically renames a file, replacing any existing target."""
 
     def unlink(self, name: str) -> None:
         """Removes a file."""
 
     def sync_directory(self) -> None:
-        """Returns when all changes of names are durable."""
+        """Makes all earlier creations, renames and removals of files durable."""
 
     def close(self) -> None:
         """Closes the directory and releases its lock; a second call does nothing."""
@@ -103,11 +101,11 @@ class RealFile:
         self._fd = fd
 
     def size(self) -> int:
-        """Returns how many bytes the file has."""
+        """Returns the size of the file in bytes."""
         return os.fstat(self._fd).st_size
 
     def read(self, offset: int, size: int) -> bytes:
-        """Returns ``size`` bytes from ``offset`` on; fewer only at the end of the file."""
+        """Returns ``size`` bytes starting at ``offset``, or fewer at the end of the file."""
         return read_fully(self._fd, size, offset)
 
     def write(self, offset: int, data: bytes | bytearray) -> None:
@@ -115,11 +113,11 @@ class RealFile:
         write_fully(self._fd, data, offset)
 
     def truncate(self, size: int) -> None:
-        """Cuts the file off after ``size`` bytes."""
+        """Truncates the file to ``size`` bytes."""
         os.ftruncate(self._fd, size)
 
     def sync(self) -> None:
-        """Makes the content durable, and with it the metadata that reading it back needs: the size."""
+        """Makes the file's content and size durable."""
         os.fdatasync(self._fd)
 
     def close(self) -> None:
@@ -133,11 +131,11 @@ class RealFile:
 class RealDisk:
     """A directory of the operating system.
 
-    The lock is that of the file ``journal.lock``, which is never removed. The system releases it when the process
+    It is locked through the file ``journal.lock``, which is never removed. The OS releases the lock when the process
     ends. Programs that the process starts do not inherit it.
 
     Args:
-        path: a directory of ours that exists; a link to one is refused.
+        path: an existing directory owned by the current user. A symlink is rejected.
     """
 
     def __init__(self, path: bytes) -> None:
@@ -172,11 +170,11 @@ class RealDisk:
         return os.listdir(self._fd)
 
     def open(self, name: str) -> RealFile:
-        """Returns the file of that name, made if there is none, which only its owner may read."""
+        """Opens a file for reading and writing, creating it with owner-only permissions if it does not exist."""
         return RealFile(self._open(name))
 
     def rename(self, source: str, target: str) -> None:
-        """Gives the file another name, in place of the file that has it."""
+        """Atomically renames a file, replacing any existing target."""
         os.rename(source, target, src_dir_fd=self._fd, dst_dir_fd=self._fd)
 
     def unlink(self, name: str) -> None:
@@ -184,7 +182,7 @@ class RealDisk:
         os.unlink(name, dir_fd=self._fd)
 
     def sync_directory(self) -> None:
-        """Makes changes of names durable."""
+        """Makes all earlier creations, renames and removals of files durable."""
         sync_descriptor(self._fd)
 
     def close(self) -> None:

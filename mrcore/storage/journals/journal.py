@@ -1,38 +1,37 @@
-"""The journal: records in their order, which survive a crash.
+"""The write-ahead journal: an ordered log of records that survives crashes.
 
-The coordinator appends the records of its decisions, and acts when they are durable. A stream, which has to answer
-within a millisecond, acts when its records are in the page cache, and syncs about once a second. After a crash, the
-owner opens the journal, takes the snapshot and the records after it, and has the same state as before. Records and
-snapshots are opaque bytes here. :mod:`mrcore.storage.journals.journal_file` has the grammar, and
-:mod:`mrcore.storage.journals.journal_replay` the rule that tells a torn tail from damage.
+The coordinator appends records of its decisions, and acts on them once they are durable. A stream has to respond within
+a millisecond, so it acts once its records are in the page cache, and syncs about once a second. After a crash, the
+owner reopens the journal and rebuilds its state from the snapshot and the records after it. Records and snapshots are
+opaque bytes here. :mod:`mrcore.storage.journals.journal_file` has the file format, and
+:mod:`mrcore.storage.journals.journal_replay` distinguishes a torn tail from corruption.
 
-1. **What an append with a sync has written is durable** when it returns. What an append without a sync has written
-   survives the end of the process, however it comes. A loss of power may take it, up to the last sync that has
-   returned, and then it takes the last records first: what is left is what was there at some moment.
-2. **Opening a journal makes durable what it found**, before it returns. The last batches may be only in the page cache,
-   because their writer died before the sync, or because the sync failed and the kernel marked the pages clean all the
-   same. The name may come from a rename that no sync of the directory followed. So the journal writes all that it does
-   not know to be durable again in its place, and syncs file and directory. It replaces durable bytes only by the same
-   bytes. Then an empty batch follows, so that batches which an earlier loss of power took cannot come back: they follow
-   another batch.
-3. **A new generation** is written under another name, synced, and renamed over the old one. A crash leaves one of the
-   two, and each has all that was durable.
-4. **After any error of the disk**, the journal takes nothing more until it is opened anew. It never tries a failed sync
-   again (Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020).
-5. **One process** holds a journal at a time. Its threads may all use it: appends go on while another thread syncs or
+1. **A synced append is durable** when it returns. An unsynced append survives any death of the process. A power failure
+   may lose records written since the last completed sync, but always leaves a prefix of the journal.
+2. **Opening a journal makes its content durable** before returning. The last batches may be only in the page cache,
+   because their writer died before the sync, or because the sync failed and the kernel marked the pages clean anyway.
+   The file's name may come from a rename without a directory sync. So the journal rewrites in place everything that is
+   not known to be durable, and syncs the file and the directory. Durable bytes are only ever overwritten with identical
+   bytes. It also appends an empty batch, so that batches lost in an earlier power failure cannot reappear: their
+   checksums are chained to a different predecessor.
+3. **A new generation** (the file after a compaction) is written under another name, synced, and renamed over the old
+   one. A crash leaves one of the two, and each has everything that was durable.
+4. **After any disk error**, the journal rejects all writes until it is reopened. It never retries a failed sync
+   (Rebello et al., "Can Applications Recover from fsync Failures?", USENIX ATC 2020).
+5. **One process** holds a journal at a time. All its threads may use it: appends continue while another thread syncs or
    compacts.
 
-Cost, measured once (AMD EPYC, 2 cores, ext4): a million records of 100 bytes in 1,000 batches take 0.6 s of processor
-time, 3.9 s with the syncs, and 104 MB of disk. To open them again takes 0.7 s and 150 MB of memory. A sync of one
-record takes 3.1 ms, nearly all of it for the disk. To append a record of 300 bytes without a sync takes 0.03 ms, and 99
-of 100 take less than 0.1 ms. A compaction with a snapshot of 100 kB takes 3 to 11 ms, and appends go on meanwhile.
+Cost, measured once (AMD EPYC, 2 cores, ext4): a million records of 100 bytes in 1,000 batches take 0.6 s of CPU time,
+3.9 s with the syncs, and 104 MB of disk. Reopening them takes 0.7 s and 150 MB of memory. A sync of one record takes
+3.1 ms, nearly all of it for the disk. An unsynced append of 300 bytes takes 0.03 ms, and less than 0.1 ms at the 99th
+percentile. A compaction with a snapshot of 100 kB takes 3 to 11 ms, during which appends continue.
 
 Rejected alternatives:
 
-- Stopping at the first bad record would lose everything behind a flipped bit. A sync for each batch is too slow for
+- Stopping at the first bad record would lose everything after a flipped bit. A sync for each batch is too slow for
   streams, and a marker after each sync would double the writes.
 - A separate snapshot file would add intermediate states, and numbered generations are ambiguous if the newest is
-  damaged. The price is that a compaction needs space for both files.
+  corrupt. The price is that a compaction needs space for both files.
 - Padding batches to blocks would cost 4 KiB for each sync. The journal assumes powersafe overwrite instead.
 """
 
@@ -57,32 +56,32 @@ if TYPE_CHECKING:
     from mrcore.storage.journals.journal_file import Position
 
 BATCH_BYTES_MAX = 1 << 30
-"""The limit for the bytes of a batch's records with their lengths, and so for one record or snapshot."""
+"""The maximum size of a batch's records with their length prefixes. It also bounds one record or snapshot."""
 
 
 class Recovery(NamedTuple):
-    """What a journal held when it was opened."""
+    """The content recovered from a journal when it was opened."""
 
     generation: int  # 1 and up
     snapshot: bytes | None  # None: compact() was never called
-    records: list[bytes]  # those after the snapshot
-    dropped_bytes: int  # a torn tail that was cut off
+    records: list[bytes]  # the records after the snapshot
+    dropped_bytes: int  # the size of the torn tail that was truncated
 
 
 def open_journal(disk: Disk, salt: int) -> tuple[Journal, Recovery]:
-    """Opens the journal of a directory, or begins one. Everything that it returns is durable.
+    """Opens or creates the journal in a directory, and returns it with its recovered content, which is durable.
 
-    A journal of an older version is written anew in the present one.
+    A journal of an older version is rewritten in the current version.
 
     Args:
-        disk: the directory. The journal owns it from now on and closes it, also if opening fails.
-        salt: any u64 that no journal on this disk had before, for the generations that begin from now on.
+        disk: the directory. The journal takes ownership and closes it, even if opening fails.
+        salt: a u64 that no earlier journal on this disk used. It seeds the checksums of new generations.
 
     Raises:
-        OutputExistsError: another process holds it, or the disk refused a write.
-        CorruptionError: durable bytes did not read back as written. The error names file and byte.
+        OutputExistsError: another process holds the journal, or a write failed.
+        CorruptionError: durable bytes are corrupt. The message names the file and the byte offset.
         DiskFullError: no space is left.
-        InputError: the disk refused a read.
+        InputError: a read failed.
     """
     path = _path(disk)
     try:
@@ -117,8 +116,8 @@ class Journal:
         self._disk = disk
         self._generation = generation
         self._salt = salt
-        self._syncing = threading.Lock()  # for one sync or compaction at a time; whoever needs both takes it first
-        self._writing = threading.Lock()  # for the end of the file
+        self._syncing = threading.Lock()  # serializes syncs and compactions; acquire it before _writing
+        self._writing = threading.Lock()  # guards appends
         self._usable = True
 
     @property
@@ -128,40 +127,39 @@ class Journal:
 
     @property
     def size(self) -> int:
-        """Bytes of the file."""
+        """The size of the file in bytes."""
         return self._generation.position.offset
 
     @property
     def position(self) -> Position:
-        """The end of what was appended so far, for :meth:`compact`."""
+        """The current end of the journal, which can be passed to :meth:`compact`."""
         return self._generation.position
 
     def append(self, records: Sequence[bytes], *, sync: bool = True) -> int:
-        """Appends a batch of records, which survive together or not at all. Without records, it writes nothing.
+        """Atomically appends a batch of records. An empty batch writes nothing.
 
         Args:
             records: any bytes.
-            sync: whether to return only when these records, and all before them, are durable. Otherwise the records are
-                in the page cache when this method returns: they survive the end of the process, but not a loss of power
-                before the next :meth:`sync`.
+            sync: whether to wait until these and all earlier records are durable. Otherwise the records are only in the
+                page cache: they survive the death of the process, but not a power failure before the next :meth:`sync`.
 
         Returns:
-            The number of the first record.
+            The sequence number of the first record.
 
         Raises:
-            BudgetError: the records exceed BATCH_BYTES_MAX. None was taken.
+            BudgetError: the records exceed BATCH_BYTES_MAX. Nothing was appended.
         """
         self._check_size(sum(map(len, records)) + LENGTH_SIZE * len(records))
         with self._writing, self._guarded():
-            number = self._generation.position.sequence
+            first_sequence = self._generation.position.sequence
             if records:
                 self._generation.write(records)
         if sync:
             self.sync()
-        return number
+        return first_sequence
 
     def sync(self) -> None:
-        """Returns when all that was appended before this call is durable. It costs nothing if that is so already.
+        """Makes all records durable that were appended before this call. Does no I/O if they already are.
 
         Any thread may call this, and others may append meanwhile.
         """
@@ -171,18 +169,18 @@ class Journal:
     def compact(self, snapshot: bytes, position: Position | None = None) -> None:
         """Begins a new generation, in which ``snapshot`` replaces the records before a position.
 
-        When it returns, all that was appended before this call is durable. Any thread may call this. Others may append
+        On return, all records appended before this call are durable. Any thread may call this. Other threads may append
         meanwhile, and wait only for a rename. Syncs wait until the compaction has ended. While it runs, the disk holds
         both generations.
 
         Args:
             snapshot: any bytes.
-            position: the :attr:`position` of the journal when the snapshot was taken. Records behind it are kept. None:
-                the snapshot covers all that was appended, and nobody appends meanwhile.
+            position: the :attr:`position` of the journal when the snapshot was taken. Later records are kept. None
+                means that the snapshot covers all records, and that no thread appends meanwhile.
 
         Raises:
-            BudgetError: the snapshot is larger than BATCH_BYTES_MAX; the journal stays as it is.
-            UsageError: the journal was compacted after the position was asked for; it stays as it is.
+            BudgetError: the snapshot is larger than BATCH_BYTES_MAX. The journal is unchanged.
+            UsageError: ``position`` predates another compaction. The journal is unchanged.
         """
         self._check_size(LENGTH_SIZE + len(snapshot))
         with self._syncing:
@@ -199,11 +197,13 @@ class Journal:
                     (old if self._generation is new else new).close()
 
     def _switch(self, new: Generation, position: Position) -> None:
-        """Puts a new generation in the place of the old one, with the records behind a position."""
+        """Copies the records after ``position`` into a new generation, and renames it over the old one."""
         old = self._generation
-        position = new.copy(old, position, self.path)  # all that is durable in the old one has to be so in the new one
+        # Everything durable in the old generation must be durable in the new one before the rename.
+        position = new.copy(old, position, self.path)
         new.sync()
-        position = new.copy(old, position, self.path)  # what came during the sync, so that little is left to do
+        # Catch up with appends made during the sync, so that little is left to copy under the lock.
+        position = new.copy(old, position, self.path)
         with self._writing:
             new.copy(old, position, self.path)
             self._disk.rename(NEW, NAME)
@@ -211,7 +211,7 @@ class Journal:
         self._disk.sync_directory()
 
     def close(self) -> None:
-        """Syncs, writes the empty batch of a clean end, and closes the directory; a second call does nothing."""
+        """Syncs, marks a clean shutdown with an empty batch, and closes the directory. A second call does nothing."""
         try:
             if self._usable:
                 self.sync()
@@ -223,8 +223,8 @@ class Journal:
             self.abandon()
 
     def abandon(self) -> None:
-        """Closes the journal as it is. Records that were not synced survive unless power fails."""
-        with self._syncing, self._writing:  # nobody may use a descriptor that belongs to another file by now
+        """Closes the journal without syncing. Unsynced records survive unless power fails."""
+        with self._syncing, self._writing:  # keep other threads from using a closed, possibly reused descriptor
             self._usable = False
             try:
                 self._generation.close()
@@ -242,7 +242,7 @@ class Journal:
 
     @contextlib.contextmanager
     def _guarded(self) -> Iterator[None]:
-        """Ends the use of the journal if anything stops the body, even a signal: the file is in an unknown state."""
+        """Marks the journal unusable if the body raises, even for a signal, as the file's state is then unknown."""
         if not self._usable:
             raise MrcoreError(f"journal failed or was closed: {shown(self.path)}: reopen it to recover it")
         try:
@@ -264,56 +264,57 @@ def _path(disk: Disk) -> bytes:
 
 
 def _open_existing(disk: Disk, salt: int) -> tuple[Generation, Recovery]:
+    """Replays an existing journal, upgrades it if needed, and returns its generation and its durable content."""
     path = _path(disk)
     with reading(path):
         file = disk.open(NAME)
     try:
         with reading(path):
-            found = Replay(file, path)
-        generation = Generation(file, found.head, found.position, found.durable, found.recorded)
-        if found.head.version == VERSION:
-            _make_durable(disk, file, found, generation)
+            replay = Replay(file, path)
+        generation = Generation(file, replay.head, replay.position, replay.durable, replay.recorded)
+        if replay.head.version == VERSION:
+            _make_durable(disk, file, replay, generation)
         else:
             old = generation
-            generation = _begin(disk, salt, found, generation)
+            generation = _begin(disk, salt, replay, generation)
             old.close()
     except BaseException:
         file.close()
         raise
-    return generation, Recovery(found.head.generation, found.snapshot, found.records, found.dropped_bytes)
+    return generation, Recovery(replay.head.generation, replay.snapshot, replay.records, replay.dropped_bytes)
 
 
-def _make_durable(disk: Disk, file: DiskFile, found: Replay, generation: Generation) -> None:
-    """Cuts off a torn tail, and makes durable what is before it."""
+def _make_durable(disk: Disk, file: DiskFile, replay: Replay, generation: Generation) -> None:
+    """Truncates a torn tail, then rewrites and syncs all bytes that are not known to be durable."""
     path = _path(disk)
-    end = found.position.offset
+    end = replay.position.offset
     with reading(path):
-        doubtful = file.read(found.durable, end - found.durable)
+        unsynced = file.read(replay.durable, end - replay.durable)
     with writing(path):
-        if found.dropped_bytes:
+        if replay.dropped_bytes:
             file.truncate(end)
-        if doubtful:
-            file.write(found.durable, doubtful)
+        if unsynced:
+            file.write(replay.durable, unsynced)
         generation.write([])
         generation.sync()
         disk.sync_directory()
 
 
-def _begin(disk: Disk, salt: int, found: Replay | None = None, old: Generation | None = None) -> Generation:
-    """Begins a journal, or writes one that was found anew, and puts it in its place, durably."""
+def _begin(disk: Disk, salt: int, replay: Replay | None = None, old: Generation | None = None) -> Generation:
+    """Durably creates a journal file and returns it: empty, or with the content of a replayed ``old`` generation."""
     number = 1
     sequence = 0
     snapshot = None
-    if found is not None:
-        number = found.head.generation
-        sequence = found.first.sequence
-        snapshot = found.snapshot
+    if replay is not None:
+        number = replay.head.generation
+        sequence = replay.first.sequence
+        snapshot = replay.snapshot
     path = _path(disk)
     with writing(path):
         new = Generation.create(disk, number, salt, sequence, snapshot)
         try:
-            if found is not None and old is not None:
-                new.copy(old, found.first, path)
+            if replay is not None and old is not None:
+                new.copy(old, replay.first, path)
             new.sync()
             disk.rename(NEW, NAME)
             disk.sync_directory()

@@ -1,30 +1,30 @@
 """The format of journal files: encodes batches, reads them back, and checks them.
 
-:mod:`mrcore.storage.journals.journal` writes the files, and :mod:`mrcore.storage.journals.journal_replay` decides what
-the end of a file means. ``docs/reference/formats/journal.md`` has a worked example.
+:mod:`mrcore.storage.journals.journal` writes the files, and :mod:`mrcore.storage.journals.journal_replay` decides
+whether an invalid batch is a torn tail or corruption. ``docs/reference/formats/journal.md`` has a worked example.
 
 Grammar, all integers little-endian::
 
     file    := head batch+
     head    := "mrcjnl" version:u16 generation:u64 salt:u64 seed:u64
-               seed is XXH3-64 of the 24 bytes before it, and the seed of the checks of all batches
+               seed is XXH3-64 of the 24 bytes before it, and seeds the check of every batch
     batch   := "mrcbatch" offset:u64 sequence:u64 records:u64 size:u64 body:u64 durable:u64 check:u64 record*
                offset is where the batch begins, sequence the number of its first record, size the bytes
                of its records, and durable the offset up to which the file was durable when the batch was written;
-               body is XXH3-64 of the records, and its seed the check of the batch before, or of the first one the
-               file's seed; check is XXH3-64 of the 56 bytes before it
+               body is XXH3-64 of the records, seeded with the previous batch's check (the file's seed for the
+               first batch); check is XXH3-64 of the 56 bytes before it
     record  := length:u32 bytes
 
-The first batch holds the snapshot, or nothing. Records are numbered from 0 through all generations; a snapshot has no
-number, and its batch has that of the first record which it does not cover.
+The first batch holds the snapshot, or is empty. Records are numbered from 0 across all generations. A snapshot has no
+number: its batch carries the number of the first record that the snapshot does not cover.
 
-**What lay on the same blocks before never passes for a part of the file.** Another journal or generation has another
-seed. Batches of this file that were dropped after a loss of power, though sound, follow another batch than the one that
-took their place, so ``body`` is wrong. A batch has one checksum, and its records have none of their own, because sound
-records of a torn batch that was there before could otherwise pass for the new ones with the same numbers.
+**Stale data on reused disk blocks is never accepted as part of the file.** Another journal or generation has a
+different seed. Intact batches of this file that were dropped after a power failure are chained to a predecessor that
+has since been replaced, so their ``body`` does not match. The checksum covers a whole batch rather than single records,
+because intact records of an earlier torn batch could otherwise be mistaken for new records with the same numbers.
 
-**Version 1** had no ``durable``: each batch was written when all before it was durable. The seed of each ``body`` was
-the file's, and a snapshot had a number like a record.
+**Version 1** had no ``durable``: each batch was written only after all earlier ones were durable. Each ``body`` was
+seeded with the file's seed, and a snapshot had a number like a record.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 
     from mrcore.storage.journals.disk import DiskFile
 
-CORRUPT = "corrupt journal"  # with which the error for a damaged one begins
+CORRUPT = "corrupt journal"  # the prefix of the error message
 VERSION = 2
 LENGTH_SIZE = 4
 MARK = b"mrcbatch"
@@ -56,25 +56,25 @@ HEAD_SIZE = _HEAD.size + _CHECK.size
 
 
 class Head(NamedTuple):
-    """The head of a file."""
+    """The header of a journal file."""
 
     version: int
     generation: int
     salt: int
-    seed: int  # of the checks of all batches
+    seed: int  # seeds the header checksums of all batches
 
 
 class Position(NamedTuple):
-    """Where a batch begins, and what it follows."""
+    """The start of a batch in a journal file, with the values that chain it to the previous batch."""
 
-    seed: int  # of the file
+    seed: int  # the seed from the file's header
     offset: int
-    sequence: int  # the number of its first record; -1: any, for the first batch
-    previous: int  # the check of the batch before; the file's seed, for the first batch
+    sequence: int  # the number of its first record; -1 accepts any, for the first batch
+    previous: int  # the previous batch's check, or the file's seed for the first batch
 
 
 class BatchHead(NamedTuple):
-    """The head of a batch, see the module's docstring."""
+    """The header of a batch. ``body`` is the checksum of its records, and ``check`` covers the header itself."""
 
     offset: int
     sequence: int
@@ -86,45 +86,45 @@ class BatchHead(NamedTuple):
 
 
 class BadBatchError(Exception):
-    """A batch is not as it was written. ``at`` is the byte, and ``what`` says what is wrong."""
+    """A batch is torn or corrupt. ``at`` is its byte offset, and ``what`` describes the problem."""
 
     def __init__(self, at: int, what: str) -> None:
         self.at = at
         self.what = what
 
 
-def corrupt(path: bytes, at: int, what: str) -> CorruptionError:
-    """Returns the error for a damaged journal."""
-    return CorruptionError(f"{CORRUPT}: {shown(path)}, byte {at}: {what}")
+def corrupt(path: bytes, offset: int, problem: str) -> CorruptionError:
+    """Returns the error for corruption at a byte offset of a journal."""
+    return CorruptionError(f"{CORRUPT}: {shown(path)}, byte {offset}: {problem}")
 
 
 def encode_head(generation: int, salt: int) -> tuple[bytes, Head]:
-    """Returns the head of a new file. Its first batch begins at :func:`first_position`."""
-    numbers = _HEAD.pack(b"mrcjnl", VERSION, generation, salt)
-    seed = xxh3_64_intdigest(numbers)
-    return numbers + _CHECK.pack(seed), Head(VERSION, generation, salt, seed)
+    """Returns the header of a new file, encoded and decoded. The first batch begins at :func:`first_position`."""
+    fields = _HEAD.pack(b"mrcjnl", VERSION, generation, salt)
+    seed = xxh3_64_intdigest(fields)
+    return fields + _CHECK.pack(seed), Head(VERSION, generation, salt, seed)
 
 
 def encode_batch(position: Position, durable: int, records: Sequence[bytes]) -> tuple[list[bytes], Position]:
-    """Returns the bytes of a batch in pieces, and the position behind it.
+    """Returns the encoded batch as a list of byte strings, and the position after it.
 
     Args:
-        position: where it begins.
+        position: where the batch begins.
         durable: the offset up to which the file is durable.
-        records: what it holds.
+        records: the content of the batch.
     """
     pieces = [piece for record in records for piece in (_LENGTH.pack(len(record)), record)]
-    if len(records) > 1:  # several are small; a single one may be a large snapshot, which is not copied
+    if len(records) > 1:  # join small records, but avoid copying a single one, which may be a large snapshot
         pieces = [b"".join(pieces)]
-    body = xxh3_64(seed=position.previous)
+    body_hasher = xxh3_64(seed=position.previous)
     for piece in pieces:
-        body.update(piece)
+        body_hasher.update(piece)
     seed, offset, sequence, _ = position
     size = sum(map(len, pieces))
-    numbers = _BATCHES[VERSION].pack(MARK, offset, sequence, len(records), size, body.intdigest(), durable)
-    check = xxh3_64_intdigest(numbers, seed)
-    end = offset + len(numbers) + _CHECK.size + size
-    return [numbers + _CHECK.pack(check), *pieces], Position(seed, end, sequence + len(records), check)
+    fields = _BATCHES[VERSION].pack(MARK, offset, sequence, len(records), size, body_hasher.intdigest(), durable)
+    check = xxh3_64_intdigest(fields, seed)
+    end = offset + len(fields) + _CHECK.size + size
+    return [fields + _CHECK.pack(check), *pieces], Position(seed, end, sequence + len(records), check)
 
 
 def first_position(head: Head, sequence: int = -1) -> Position:
@@ -133,15 +133,15 @@ def first_position(head: Head, sequence: int = -1) -> Position:
 
 
 def skip_snapshot(position: Position) -> Position:
-    """Returns the position behind a first batch that holds a snapshot, which has no number."""
+    """Returns the position after a snapshot batch, corrected because a snapshot takes no sequence number."""
     return position._replace(sequence=position.sequence - 1)
 
 
 def decode_head(data: bytes, path: bytes) -> Head:
-    """Returns the head of a file, of which ``data`` is the beginning.
+    """Returns the file header at the start of ``data``.
 
     Raises:
-        CorruptionError: the file is no journal, is damaged, or has a version that is not known.
+        CorruptionError: the file is not a journal, is corrupt, or has an unknown version.
     """
     if data[:6] != b"mrcjnl" or len(data) < 8:
         raise corrupt(path, 0, "not a journal")
@@ -163,7 +163,7 @@ def batch_head_size(version: int) -> int:
 
 
 def decode_batch_head(data: bytes | memoryview, head: Head) -> BatchHead | None:
-    """Returns the head of a batch, with which ``data`` begins; None if it is not sound."""
+    """Returns the batch header at the start of ``data``, or None if it is invalid."""
     layout = _BATCHES[head.version]
     if len(data) < layout.size + _CHECK.size or data[: len(MARK)] != MARK:
         return None
@@ -175,18 +175,18 @@ def decode_batch_head(data: bytes | memoryview, head: Head) -> BatchHead | None:
 
 
 class BatchReader:
-    """Reads the batches of a file one after the other, and checks them. An ``OSError`` of the file passes through.
+    """Reads and verifies the batches of a journal file in order. An ``OSError`` propagates.
 
     Args:
         file: the journal.
         path: its path, for messages.
-        head: its head.
-        position: where the first of the batches begins.
-        stop: where the last one ends. Nothing behind it is read, because somebody may be writing there.
+        head: its header.
+        position: where to start reading.
+        stop: the offset at which to stop. Nothing after it is read, because another thread may be appending.
 
     Attributes:
         position: where the next batch begins.
-        durable: the offset up to which the file was durable when the last of them was written.
+        durable: the durable offset recorded in the last batch read.
     """
 
     def __init__(self, file: DiskFile, path: bytes, head: Head, position: Position, stop: int) -> None:
@@ -201,7 +201,7 @@ class BatchReader:
         self._window_at = 0
 
     def __iter__(self) -> Iterator[list[bytes]]:
-        """Yields the records of each batch that is left. Errors are those of :meth:`read`."""
+        """Yields the records of each remaining batch. Raises as :meth:`read` does."""
         while self.position.offset < self._stop:
             yield self.read()
 
@@ -209,52 +209,52 @@ class BatchReader:
         """Returns the records of the next batch.
 
         Raises:
-            BadBatchError: the batch is not as it was written.
-            CorruptionError: it is, but its numbers are wrong.
+            BadBatchError: the batch is incomplete or fails a checksum.
+            CorruptionError: its checksums match, but its fields are inconsistent.
         """
-        seed, at, sequence, previous = self.position
-        found = decode_batch_head(self._take(at, self._head_size), self._head)
-        if found is None or found.offset != at:
-            raise BadBatchError(at, "no valid batch starts here")
-        start = at + self._head_size
-        end = start + found.size
+        seed, offset, sequence, previous = self.position
+        header = decode_batch_head(self._take(offset, self._head_size), self._head)
+        if header is None or header.offset != offset:
+            raise BadBatchError(offset, "no valid batch starts here")
+        start = offset + self._head_size
+        end = start + header.size
         if end > self._stop:
-            raise BadBatchError(at, "the file ends inside a batch")
-        body = self._take(start, found.size)
-        if xxh3_64_intdigest(body, previous) != found.body:
-            raise BadBatchError(at, "a batch fails its checksum")
-        # From here on the bytes are those that were written.
-        if sequence not in (-1, found.sequence):
-            raise corrupt(self._path, at, f"a batch starts with record {found.sequence}, expected {sequence}")
-        if found.durable > at:
-            raise corrupt(self._path, at, "a batch is marked durable before it was written")
+            raise BadBatchError(offset, "the file ends inside a batch")
+        body = self._take(start, header.size)
+        if xxh3_64_intdigest(body, previous) != header.body:
+            raise BadBatchError(offset, "a batch fails its checksum")
+        # The checksums match, so a problem from here on cannot be a torn write.
+        if sequence not in (-1, header.sequence):
+            raise corrupt(self._path, offset, f"a batch starts with record {header.sequence}, expected {sequence}")
+        if header.durable > offset:
+            raise corrupt(self._path, offset, "a batch is marked durable before it was written")
         records = _decode_records(body)
-        if records is None or len(records) != found.records:
+        if records is None or len(records) != header.records:
             raise corrupt(self._path, start, "the records of a batch do not fill it")
-        chained = found.check if self._head.version > 1 else seed
-        self.position = Position(seed, end, found.sequence + found.records, chained)
-        self.durable = found.durable
+        next_body_seed = header.check if self._head.version > 1 else seed
+        self.position = Position(seed, end, header.sequence + header.records, next_body_seed)
+        self.durable = header.durable
         return records
 
-    def _take(self, at: int, size: int) -> memoryview:
-        """Returns bytes of the file, fewer only where it ends. It reads the file forward, in large pieces."""
-        begin = at - self._window_at
+    def _take(self, offset: int, size: int) -> memoryview:
+        """Returns ``size`` bytes at ``offset``, or fewer at the end of the file, through a read-ahead buffer."""
+        begin = offset - self._window_at
         if begin < 0 or begin + size > len(self._window):
-            wanted = min(max(size, _READ_BYTES), self._stop - at)
-            self._window = memoryview(self._file.read(at, wanted))
-            self._window_at = at
+            read_size = min(max(size, _READ_BYTES), self._stop - offset)
+            self._window = memoryview(self._file.read(offset, read_size))
+            self._window_at = offset
             begin = 0
         return self._window[begin : begin + size]
 
 
 def _decode_records(body: memoryview) -> list[bytes] | None:
-    """Returns the records of a batch; None if they do not fill it."""
-    at = 0
+    """Splits a batch body into its length-prefixed records, or returns None if the lengths do not add up."""
+    offset = 0
     size = len(body)
     unpack = _LENGTH.unpack_from
     records = []
-    while at + _LENGTH.size <= size:
-        begin = at + _LENGTH.size
-        at = begin + unpack(body, at)[0]
-        records.append(bytes(body[begin:at]))
-    return records if at == size else None
+    while offset + _LENGTH.size <= size:
+        begin = offset + _LENGTH.size
+        offset = begin + unpack(body, offset)[0]
+        records.append(bytes(body[begin:offset]))
+    return records if offset == size else None

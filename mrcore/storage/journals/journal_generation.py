@@ -1,6 +1,6 @@
-"""One generation of a journal while it is written: the file, where its next batch begins, and what of it is durable.
+"""Writes one generation of a journal (its file between two compactions), and tracks how much of it is durable.
 
-:mod:`mrcore.storage.journals.journal` says who may call what when. An ``OSError`` of the disk passes through.
+:mod:`mrcore.storage.journals.journal` provides the locking. An ``OSError`` from the disk propagates.
 """
 
 from __future__ import annotations
@@ -24,15 +24,15 @@ if TYPE_CHECKING:
     from mrcore.storage.journals.journal_file import Head, Position
 
 NAME = "journal"
-NEW = "journal.new"  # the next generation while it is written; garbage if it is there on opening
+NEW = "journal.new"  # the next generation while it is written; a leftover is deleted on opening
 
 
 class Generation:
-    """A journal file that grows. One thread may write batches while another one syncs.
+    """An append-only journal file. One thread may write batches while another one syncs.
 
     Args:
-        file: belongs to this object from now on.
-        head: the head of the file.
+        file: the open file. This object takes ownership of it.
+        head: the header of the file.
         position: where the next batch begins.
         durable: the file is durable up to this offset. 0: it was never synced.
         recorded: where the last batch that has records ends; 0 if there is none after the first batch.
@@ -48,14 +48,14 @@ class Generation:
 
     @classmethod
     def create(cls, disk: Disk, number: int, salt: int, sequence: int, snapshot: bytes | None) -> Generation:
-        """Writes the beginning of a generation to the file ``NEW``. It has to be synced before it gets its name.
+        """Starts a generation in the file ``NEW`` and returns it. The caller must sync it before renaming it.
 
         Args:
             disk: the directory.
             number: the number of the generation.
-            salt: no generation of this number on this disk had it before.
+            salt: a value that no earlier generation with this number on this disk used.
             sequence: the number of the first record after the snapshot.
-            snapshot: what replaces the records before that one; None in a new journal.
+            snapshot: the state that replaces all earlier records, or None for a new journal.
         """
         data, head = encode_head(number, salt)
         records = [] if snapshot is None else [snapshot]
@@ -73,12 +73,12 @@ class Generation:
 
     @property
     def is_exposed(self) -> bool:
-        """Whether no batch says yet that the last record is durable: damage to it would look like a torn tail."""
+        """Whether no batch marks the last record as durable yet, so that its corruption would look like a torn tail."""
         return self._recorded > self._said
 
     def write(self, records: Sequence[bytes]) -> None:
         """Appends a batch. It is in the page cache when this method returns, and so survives the end of the process."""
-        # Nobody reads a new file before its first sync, so what is written until then is durable for all its readers.
+        # A new file is not read before its first sync, so until then all earlier bytes can be declared durable.
         durable = self.durable or self.position.offset
         pieces, position = encode_batch(self.position, durable, records)
         self._file.write(self.position.offset, b"".join(pieces))
@@ -88,26 +88,26 @@ class Generation:
         self._said = durable
 
     def copy(self, old: Generation, position: Position, path: bytes) -> Position:
-        """Appends the batches that another generation has from a position on, and returns the position behind them.
+        """Appends the batches of ``old`` that start at ``position``, and returns the position after them in ``old``.
 
         Raises:
-            CorruptionError: they did not read back as written. ``path`` names the file.
+            CorruptionError: a batch of ``old`` is corrupt. The message names ``path``.
         """
         batches = BatchReader(old._file, path, old.head, position, old.position.offset)
         try:
             for records in batches:
                 self.write(records)
-        except BadBatchError as bad:
-            raise corrupt(path, bad.at, bad.what) from None
+        except BadBatchError as error:
+            raise corrupt(path, error.at, error.what) from None
         return batches.position
 
     def sync(self) -> None:
-        """Returns when all batches are durable whose ``write`` had returned before this call."""
+        """Makes all batches durable that were written before this call."""
         end = self.position.offset
         if end > self.durable:
             self._file.sync()
             self.durable = end
 
     def close(self) -> None:
-        """Closes the file; makes nothing durable."""
+        """Closes the file without syncing it."""
         self._file.close()

@@ -1,21 +1,22 @@
-"""Reads a journal file from its head to its end, and decides what the end means: a torn tail, or damage.
+"""Reads a whole journal file, and decides whether an invalid batch is a torn tail or corruption.
 
-A batch may be written when the sync of the one before has not returned, or was never asked for. So each batch says up
-to which offset the file was durable when it was written (``durable``). A batch counts as a whole or not at all.
+A batch may be written before the previous one is synced. So each batch records the offset up to which the file was
+durable when it was written (``durable``). A batch is accepted as a whole or not at all.
 
-- A bad batch, and anywhere after it a sound head that says that the file was durable beyond the bad one's offset: the
-  bad batch was lost after its sync. This is damage, and the reader raises a CorruptionError with file and byte.
-- A bad batch and no such head: no batch was written in the knowledge that this one is durable. Power failed, or the
-  process was killed in the midst of a write. The blocks of all batches since the last sync may have reached the disk in
-  any combination: the first lost and the last there, zeros or garbage in between. The reader drops the bad batch and
-  everything after it, also sound batches, because the order of records matters. It counts the bytes.
-- A bad head of the file, or a bad first batch: always damage, because both were synced before the file got its name.
+- An invalid batch is followed anywhere by a valid batch header whose ``durable`` exceeds the invalid batch's offset.
+  Then the batch was corrupted after its sync, and the reader raises a CorruptionError with the file and offset.
+- An invalid batch is followed by no such header. Then nothing shows that it was ever durable: power failed, or the
+  process was killed during a write. The blocks written since the last sync may have reached the disk in any
+  combination, with zeros or garbage in the gaps. The reader drops the invalid batch and everything after it, including
+  valid batches, because the order of records matters. It reports the number of dropped bytes.
+- An invalid file header or first batch is always corruption, because both were synced before the file was renamed into
+  place.
 
-The reader cannot see two kinds of damage. A file that lost its end looks like one that never had it. And damage to the
-last batches, after which no batch says that they were durable, looks like a torn tail, even if their sync had returned.
-A log cannot always tell these two apart, as Alagappan et al. prove in "Protocol-Aware Recovery for Consensus-Based
-Distributed Storage", ACM TOS 14(3), 2018. An empty batch at the end narrows the gap: it says that all before it was
-durable, and has no records to lose itself.
+Two kinds of corruption cannot be detected. A truncated file looks like one that was never longer. And corruption of the
+last batches, which no later batch marks as durable, looks like a torn tail even if their sync had returned. A log
+cannot always distinguish the two, as Alagappan et al. prove in "Protocol-Aware Recovery for Consensus-Based Distributed
+Storage", ACM TOS 14(3), 2018. An empty batch at the end narrows the gap: it marks everything before it as durable, and
+has no records of its own to lose.
 """
 
 from __future__ import annotations
@@ -41,20 +42,20 @@ _READ_BYTES = 1 << 20
 
 
 class Replay:
-    """What a journal file holds. To read it changes nothing. An ``OSError`` of the file passes through.
+    """Loads the content of a journal file without modifying it. An ``OSError`` propagates.
 
     Attributes:
-        head: the head of the file.
-        snapshot: None if the journal was never compacted.
-        records: those after the snapshot.
+        head: the header of the file.
+        snapshot: the snapshot, or None if the journal was never compacted.
+        records: the records after the snapshot.
         first: the position of the first of these records.
-        position: where the sound batches end.
-        durable: all before this offset is durable; the rest may be in the page cache only.
+        position: the end of the valid batches.
+        durable: the offset up to which the file is known to be durable. The rest may be only in the page cache.
         recorded: where the last batch that has records ends; 0 if there is none after the first batch.
         dropped_bytes: the size of a torn tail.
 
     Raises:
-        CorruptionError: the file is damaged, by the rules in the module's docstring.
+        CorruptionError: a part of the file that is known to have been durable is invalid.
     """
 
     def __init__(self, file: DiskFile, path: bytes) -> None:
@@ -75,8 +76,8 @@ class Replay:
     def _read_snapshot(self, batches: BatchReader) -> bytes | None:
         try:
             records = batches.read()
-        except BadBatchError as bad:
-            raise corrupt(self._path, bad.at, bad.what) from None
+        except BadBatchError as error:
+            raise corrupt(self._path, error.at, error.what) from None
         if len(records) > 1:
             raise corrupt(self._path, HEAD_SIZE, "the first batch holds more than a snapshot")
         if records and self.head.version > 1:
@@ -84,32 +85,33 @@ class Replay:
         return records[0] if records else None
 
     def _read_records(self, batches: BatchReader) -> None:
+        """Reads records up to the end or a torn tail. Raises CorruptionError if an invalid batch had been durable."""
         try:
             for records in batches:
                 if records:
                     self.records += records
                     self.recorded = batches.position.offset
-        except BadBatchError as bad:
-            later = self._find_later(bad.at)
+        except BadBatchError as error:
+            later = self._find_later(error.at)
             if later is not None:
-                what = f"{bad.what}, and a later batch begins at byte {later}: it was damaged after it was written"
-                raise corrupt(self._path, bad.at, what) from None
+                problem = f"{error.what}, and a later batch begins at byte {later}: it was damaged after it was written"
+                raise corrupt(self._path, error.at, problem) from None
 
-    def _find_later(self, bad: int) -> int | None:
-        """Returns the place of a sound head that was written when the bad batch was durable; None if there is none.
+    def _find_later(self, bad_offset: int) -> int | None:
+        """Returns the offset of a valid batch header that marks the batch at ``bad_offset`` as durable, or None.
 
-        Other sound heads can follow the bad batch too: those of batches after the same sync, those that an earlier loss
-        of power left on the same blocks, and those in records that quote their journal. When they were written, the
-        file was durable up to the bad batch at most.
+        Other valid headers can follow the invalid batch too: from batches written since the same sync, from stale
+        blocks of an earlier power failure, and inside records that contain journal bytes. Their ``durable`` field is at
+        most ``bad_offset``.
         """
-        at = bad + 1
+        offset = bad_offset + 1
         head_size = batch_head_size(self.head.version)
-        while len(piece := self._file.read(at, _READ_BYTES)) >= head_size:
-            found = piece.find(MARK)
-            while found >= 0:
-                batch = decode_batch_head(memoryview(piece)[found : found + head_size], self.head)
-                if batch is not None and batch.durable > bad:
-                    return at + found
-                found = piece.find(MARK, found + 1)
-            at += len(piece) - head_size + 1  # a head may lie across the end of the piece
+        while len(piece := self._file.read(offset, _READ_BYTES)) >= head_size:
+            mark_index = piece.find(MARK)
+            while mark_index >= 0:
+                batch = decode_batch_head(memoryview(piece)[mark_index : mark_index + head_size], self.head)
+                if batch is not None and batch.durable > bad_offset:
+                    return offset + mark_index
+                mark_index = piece.find(MARK, mark_index + 1)
+            offset += len(piece) - head_size + 1  # overlap the reads, because a header may span two of them
         return None

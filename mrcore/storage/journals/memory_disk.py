@@ -10,11 +10,11 @@ class MemoryFile:
         self._data = bytearray()
 
     def size(self) -> int:
-        """Returns how many bytes the file has."""
+        """Returns the size of the file in bytes."""
         return len(self._data)
 
     def read(self, offset: int, size: int) -> bytes:
-        """Returns ``size`` bytes from ``offset`` on; fewer only at the end of the file."""
+        """Returns ``size`` bytes starting at ``offset``, or fewer at the end of the file."""
         return bytes(self._data[offset : offset + size])
 
     def write(self, offset: int, data: bytes | bytearray) -> None:
@@ -24,7 +24,7 @@ class MemoryFile:
         self._data[offset : offset + len(data)] = data
 
     def truncate(self, size: int) -> None:
-        """Cuts the file off after ``size`` bytes."""
+        """Truncates the file to ``size`` bytes."""
         del self._data[size:]
 
     def sync(self) -> None:
@@ -50,11 +50,11 @@ class MemoryDisk:
         return list(self._files)
 
     def open(self, name: str) -> MemoryFile:
-        """Returns the file of that name, and makes it if there is none."""
+        """Returns the file with this name, creating it if it does not exist."""
         return self._files.setdefault(name, MemoryFile())
 
     def rename(self, source: str, target: str) -> None:
-        """Gives a file another name, in place of the file that has it."""
+        """Renames a file, replacing any existing target."""
         self._files[target] = self._files.pop(source)
 
     def unlink(self, name: str) -> None:
@@ -65,4 +65,4 @@ class MemoryDisk:
         """Does nothing, because nothing is durable here."""
 
     def close(self) -> None:
-        """Does nothing: the files end with this object."""
+        """Does nothing: the files are freed with this object."""

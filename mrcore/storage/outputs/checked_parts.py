@@ -1,8 +1,7 @@
-"""Files that lie on a disk for long and are read in pieces: each block has a checksum, which is compared when a reader
-gets bytes of it. So a reader never gets other bytes than those that were written.
+"""Long-lived files with a checksum per block, which is verified on every read, so readers never get corrupt bytes.
 
-Beside a file ``NAME`` there is a sealed file ``NAME.sums`` (:mod:`mrcore.storage.filesystem.sealed`), written last:
-without it, the file is not whole. ``docs/reference/formats/parts.md`` has its grammar.
+The checksums of ``NAME`` are in the sealed file ``NAME.sums`` (:mod:`mrcore.storage.filesystem.sealed`). That file is
+written last: without it, ``NAME`` counts as incomplete. ``docs/reference/formats/parts.md`` has its grammar.
 """
 
 from __future__ import annotations
@@ -24,19 +23,19 @@ if TYPE_CHECKING:
     from mrcore.storage.intermediate.budget import DiskBudget
 
 BLOCK_BYTES = 256 << 10
-"""A reader of a few bytes reads so many. The checksums take 32 KiB for each GiB."""
+"""The size of a checksummed block, and so of the smallest disk read. The checksums take 32 KiB per GiB."""
 SUMS = b".sums"
 _SUM_BYTES = 8
 
 
 class PartSums(msgspec.Struct, frozen=True, array_like=True):
-    """What stands beside a file.
+    """The content of a ``.sums`` file.
 
     Attributes:
-        size: bytes of the file.
-        check: XXH3-64 of all of them, in 8 bytes as its digest has them.
-        block_bytes: how many bytes a block has, but for the last one.
-        sums: XXH3-64 of each block, one after the other.
+        size: the size of the data file in bytes.
+        check: the 8-byte XXH3-64 digest of the whole data file.
+        block_bytes: the size of each block except the last.
+        sums: the concatenated XXH3-64 digests of the blocks.
     """
 
     size: int
@@ -46,7 +45,7 @@ class PartSums(msgspec.Struct, frozen=True, array_like=True):
 
 
 class _Summing:
-    """Makes the checksums of bytes that come piece by piece."""
+    """Incrementally computes the checksums of a whole file and of each of its blocks."""
 
     def __init__(self) -> None:
         self._size = 0
@@ -60,10 +59,10 @@ class _Summing:
         self._size += len(view)
         self._all.update(view)
         while view:
-            some = view[: self._left]
+            chunk = view[: self._left]
             view = view[self._left :]
-            self._block.update(some)
-            self._left -= len(some)
+            self._block.update(chunk)
+            self._left -= len(chunk)
             if not self._left:
                 self._end_block()
 
@@ -79,11 +78,13 @@ class _Summing:
 
 
 class CheckedWriter:
-    """Writes a file piece by piece. It has its name only when it is whole, and durable.
+    """Writes a file with block checksums, and renames it into place only when it is complete and durable.
+
+    It raises the errors of :class:`mrcore.storage.outputs.partfile.PartWriter`.
 
     Args:
-        path: for the file until then; errors are those of :class:`mrcore.storage.outputs.partfile.PartWriter`.
-        disk: its bytes are taken from this budget.
+        path: the temporary path of the file.
+        disk: the disk budget that the file counts against.
     """
 
     def __init__(self, path: bytes, disk: DiskBudget | None = None) -> None:
@@ -93,7 +94,7 @@ class CheckedWriter:
 
     @property
     def size(self) -> int:
-        """Bytes so far."""
+        """The number of bytes written so far."""
         return self._part.size
 
     def write(self, data: bytes | memoryview) -> None:
@@ -102,11 +103,13 @@ class CheckedWriter:
         self._summing.add(data)
 
     def finish(self, target: bytes, size: int, check: bytes) -> None:
-        """Gives the file its name. It takes the place of one that has the name already.
+        """Verifies the file, renames it to ``target``, replacing any existing file, and writes its checksums.
+
+        On an error, the new file is removed.
 
         Raises:
-            CorruptionError: its bytes are others than those that were meant. The file is gone then.
-            MrcoreError: the disk does not take it. The file is gone, too.
+            CorruptionError: the written bytes do not match ``size`` and ``check``.
+            MrcoreError: the file cannot be written.
         """
         sums = self._summing.end()
         if (sums.size, sums.check) != (size, check):
@@ -114,22 +117,22 @@ class CheckedWriter:
             raise CorruptionError(f"corrupt part: {shown(target)}: its {size} bytes were damaged in transfer")
         self._part.__exit__(None, None, None)
         path = self._part.path
-        old = _counted_bytes(target)
-        free = old
+        replaced_bytes = _counted_bytes(target)
+        freed_bytes = replaced_bytes
         try:
             with contextlib.suppress(FileNotFoundError):
-                os.unlink(target + SUMS)  # so that nobody compares the new bytes with them
+                os.unlink(target + SUMS)  # keep readers from checking the new bytes against the old checksums
             publish(path, target)
             path = target
             write_sealed(target + SUMS, msgspec.msgpack.encode(sums))
         except BaseException:
             with contextlib.suppress(OSError):
                 os.unlink(path)
-            free = size + (old if path == target else 0)
+            freed_bytes = size + (replaced_bytes if path == target else 0)
             raise
         finally:
             if self._disk is not None:
-                self._disk.give(free)
+                self._disk.give(freed_bytes)
 
     def abandon(self) -> None:
         """Removes the file."""
@@ -138,7 +141,7 @@ class CheckedWriter:
 
 
 def _counted_bytes(path: bytes) -> int:
-    """Returns how many bytes a budget has for a file: none if it is not there, or has a second name."""
+    """Returns the bytes that a file takes from the disk budget: 0 if it is missing or has another hard link."""
     try:
         status = os.stat(path)
     except OSError:
@@ -147,19 +150,19 @@ def _counted_bytes(path: bytes) -> int:
 
 
 def link_checked(source: bytes, target: bytes, size: int, check: bytes) -> None:
-    """Gives a finished file a second name, under which its blocks have checksums. Cost: one read of it, and a sync.
+    """Verifies a finished file, links or copies it to ``target``, and writes block checksums for ``target``.
 
-    If both names are the same, the file only gets new checksums.
+    If both paths are equal, the file only gets new checksums. This costs one full read and a sync.
 
     Raises:
-        CorruptionError: it has other bytes than it should have.
-        InputError: it cannot be read.
-        MrcoreError: it cannot have the name.
+        CorruptionError: the file does not match ``size`` and ``check``.
+        InputError: the file cannot be read.
+        MrcoreError: the target cannot be created.
     """
-    summing = _Summing()
+    checksummer = _Summing()
     for piece in pieces_of_part(source):
-        summing.add(piece)
-    sums = summing.end()
+        checksummer.add(piece)
+    sums = checksummer.end()
     if (sums.size, sums.check) != (size, check):
         raise CorruptionError(f"corrupt output: {shown(source)}: its {size} bytes did not read back as written")
     with writing(target):
@@ -170,10 +173,10 @@ def link_checked(source: bytes, target: bytes, size: int, check: bytes) -> None:
 
 
 def read_sums(path: bytes) -> PartSums | None:
-    """Returns what stands beside a file; None if the file is not whole.
+    """Returns the checksums in ``PATH.sums``, or None if that is missing, which means that the file is incomplete.
 
     Raises:
-        CorruptionError: it is damaged.
+        CorruptionError: the checksum file is corrupt.
     """
     data = read_sealed(path + SUMS)
     if data is None:
@@ -188,14 +191,14 @@ def read_sums(path: bytes) -> PartSums | None:
 
 
 class CheckedFile:
-    """Reads a file whose blocks have checksums. One thread at a time.
+    """Reads a file and verifies its block checksums. Not thread-safe.
 
     Attributes:
-        size: of the file.
+        size: the size of the file in bytes.
 
     Raises:
-        InputError: the file cannot be read, or is not whole.
-        CorruptionError: it is damaged.
+        InputError: the file cannot be read, or is incomplete.
+        CorruptionError: the file or its checksums are corrupt.
     """
 
     def __init__(self, path: bytes) -> None:
@@ -206,7 +209,7 @@ class CheckedFile:
         self._path = path
         self._sums = sums
         self.size = sums.size
-        # the last block of which a reader has got a part
+        # A cache of the last block that was read only in part, and its number.
         self._block = bytearray()
         self._number = -1
 
@@ -215,53 +218,57 @@ class CheckedFile:
         os.close(self._fd)
 
     def drop_cache(self) -> None:
-        """Has later reads go to the disk, as far as the system allows."""
+        """Asks the OS to evict the file from the page cache, so that later reads go to the disk."""
         with contextlib.suppress(OSError):
             os.posix_fadvise(self._fd, 0, 0, os.POSIX_FADV_DONTNEED)
 
     def read_into(self, view: memoryview, offset: int) -> int:
-        """Reads bytes from an offset on until the buffer is full or the file ends, and returns how many.
+        """Reads from ``offset`` until the buffer is full or the file ends, and returns the number of bytes read.
 
         Raises:
-            CorruptionError: a block fails its checksum. The buffer may have bytes of others then.
+            CorruptionError: a block fails its checksum. The buffer may then be partly overwritten.
         """
         size = max(0, min(len(view), self.size - offset))
-        done = 0
-        while done < size:
-            number, start = divmod(offset + done, self._sums.block_bytes)
-            whole = min(self._sums.block_bytes, self.size - number * self._sums.block_bytes)
-            if not start and whole <= size - done:
-                self._read_block(number, view[done : done + whole])
-                done += whole
+        filled = 0
+        while filled < size:
+            block_number, start = divmod(offset + filled, self._sums.block_bytes)
+            block_size = min(self._sums.block_bytes, self.size - block_number * self._sums.block_bytes)
+            if not start and block_size <= size - filled:
+                self._read_block(block_number, view[filled : filled + block_size])
+                filled += block_size
                 continue
-            if number != self._number:
+            if block_number != self._number:
                 self._number = -1
-                self._block = bytearray(whole)
+                self._block = bytearray(block_size)
                 with memoryview(self._block) as block:
-                    self._read_block(number, block)
-                self._number = number
-            count = min(whole - start, size - done)
-            view[done : done + count] = self._block[start : start + count]
-            done += count
-        return done
+                    self._read_block(block_number, block)
+                self._number = block_number
+            count = min(block_size - start, size - filled)
+            view[filled : filled + count] = self._block[start : start + count]
+            filled += count
+        return filled
 
     def _read_block(self, number: int, view: memoryview) -> None:
-        at = 0
+        """Reads one whole block into ``view`` and verifies its checksum."""
+        filled = 0
         offset = number * self._sums.block_bytes
         with reading(self._path):
-            while at < len(view) and (count := os.preadv(self._fd, [view[at:]], offset + at)):
-                at += count
-        if at < len(view) or xxh3_64_digest(view) != self._sums.sums[number * _SUM_BYTES : (number + 1) * _SUM_BYTES]:
+            while filled < len(view) and (count := os.preadv(self._fd, [view[filled:]], offset + filled)):
+                filled += count
+        if (
+            filled < len(view)
+            or xxh3_64_digest(view) != self._sums.sums[number * _SUM_BYTES : (number + 1) * _SUM_BYTES]
+        ):
             raise CorruptionError(f"corrupt part: {shown(self._path)}: block {number} fails its checksum")
 
     def count(self, byte: int, start: int, stop: int) -> int:
-        """Returns how often a byte occurs in a range. Errors are those of :meth:`read_into`."""
-        found = 0
+        """Returns how often a byte occurs in a range. Raises as :meth:`read_into` does."""
+        total = 0
         piece = bytearray(self._sums.block_bytes)
         with memoryview(piece) as view:
             while start < min(stop, self.size):
-                edge = (start // len(piece) + 1) * len(piece)  # so that most blocks are read once
-                size = self.read_into(view[: min(edge, stop) - start], start)
-                found += piece.count(byte, 0, size)
+                block_end = (start // len(piece) + 1) * len(piece)  # align the reads, so that most blocks are read once
+                size = self.read_into(view[: min(block_end, stop) - start], start)
+                total += piece.count(byte, 0, size)
                 start += size
-        return found
+        return total

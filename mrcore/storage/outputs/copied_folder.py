@@ -1,4 +1,4 @@
-"""Writes a folder whose files come from elsewhere. It appears as a whole, or not at all."""
+"""Atomically creates a directory from files that are streamed from elsewhere."""
 
 from __future__ import annotations
 
@@ -15,33 +15,33 @@ if TYPE_CHECKING:
 
 
 def copy_files(folder: bytes, files: Iterable[tuple[str, Iterator[bytes]]]) -> None:
-    """Makes a folder, or fills one that is empty.
+    """Atomically creates a directory with the given files. An existing directory must be empty.
 
     Args:
-        files: names, which may have folders in them, and their bytes.
+        files: pairs of a relative path and the file's content in blocks.
 
     Raises:
-        OutputExistsError, DiskFullError: the folder has files, or cannot be written.
-        ProtocolError: a name leads out of it.
+        OutputExistsError, DiskFullError: the directory is not empty, or cannot be written.
+        ProtocolError: a path is invalid or leads out of the directory.
     """
     folder = os.path.abspath(folder)
     check_output(folder)
-    new = os.path.join(os.path.dirname(folder), b".%s.%d.new" % (os.path.basename(folder)[:200], os.getpid()))
+    staging_dir = os.path.join(os.path.dirname(folder), b".%s.%d.new" % (os.path.basename(folder)[:200], os.getpid()))
     with writing(folder):
         if os.path.lexists(folder) and (not os.path.isdir(folder) or os.listdir(folder)):
             raise OutputExistsError(f"output exists: {shown(folder)}: choose a new directory")
-        os.makedirs(new)
+        os.makedirs(staging_dir)
     try:
         for name, pieces in files:
             if "\0" in name or any(part in ("", ".", "..") for part in name.split("/")):
                 raise ProtocolError(f"invalid part name: {shown(name)}: check where it comes from")
-            path = os.path.join(new, os.fsencode(name))
+            path = os.path.join(staging_dir, os.fsencode(name))
             with writing(folder):
                 os.makedirs(os.path.dirname(path), exist_ok=True)
                 with open(path, "xb") as file:
                     file.writelines(pieces)
         with writing(folder):
-            os.rename(new, folder)
+            os.rename(staging_dir, folder)
     except BaseException:
-        remove_tree(new, ignore_errors=True)
+        remove_tree(staging_dir, ignore_errors=True)
         raise

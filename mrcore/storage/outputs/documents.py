@@ -1,8 +1,8 @@
-"""Writes and reads the list of the files of an index, with their names as the lines of the index show them.
+"""Writes and reads the list of input files of an inverted index, escaped as they appear in its output lines.
 
-Files are numbered in the order of the bytes of their paths, so the files of a key come out in path order. The names are
-written once, escaped as lines need them (:func:`mrcore.kernels.text.postings.escape_path`), to a file of the work
-directory that reduce tasks read.
+Files are numbered in the byte order of their paths, so the files of a key come out in path order. The names are escaped
+once (:func:`mrcore.kernels.text.postings.escape_path`) and written to a file in the work directory, which reduce tasks
+read.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _NAMES = {b"t": b"\t", b"n": b"\n", b"r": b"\r"}
 
 
 def write_documents(path: bytes, names: Iterable[bytes]) -> None:
-    """Writes the names in the order of their numbers, each escaped and with an LF after it, and then a checksum."""
+    """Writes the escaped file names of an inverted index, one per line, followed by a checksum."""
     from mrcore.kernels.text.postings import escape_path
 
     check = xxh3_64()
@@ -36,10 +36,10 @@ def write_documents(path: bytes, names: Iterable[bytes]) -> None:
 
 
 def read_documents(path: bytes) -> list[bytes]:
-    """Returns the escaped names in the order of their numbers.
+    """Returns the escaped file names of an inverted index, ordered by file number.
 
     Raises:
-        CorruptionError: the file is not as it was written.
+        CorruptionError: the file fails its checksum.
     """
     with reading(path), open(path, "rb", opener=own_opener) as file:
         data = file.read()

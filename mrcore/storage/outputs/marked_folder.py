@@ -1,7 +1,8 @@
-"""A folder in which processes on other machines put files, if they see it under the same path.
+"""Lets processes on other machines write directly into a directory, if they share it under the same path.
 
-Two machines may have different folders of one name. So the owner of the folder writes a *mark* into it, a small file
-whose content nobody can guess, and tells the others of it. Who finds that file with that content sees the same folder.
+The same path may be a different directory on another machine. So the directory's owner writes a *marker* into it, a
+small file with random content, and sends its name and content to the other processes. A process that finds this file
+with this content sees the same directory.
 """
 
 from __future__ import annotations
@@ -21,12 +22,12 @@ _MARK_BYTES = 32
 
 
 class MarkedFolder(NamedTuple):
-    """A folder, and how to recognize it.
+    """A directory, with a marker file by which other machines can verify that they share it.
 
     Attributes:
-        path: of the folder, absolute.
-        mark: the name of a file in it.
-        content: of that file.
+        path: the absolute path of the directory.
+        mark: the name of the marker file.
+        content: the random content of the marker file.
     """
 
     path: bytes
@@ -35,20 +36,20 @@ class MarkedFolder(NamedTuple):
 
 
 def mark_folder(path: bytes) -> MarkedFolder:
-    """Writes a mark into a folder.
+    """Writes a marker file with random content into a directory, and returns the description of both.
 
     Raises:
-        OutputExistsError: the folder cannot be written.
+        OutputExistsError: the directory cannot be written.
     """
     folder = MarkedFolder(os.path.abspath(path), b"sent-" + os.urandom(8).hex().encode(), os.urandom(_MARK_BYTES))
-    place = os.path.join(folder.path, folder.mark)
-    with writing(place), open(place, "xb", opener=open_apart) as file:
+    marker_path = os.path.join(folder.path, folder.mark)
+    with writing(marker_path), open(marker_path, "xb", opener=open_apart) as file:
         file.write(folder.content)
     return folder
 
 
 def find_mark(folder: MarkedFolder) -> os.stat_result | None:
-    """Returns what the system says of the mark of a folder; None if this machine does not see it."""
+    """Returns the status of a directory's marker file, or None if this machine does not share the directory."""
     with contextlib.suppress(OSError), closing_fd(open_own_file(os.path.join(folder.path, folder.mark))) as fd:
         if os.read(fd, _MARK_BYTES + 1) == folder.content:
             return os.fstat(fd)
@@ -56,30 +57,30 @@ def find_mark(folder: MarkedFolder) -> os.stat_result | None:
 
 
 def move_into(output: bytes, folder: MarkedFolder, mark: os.stat_result) -> bool:
-    """Moves a finished output, with all parts that it lists, into a folder; returns False if it has to stay.
+    """Moves a finished output and the parts that it lists into a shared directory, and returns whether it did.
 
-    It stays if this user cannot write there. In the folder, its files have the
-    names that they had, the owner's group, and the permissions that the owner gives to new files. They are durable if
-    the output was. Cost: nothing on one file system, otherwise a copy.
+    If this user cannot write there, the output stays where it is. Moved files keep their names, and get the group and
+    permissions of the marker file, whose status is ``mark``. They are durable if the output was. Within one file system
+    the files are hard-linked, and otherwise copied.
     """
-    made: list[bytes] = []
+    targets: list[bytes] = []
     try:
         files = [*(beside(output, part) for part in read_list(output)), output]
         for path in files:
-            made.append(os.path.join(folder.path, os.path.basename(path)))
-            _put(path, made[-1], mark)
+            targets.append(os.path.join(folder.path, os.path.basename(path)))
+            _put(path, targets[-1], mark)
     except (OSError, MrcoreError):
-        _remove(made)
+        _remove(targets)
         return False
-    except BaseException:  # the attempt is to stop
-        _remove(made)
+    except BaseException:  # the attempt was cancelled
+        _remove(targets)
         raise
     _remove(files)
     return True
 
 
 def is_in(folder: bytes, output: bytes, size: int) -> bool:
-    """Whether a folder has an output of this name and size, and all parts that it lists. Reads none of the parts."""
+    """Returns whether a directory has an output and all parts that it lists. Only the sizes are compared."""
     path = os.path.join(folder, output)
     try:
         return os.path.getsize(path) == size and all(
@@ -90,6 +91,7 @@ def is_in(folder: bytes, output: bytes, size: int) -> bool:
 
 
 def _put(path: bytes, target: bytes, mark: os.stat_result) -> None:
+    """Links or copies a file to ``target``, and gives it the permissions in ``mark``."""
     if not _link(path, target, mark):
         copy_part(path, target)
     if os.stat(target).st_mode != mark.st_mode:  # a file system with fixed permissions refuses any chmod
@@ -97,7 +99,7 @@ def _put(path: bytes, target: bytes, mark: os.stat_result) -> None:
 
 
 def _link(path: bytes, target: bytes, mark: os.stat_result) -> bool:
-    """Gives a file a second name in the folder, if both are on one file system and the group is the right one."""
+    """Hard-links a file to ``target`` if it has the same group as ``mark``, and returns whether that succeeded."""
     if os.stat(path).st_gid != mark.st_gid:
         return False
     try:
