@@ -1,16 +1,16 @@
-"""Digests of outputs that nobody can forge, for jobs whose results are checked.
+"""Cryptographic digests of task outputs, for jobs whose results are verified.
 
-The digest of an output stands for all its bytes. That of a run file is the root of a tree, so that somebody who has
-only one partition of it can check that, too: whoever gives the partition adds the proof, the way from its leaf to the
+The digest of an output covers all its bytes. The digest of a run file is the root of a Merkle tree, so that a task that
+fetches only one partition can verify it: the sender adds a proof, the sibling nodes from the partition's leaf to the
 root (Merkle, A Digital Signature Based on a Conventional Encryption Function, CRYPTO 1987)::
 
     digest    := SHA-256("F" bytes of the file)
-               | SHA-256("R" partitions:u64 root)               of a run file
+               | SHA-256("R" partitions:u64 root)               for a run file
     root      := the only node of the last level
-    level     := node*                                          the first one has a leaf for each partition
+    level     := node*                                          the first level has a leaf for each partition
     leaf      := SHA-256("L" bytes of the slice)                see mrcore.storage.intermediate.run_slices
-    node      := SHA-256("N" node node)                         a last one without a partner goes up as it is
-    proof     := node*                                          the partners from the leaf to the root
+    node      := SHA-256("N" node node)                         a last node without a sibling moves up unchanged
+    proof     := node*                                          the siblings from the leaf to the root
 
 Cost: SHA-256 of each byte, some 0.8 GiB/s on a core with instructions for it.
 """
@@ -41,7 +41,7 @@ _COUNT = struct.Struct("<Q")
 
 
 def output_digest(path: bytes) -> bytes:
-    """Returns the digest of an output of ours. It reads all of it.
+    """Reads a whole task output of the current user and returns its digest, which is a Merkle root for a run file.
 
     Raises:
         InputError: it cannot be read.
@@ -54,7 +54,7 @@ def output_digest(path: bytes) -> bytes:
 
 
 def file_digest(path: bytes) -> bytes:
-    """Returns the digest of a file that is no run file, whoever owns it.
+    """Returns the digest of a file of any owner that is not a run file.
 
     Raises:
         InputError: it cannot be read.
@@ -64,13 +64,13 @@ def file_digest(path: bytes) -> bytes:
 
 
 def tree_root(leaves: Sequence[bytes]) -> bytes:
-    """Returns the root of a tree over some bytes, in their order."""
+    """Returns the Merkle tree digest of a sequence of byte strings."""
     hashed = [hashlib.sha256(_LEAF + leaf).digest() for leaf in leaves]
     return _top(len(hashed), _levels(hashed)[-1][0] if hashed else b"")
 
 
 def leaves_of(path: bytes) -> list[bytes]:
-    """Returns a digest for each partition of a run file; none if it is another file. It reads all of it.
+    """Reads a whole run file and returns the digest of each partition, or an empty list for any other file.
 
     Raises:
         InputError: it cannot be read.
@@ -79,58 +79,65 @@ def leaves_of(path: bytes) -> list[bytes]:
         with RunReader(path) as reader:
             slices = [slice_of(reader, partition) for partition in range(reader.partitions)]
             with reading(path):
-                return [_digest_of(_LEAF, reader.fileno(), (one.head, *one.ranges, one.tail)) for one in slices]
-    except CorruptionError:  # lines of text, for example
+                return [
+                    _digest_of(_LEAF, reader.fileno(), (run_slice.head, *run_slice.ranges, run_slice.tail))
+                    for run_slice in slices
+                ]
+    except CorruptionError:  # not a run file, but lines of text, for example
         return []
 
 
 def proof_of(leaves: Sequence[bytes], partition: int) -> bytes:
-    """Returns what proves that a slice is that of a partition."""
+    """Returns the Merkle proof for a partition: the sibling digests on the path from its leaf to the root."""
     proof = []
-    place = partition
+    index = partition
     for level in _levels(leaves)[:-1]:
-        if (partner := place ^ 1) < len(level):
-            proof.append(level[partner])
-        place >>= 1
+        if (sibling := index ^ 1) < len(level):
+            proof.append(level[sibling])
+        index >>= 1
     return b"".join(proof)
 
 
 def check_slice(path: bytes, partition: int, proof: bytes, digest: bytes) -> None:
-    """Checks that a slice is that of a partition of an output.
+    """Verifies a fetched partition of a run file against its Merkle proof.
 
     Args:
-        digest: of the whole output.
+        digest: the digest of the whole run file.
 
     Raises:
-        CorruptionError: it is not.
-        InputError: it cannot be read.
+        CorruptionError: the slice or the proof does not match the digest.
+        InputError: the slice cannot be read.
     """
     with RunReader(path) as reader, reading(path):
         partitions = reader.partitions
         leaf = _digest_of(_LEAF, reader.fileno(), [(0, reader.size)])
-    partners = [proof[at : at + DIGEST_BYTES] for at in range(0, len(proof), DIGEST_BYTES)]
-    if partition >= partitions or _climb(leaf, partition, partitions, partners) != digest:
+    siblings = [proof[offset : offset + DIGEST_BYTES] for offset in range(0, len(proof), DIGEST_BYTES)]
+    if partition >= partitions or _climb(leaf, partition, partitions, siblings) != digest:
         raise CorruptionError(f"a fetched slice does not match the digest that workers agreed on: {shown(path)}")
 
 
-def _climb(node: bytes, place: int, count: int, partners: list[bytes]) -> bytes:
-    """Returns the digest of the output whose tree has a leaf at a place; empty if the proof has another length."""
+def _climb(node: bytes, index: int, count: int, siblings: list[bytes]) -> bytes:
+    """Returns the output digest implied by a Merkle proof, or empty bytes if the proof has the wrong length.
+
+    ``node`` is the leaf at ``index`` among ``count`` leaves. The list ``siblings`` is consumed.
+    """
     partitions = count
     while count > 1:
-        if place ^ 1 < count:
-            if not partners:
+        if index ^ 1 < count:
+            if not siblings:
                 return b""
-            partner = partners.pop(0)
-            node = _join(partner, node) if place & 1 else _join(node, partner)
-        place = place >> 1
+            sibling = siblings.pop(0)
+            node = _join(sibling, node) if index & 1 else _join(node, sibling)
+        index = index >> 1
         count = (count + 1) >> 1
-    return b"" if partners else _top(partitions, node)
+    return b"" if siblings else _top(partitions, node)
 
 
 def _levels(leaves: Sequence[bytes]) -> list[Sequence[bytes]]:
+    """Returns the levels of a Merkle tree, from the leaves to the root. An unpaired last node moves up unchanged."""
     levels = [leaves]
     while len(level := levels[-1]) > 1:
-        pairs = [_join(*level[at : at + 2]) for at in range(0, len(level) - 1, 2)]
+        pairs = [_join(*level[i : i + 2]) for i in range(0, len(level) - 1, 2)]
         levels.append(pairs + list(level[len(level) & ~1 :]))
     return levels
 
@@ -144,15 +151,15 @@ def _top(partitions: int, root: bytes) -> bytes:
 
 
 def _digest_of(kind: bytes, fd: int, pieces: Iterable[bytes | tuple[int, int]]) -> bytes:
-    """Returns the digest of bytes and ranges of a file."""
+    """Returns the SHA-256 of ``kind`` and of ``pieces``, which are literal bytes or (offset, size) ranges of ``fd``."""
     digest = hashlib.sha256(kind)
     for piece in pieces:
         if isinstance(piece, bytes):
             digest.update(piece)
             continue
-        at, left = piece
-        while left and (data := os.pread(fd, min(left, CHECK_BYTES), at)):
+        offset, remaining = piece
+        while remaining and (data := os.pread(fd, min(remaining, CHECK_BYTES), offset)):
             digest.update(data)
-            at = at + len(data)
-            left = left - len(data)
+            offset = offset + len(data)
+            remaining = remaining - len(data)
     return digest.digest()

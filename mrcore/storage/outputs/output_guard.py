@@ -1,8 +1,8 @@
-"""Refuses an output or state whose place belongs to a stream, a view, a running job or another submitter.
+"""Rejects an output or state location that belongs to a stream, a view, a running job or another submitter.
 
-A folder is recognized by the files that mrcore keeps in it, after links are resolved, so no spelling of a path gets
-around this. Writers call :func:`check_output` before they change anything, and :func:`claim_output` as soon as they
-have made and locked their place. ``docs/guides/writing.md`` has the rules.
+A directory is recognized by the marker files that mrcore keeps in it, after resolving symlinks, so no spelling of a
+path bypasses the check. Writers call :func:`check_output` before they change anything, and :func:`claim_output` as soon
+as they have created and locked their location. ``docs/guides/writing.md`` has the rules.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
 Kind = Literal["output", "state", "view"]
-"""The folder is the output of a stream, the state of a stream, or a view."""
+"""The role of a directory: the output of a stream, the state of a stream, or a view."""
 
 ENTRIES_MAX = 100_000
-"""How many names below an output are searched for a running stream, the nearest first."""
+"""The maximum number of entries below an output that are searched, breadth-first, for a running stream."""
 _MARKERS: dict[bytes, Kind] = {b"_stream": "output", b"program.json": "state", b"CURRENT": "view"}
 _NAMES = {"output": "the output of a {}stream", "state": "the state of a {}stream", "view": "the folder of a {}view"}
 _RESERVED = {
@@ -38,85 +38,96 @@ _OF_JOB = rb"part-[0-9]|_(work|SUCCESS|identity|manifest\.json)\Z"
 
 
 def check_output(path: bytes, kind: Kind | None = None, own: Collection[bytes] = ()) -> None:
-    """Checks that this process may write a file or folder. Cost: four system calls for each folder above it.
+    """Checks that this process may write a file or directory. Costs four system calls per ancestor directory.
 
     Args:
-        kind: what the caller keeps there; None: the result of a job.
-        own: all places of the same stream, which may lie in each other.
+        kind: the role that the caller gives the location, or None for the result of a job.
+        own: all locations of the same stream, which may be nested in each other.
 
     Raises:
-        OutputExistsError: the place is somebody else's.
+        OutputExistsError: the location belongs to another stream, view, job or submitter.
     """
-    with writing(path):  # the current folder may be gone
+    with writing(path):  # the current directory may have been deleted
         check_streams(path, kind, own)
-    if (who := current_submitter()) is not None:
-        Owners().check(os.path.realpath(path), who)
+    if (submitter := current_submitter()) is not None:
+        Owners().check(os.path.realpath(path), submitter)
 
 
 def claim_output(path: bytes) -> None:
-    """Records that a place belongs to the submitter for whom this process runs, if there is one.
+    """Records the submitter of this job as the owner of a location, if the job runs in the service.
 
     Raises:
-        OutputExistsError: another submitter was faster.
+        OutputExistsError: another submitter claimed the location first.
     """
-    if (who := current_submitter()) is not None:
-        Owners().claim(os.path.realpath(path), who)
+    if (submitter := current_submitter()) is not None:
+        Owners().claim(os.path.realpath(path), submitter)
 
 
 def guard_url(url: bytes, *, claims: bool) -> None:
-    """Does what :func:`check_output` does for a place in a store, or with ``claims`` what :func:`claim_output` does."""
-    if (who := current_submitter()) is not None:
+    """Checks that no other submitter owns a URL. With ``claims``, also records this job's submitter as its owner."""
+    if (submitter := current_submitter()) is not None:
         owners = Owners()
-        place = place_of(url)
-        owners.forget_gone(place, who)
-        (owners.claim if claims else owners.check)(place, who)
+        location = place_of(url)
+        owners.forget_gone(location, submitter)
+        (owners.claim if claims else owners.check)(location, submitter)
 
 
 def claim_dataset(name: bytes, *, is_new: bool) -> None:
-    """Records the owner of ``cluster:NAME``. ``is_new``: the cluster has said that the name was free."""
-    if (who := current_submitter()) is not None:
-        Owners().claim(name, who, is_new=is_new)
+    """Records the owner of ``cluster:NAME``. ``is_new`` means that the cluster reported the name as unused."""
+    if (submitter := current_submitter()) is not None:
+        Owners().claim(name, submitter, is_new=is_new)
 
 
 def check_streams(path: bytes, kind: Kind | None = None, own: Collection[bytes] = ()) -> None:
-    """Does what :func:`check_output` does, except for the submitter."""
-    real = os.path.realpath(path)
-    exempt = [os.path.realpath(one) for one in own]
-    if (found := _kind_of(real)) is not None:
-        if found == kind:  # an earlier run has made it, and the caller checks that it is its own
+    """Raises OutputExistsError if a path conflicts with a stream, a view or a running job.
+
+    It checks the path itself, its ancestors and its subdirectories. The arguments are as for :func:`check_output`.
+    """
+    real_path = os.path.realpath(path)
+    exempt = [os.path.realpath(own_path) for own_path in own]
+    if (existing_kind := _kind_of(real_path)) is not None:
+        if existing_kind == kind:  # created by an earlier run; the caller checks that it is the same stream or view
             return
-        is_running = _is_running(real, found)
+        is_running = _is_running(real_path, existing_kind)
         remedy = "" if is_running else ", or remove that folder if it is not needed"
-        raise OutputExistsError(f"this is {_name(found, is_running)}: {shown(path)}: choose another location{remedy}")
-    folder, name = os.path.split(real)
+        raise OutputExistsError(
+            f"this is {_name(existing_kind, is_running)}: {shown(path)}: choose another location{remedy}"
+        )
+    folder, name = os.path.split(real_path)
     while name:
-        found = None if folder in exempt else _kind_of(folder)
-        if found == "view" and name == b"_building":  # the job that writes the view
+        existing_kind = None if folder in exempt else _kind_of(folder)
+        if existing_kind == "view" and name == b"_building":  # the job that writes the view
             return
-        if found is not None and ((is_running := _is_running(folder, found)) or re.match(_RESERVED[found], name)):
-            raise _nested(f"inside {_name(found, is_running)}", path, folder)
+        if existing_kind is not None and (
+            (is_running := _is_running(folder, existing_kind)) or re.match(_RESERVED[existing_kind], name)
+        ):
+            raise _nested(f"inside {_name(existing_kind, is_running)}", path, folder)
         if re.match(_OF_JOB, name) and is_job_running(folder):
             raise _nested("inside a folder that another job writes", path, folder)
         folder, name = os.path.split(folder)
-    for folder in _marked_below(real):
-        if folder not in exempt and (found := _kind_of(folder)) is not None and _is_running(folder, found):
-            what = f"{_name(found, True)} is inside: {shown(folder)} is in {shown(path)}"
-            raise OutputExistsError(f"{what}: choose a separate location")
+    for folder in _marked_below(real_path):
+        if (
+            folder not in exempt
+            and (existing_kind := _kind_of(folder)) is not None
+            and _is_running(folder, existing_kind)
+        ):
+            problem = f"{_name(existing_kind, True)} is inside: {shown(folder)} is in {shown(path)}"
+            raise OutputExistsError(f"{problem}: choose a separate location")
 
 
 def is_job_running(folder: bytes) -> bool:
-    """Whether a running job has this folder as its output."""
+    """Returns whether a running job has this directory as its output."""
     return is_file_locked(os.path.join(folder, b"_work", b"lock"))
 
 
 def job_is_running(path: bytes, output: str, overwrite: str) -> OutputExistsError:
-    """Returns the error for a place that a running job writes, given the spelling of two options."""
+    """Returns the error for a path that a running job is writing. ``output`` and ``overwrite`` are option names."""
     remedy = f"wait until it finishes and replace its result with {overwrite}, or choose another location with {output}"
     return OutputExistsError(f"another job is writing there: {shown(path)}: {remedy}")
 
 
-def _nested(what: str, path: bytes, folder: bytes) -> OutputExistsError:
-    return OutputExistsError(f"{what}: {shown(path)} is in {shown(folder)}: choose a location outside it")
+def _nested(problem: str, path: bytes, folder: bytes) -> OutputExistsError:
+    return OutputExistsError(f"{problem}: {shown(path)} is in {shown(folder)}: choose a location outside it")
 
 
 def _name(kind: Kind, is_running: bool) -> str:
@@ -124,10 +135,12 @@ def _name(kind: Kind, is_running: bool) -> str:
 
 
 def _kind_of(folder: bytes) -> Kind | None:
+    """Returns the role of a directory according to its marker files, or None if it has none."""
     for name, kind in _MARKERS.items():
         with contextlib.suppress(OSError, InputError):
             marker = os.path.join(folder, name)
-            if os.lstat(marker).st_uid not in (os.geteuid(), os.stat(folder).st_uid):  # anybody can put one into /tmp
+            # Ignore markers of unrelated users, because any user can put one into /tmp.
+            if os.lstat(marker).st_uid not in (os.geteuid(), os.stat(folder).st_uid):
                 continue
             if kind == "state" and not os.path.lexists(os.path.join(folder, b"journal.lock")):
                 continue
@@ -137,6 +150,7 @@ def _kind_of(folder: bytes) -> Kind | None:
 
 
 def _is_running(folder: bytes, kind: Kind) -> bool:
+    """Returns whether a running stream holds the lock of this output, state or view directory."""
     if kind == "output":
         return is_file_locked(os.path.join(folder, b"_stream"))
     if kind == "state":
@@ -148,15 +162,15 @@ def _is_running(folder: bytes, kind: Kind) -> bool:
 
 
 def _marked_below(top: bytes) -> Iterator[bytes]:
-    """Yields the folders below one that have a file with the name of a marker."""
-    waiting = collections.deque([top])
-    left = ENTRIES_MAX
-    while waiting:
-        with contextlib.suppress(OSError), os.scandir(folder := waiting.popleft()) as entries:
+    """Yields the directories in the tree ``top`` that have a marker file, searching up to ``ENTRIES_MAX`` entries."""
+    queue = collections.deque([top])
+    entries_left = ENTRIES_MAX
+    while queue:
+        with contextlib.suppress(OSError), os.scandir(folder := queue.popleft()) as entries:
             for entry in entries:
-                if (left := left - 1) < 0:
+                if (entries_left := entries_left - 1) < 0:
                     return
                 if entry.is_dir(follow_symlinks=False):
-                    waiting.append(entry.path)
+                    queue.append(entry.path)
                 elif entry.name in _MARKERS:
                     yield folder

@@ -1,12 +1,12 @@
-"""Which submitter of the service owns which output or state: ``owners.db``, described in
-``docs/reference/formats/service.md``.
+"""Records in ``owners.db`` which submitter of the service owns each output or state location.
 
-The process of a job or stream records a place when it has made it, so places that its code names count too, and of two
-that race, one fails. The owner of a folder owns all that is in it. A row outlives the record of its job, and counts for
-as long as what was made is at its path. Where files have birth times, one that was made there later does not count.
-Only the process of a job can ask a store whether the place of a URL is gone.
+``docs/reference/formats/service.md`` describes the file. The process of a job or stream records a location after
+creating it. This also covers locations named only in its code, and if two submitters race, one fails. The owner of a
+directory owns everything in it. A row outlives the history of its job, and stays valid as long as the output exists at
+its path. Where files have birth times, a file created there later invalidates the row. Only a job's process can ask an
+object store whether a URL still exists.
 
-The file is apart from the service's database, because jobs go on without the service and its database.
+The file is separate from the service's database, because jobs keep running without the service and its database.
 """
 
 from __future__ import annotations
@@ -32,47 +32,53 @@ SUBMITTER_VARIABLE = "MRCORE_SUBMITTER"
 DATASET = b"cluster:"
 BUSY_S = 60.0
 PRUNED_ABOVE = 100_000
-"""Rows of places that are gone stay until there are so many, because a file system may be away only for a while."""
-_OWN_NAMES = rb"_|(part|epoch|batch|live)-|.*=|CURRENT|lock\Z|journal|program\.json"  # in outputs, views and states
+"""Rows of missing locations are pruned only above this row count, as a file system may be temporarily unmounted."""
+# The names that mrcore creates in outputs, views and states.
+_OWN_NAMES = rb"_|(part|epoch|batch|live)-|.*=|CURRENT|lock\Z|journal|program\.json"
 
 
 class Submitter(NamedTuple):
-    """For whom a process runs. An admin may write anywhere, but takes nothing over."""
+    """The user of the service for whom a process runs.
+
+    An admin may write anywhere, but does not take over ownership.
+    """
 
     name: str
     is_admin: bool
 
 
-def act_for(who: Submitter) -> None:
-    """Makes the outputs of this process and its children those of a submitter."""
+def act_for(submitter: Submitter) -> None:
+    """Sets the submitter who will own the outputs of this process and its children."""
     import json
 
     from mrcore.storage.job_history.history_files import service_folder
 
-    os.environ[SUBMITTER_VARIABLE] = json.dumps([os.fsdecode(service_folder()), *who])
+    os.environ[SUBMITTER_VARIABLE] = json.dumps([os.fsdecode(service_folder()), *submitter])
 
 
 def current_submitter() -> Submitter | None:
-    """Returns the argument of :func:`act_for`; None: the service has not started this process."""
+    """Returns the submitter set by :func:`act_for`, or None if the service did not start this process."""
     if not (value := os.environ.get(SUBMITTER_VARIABLE)):
         return None
-    import json  # which jobs outside the service need not load
+    import json  # imported here, so that jobs outside the service do not load it
 
     return Submitter(*json.loads(value)[1:])
 
 
 def place_of(path: bytes) -> bytes:
-    """Returns the one name of a place in a file system or a store."""
+    """Returns the canonical form of a local path or URL."""
     if is_url(path):
         return canonical_url(path.decode()).rstrip("/").encode()
     return os.path.realpath(path)
 
 
 class Owners:
-    """The table. A place is ``cluster:NAME``, or what :func:`place_of` returns. Errors of SQLite become MrcoreError.
+    """The table of locations and their owners. SQLite errors are raised as MrcoreError.
+
+    A location is ``cluster:NAME`` or a result of :func:`place_of`.
 
     Args:
-        folder: the state of the service; by default, of the one that has started this process.
+        folder: the state directory of the service. Defaults to that of the service that started this process.
     """
 
     def __init__(self, folder: str | None = None) -> None:
@@ -81,64 +87,76 @@ class Owners:
         self.path = os.path.join(os.fsencode(folder or json.loads(os.environ[SUBMITTER_VARIABLE])[0]), NAME)
 
     def check(self, place: bytes, who: Submitter) -> None:
-        """Raises OutputExistsError if a place is another submitter's, or lies in or above such a one."""
+        """Raises OutputExistsError if a location equals, contains or is inside another submitter's location."""
         with self._transaction() as db:
-            other = _other_owner(db, place, who.name)
-        if other is not None and not who.is_admin:
-            raise _not_yours(place, *other)
+            conflict = _other_owner(db, place, who.name)
+        if conflict is not None and not who.is_admin:
+            raise _not_yours(place, *conflict)
 
-    def claim(self, place: bytes, who: Submitter, *, is_new: bool = False) -> None:
-        """Does the same, and records the owner. ``is_new``: the caller knows that nothing was there."""
-        with self._transaction() as db:
-            other = None if is_new else _other_owner(db, place, who.name)
-            if other is None and (is_new or _owner_of(db, place) is None):
-                db.execute("INSERT OR REPLACE INTO owners VALUES (?, ?)", (place, who.name))
-            if other is None or who.is_admin:
-                _note_birth(db, place)
-        if other is not None and not who.is_admin:
-            raise _not_yours(place, *other)
+    def claim(self, location: bytes, submitter: Submitter, *, is_new: bool = False) -> None:
+        """Checks a location as :meth:`check` does, and records its owner.
 
-    def forget_gone(self, url: bytes, who: Submitter) -> None:
-        """Removes the rows of URLs that would decide about a place, if their objects are gone.
-
-        A store may be slow, so it is not asked during a transaction.
+        ``is_new`` means that the location did not exist before, so any old row is replaced without a check.
         """
-        names = url.split(b"/")
-        above = [b"/".join(names[:count]) for count in range(len(names), 2, -1)]
         with self._transaction() as db:
-            above = [one for one in above if db.execute("SELECT 1 FROM owners WHERE place = ?", (one,)).fetchone()]
-            below = [place for place, _ in _others_below(db, url, who.name)]
-        gone = [one for some in (above, below) for one in itertools.takewhile(_is_gone_from_store, some)]
+            conflict = None if is_new else _other_owner(db, location, submitter.name)
+            if conflict is None and (is_new or _owner_of(db, location) is None):
+                db.execute("INSERT OR REPLACE INTO owners VALUES (?, ?)", (location, submitter.name))
+            if conflict is None or submitter.is_admin:
+                _note_birth(db, location)
+        if conflict is not None and not submitter.is_admin:
+            raise _not_yours(location, *conflict)
+
+    def forget_gone(self, url: bytes, submitter: Submitter) -> None:
+        """Removes the rows that would determine the owner of ``url``, if their objects no longer exist.
+
+        The store may be slow, so it is queried outside of transactions.
+        """
+        components = url.split(b"/")
+        ancestors = [b"/".join(components[:count]) for count in range(len(components), 2, -1)]
         with self._transaction() as db:
-            db.executemany("DELETE FROM owners WHERE place = ?", [(place,) for place in gone])
+            ancestors = [
+                candidate
+                for candidate in ancestors
+                if db.execute("SELECT 1 FROM owners WHERE place = ?", (candidate,)).fetchone()
+            ]
+            descendants = [location for location, _ in _others_below(db, url, submitter.name)]
+        gone = [
+            candidate
+            for candidates in (ancestors, descendants)
+            for candidate in itertools.takewhile(_is_gone_from_store, candidates)
+        ]
+        with self._transaction() as db:
+            db.executemany("DELETE FROM owners WHERE place = ?", [(location,) for location in gone])
 
     def fill_once(self, find: Callable[[], Iterable[tuple[bytes, str]]]) -> None:
-        """Adds places with their owners if the file is new. Of two with one path, the first counts."""
+        """Fills a new database with the (location, owner) pairs from ``find``. The first pair for a location wins."""
         with self._transaction() as db:
             if db.execute("PRAGMA user_version").fetchone()[0]:
                 return
         rows = [row for row in find() if _exists(row[0])]
         with self._transaction() as db:
             db.executemany("INSERT OR IGNORE INTO owners VALUES (?, ?)", rows)
-            for place, _ in rows:
-                _note_birth(db, place)
+            for location, _ in rows:
+                _note_birth(db, location)
             db.execute(f"PRAGMA user_version = {VERSION}")
 
     def prune(self) -> None:
-        """Removes the rows of places that are gone, if there are many rows."""
+        """Removes the rows of missing locations, if there are more than ``PRUNED_ABOVE`` rows."""
         with self._transaction() as db:
-            places = [place for (place,) in db.execute("SELECT place FROM owners")]
-        if len(places) > PRUNED_ABOVE and (gone := [place for place in places if not _exists(place)]):
+            locations = [location for (location,) in db.execute("SELECT place FROM owners")]
+        if len(locations) > PRUNED_ABOVE and (gone := [location for location in locations if not _exists(location)]):
             with self._transaction() as db:
-                for place in gone:
-                    _counts(db, place)
+                for location in gone:
+                    _counts(db, location)
 
     @contextlib.contextmanager
     def _transaction(self) -> Iterator[sqlite3.Connection]:
-        import sqlite3  # which jobs outside of the service do not load
+        """Yields a connection in a write transaction, creating the database if needed, and commits on success."""
+        import sqlite3  # imported here, so that jobs outside the service do not load it
 
         try:
-            if not os.path.exists(self.path):  # SQLite would let others read it
+            if not os.path.exists(self.path):  # create it here, because SQLite would make it readable by other users
                 with contextlib.suppress(FileExistsError):
                     os.close(os.open(self.path, os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600))
             with contextlib.closing(sqlite3.connect(self.path, timeout=BUSY_S, isolation_level=None)) as db:
@@ -154,82 +172,96 @@ class Owners:
             raise CorruptionError(f"damaged: {shown(self.path)}: {error}: {remedy}") from error
 
 
-def _other_owner(db: sqlite3.Connection, place: bytes, name: str) -> tuple[bytes, str] | None:
-    """Returns a place of another submitter that is in the way, and its owner."""
-    found = _owner_of(db, place)
-    if found is not None and found[1] != name:
-        return found
-    if found is not None and found[0] == place:  # release 0.9.0 may have let others write below it
+def _other_owner(db: sqlite3.Connection, location: bytes, submitter_name: str) -> tuple[bytes, str] | None:
+    """Returns another submitter's location that overlaps with this one, and its owner, or None if there is none."""
+    owner_row = _owner_of(db, location)
+    if owner_row is not None and owner_row[1] != submitter_name:
+        return owner_row
+    if owner_row is not None and owner_row[0] == location:  # release 0.9.0 may have let others write below it
         return None
-    return next((row for row in _others_below(db, place, name) if _counts(db, row[0])), None)
+    return next((row for row in _others_below(db, location, submitter_name) if _counts(db, row[0])), None)
 
 
-def _others_below(db: sqlite3.Connection, place: bytes, name: str) -> list[tuple[bytes, str]]:
-    below = "SELECT place, owner FROM owners WHERE place > ? AND place < ? AND owner != ?"
-    return db.execute(below, (place + b"/", place + b"0", name)).fetchall()  # "0" follows "/"
+def _others_below(db: sqlite3.Connection, location: bytes, submitter_name: str) -> list[tuple[bytes, str]]:
+    """Returns the (location, owner) rows below a location that belong to other submitters."""
+    query = "SELECT place, owner FROM owners WHERE place > ? AND place < ? AND owner != ?"
+    return db.execute(query, (location + b"/", location + b"0", submitter_name)).fetchall()  # "0" follows "/"
 
 
-def _owner_of(db: sqlite3.Connection, place: bytes) -> tuple[bytes, str] | None:
-    """Returns the row of a place, or of the nearest folder above it that has one."""
-    while place.strip(b"/"):
-        row = db.execute("SELECT owner FROM owners WHERE place = ?", (place,)).fetchone()
-        if row is not None and _counts(db, place):
-            return place, row[0]
-        place = os.path.dirname(place)
+def _owner_of(db: sqlite3.Connection, location: bytes) -> tuple[bytes, str] | None:
+    """Returns the valid (location, owner) row of a location or of its nearest ancestor, or None."""
+    while location.strip(b"/"):
+        row = db.execute("SELECT owner FROM owners WHERE place = ?", (location,)).fetchone()
+        if row is not None and _counts(db, location):
+            return location, row[0]
+        location = os.path.dirname(location)
     return None
 
 
-def _counts(db: sqlite3.Connection, place: bytes) -> bool:
-    """Removes the row of a place that is gone, which would count again when somebody else makes it."""
-    known = db.execute("SELECT born_ns FROM births WHERE place = ?", (place,)).fetchone()
-    if _exists(place) and (known is None or not 0 < known[0] < _born_ns(place)):
+def _counts(db: sqlite3.Connection, location: bytes) -> bool:
+    """Returns whether a location's row is still valid, and deletes the row if the location is gone or was recreated.
+
+    A stale row would otherwise apply again once another submitter creates the location.
+    """
+    birth_row = db.execute("SELECT born_ns FROM births WHERE place = ?", (location,)).fetchone()
+    if _exists(location) and (birth_row is None or not 0 < birth_row[0] < _born_ns(location)):
         return True
-    db.execute("DELETE FROM owners WHERE place = ?", (place,))
-    db.execute("DELETE FROM births WHERE place = ?", (place,))
+    db.execute("DELETE FROM owners WHERE place = ?", (location,))
+    db.execute("DELETE FROM births WHERE place = ?", (location,))
     return False
 
 
-def _note_birth(db: sqlite3.Connection, place: bytes) -> None:
-    """Records the birth of what is at a place with a row, or of the file that is going to replace it."""
-    born_ns = max(_born_ns(place), _born_ns(_hidden(place)))
-    db.execute("INSERT OR REPLACE INTO births SELECT place, ? FROM owners WHERE place = ?", (born_ns, place))
+def _note_birth(db: sqlite3.Connection, location: bytes) -> None:
+    """Records the creation time of an owned location, or of the temporary file that will replace it."""
+    born_ns = max(_born_ns(location), _born_ns(_hidden(location)))
+    db.execute("INSERT OR REPLACE INTO births SELECT place, ? FROM owners WHERE place = ?", (born_ns, location))
 
 
-def _born_ns(place: bytes) -> int:
-    """Returns when a file or folder was made; 0: that is not known."""
+def _born_ns(location: bytes) -> int:
+    """Returns the creation time of a file or directory, or 0 if it is unknown."""
     try:
-        return 0 if place.startswith(DATASET) else file_status(place)[2]
+        return 0 if location.startswith(DATASET) else file_status(location)[2]
     except OSError:
         return 0
 
 
-def _hidden(place: bytes) -> bytes:
-    folder, name = os.path.split(place)
+def _hidden(location: bytes) -> bytes:
+    """Returns the hidden path at which a job writes a file before renaming it to ``location``."""
+    folder, name = os.path.split(location)
     return os.path.join(folder, b"." + name + b".mrcore")
 
 
-def _exists(place: bytes) -> bool:
-    """Whether there is a file, the hidden file that a job will rename to it, or a folder with files of mrcore."""
+def _exists(location: bytes) -> bool:
+    """Returns whether a location has a file, a job's temporary file, or a directory with mrcore's files.
+
+    URLs and cluster datasets cannot be checked here, and count as existing.
+    """
     try:
-        with os.scandir(place) as entries:
+        with os.scandir(location) as entries:
             return any(re.match(_OWN_NAMES, entry.name) for entry in entries)
     except FileNotFoundError:
-        return place.startswith(DATASET) or is_url(place) or any(map(os.path.lexists, (_hidden(place), place)))
+        return (
+            location.startswith(DATASET) or is_url(location) or any(map(os.path.lexists, (_hidden(location), location)))
+        )
     except OSError:
         return True
 
 
-def _is_gone_from_store(place: bytes) -> bool:
-    """Whether a URL names neither an object nor a prefix with objects of mrcore. In doubt, it is not gone."""
+def _is_gone_from_store(location: bytes) -> bool:
+    """Returns whether a URL is neither an object nor a prefix with mrcore's objects. Returns False on errors."""
     from mrcore.storage.stores import access
 
-    url = place.decode()
+    url = location.decode()
     with contextlib.suppress(MrcoreError):
-        names = [one.url[len(url) + 1 :].encode() for one in access.list_folder(f"{url}/", deep=False)]
+        names = [entry.url[len(url) + 1 :].encode() for entry in access.list_folder(f"{url}/", deep=False)]
         return not any(re.match(_OWN_NAMES, name) for name in names) and (url.count("/") < 3 or not access.head(url))
     return False
 
 
-def _not_yours(place: bytes, theirs: bytes, owner: str) -> OutputExistsError:
-    where = shown(place) if place == theirs else f"{shown(place)} overlaps with {shown(theirs)}"
-    return OutputExistsError(f"the output or state belongs to {owner}: {where}: choose another path, or ask an admin")
+def _not_yours(location: bytes, owned_location: bytes, owner: str) -> OutputExistsError:
+    description = (
+        shown(location) if location == owned_location else f"{shown(location)} overlaps with {shown(owned_location)}"
+    )
+    return OutputExistsError(
+        f"the output or state belongs to {owner}: {description}: choose another path, or ask an admin"
+    )

@@ -1,11 +1,11 @@
-"""The output of a task that writes several part files: a list of them. The files stand beside it, under its name.
+"""The output of a task that writes several part files, which is a list of these files in the same directory.
 
 ::
 
     file := "mrparts1" msgpack         an array of FolderPart
 
-A file has the name of the attempt that wrote it, with ``.part-N`` behind it, and keeps it when the attempt is
-committed. So attempts of one task never write to the same file.
+A part file is named after the attempt that wrote it, with the suffix ``.part-N``, and keeps that name when the attempt
+is committed. So attempts of one task never write to the same file.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ class FolderPart(msgspec.Struct, frozen=True, array_like=True):
     """A part file.
 
     Attributes:
-        name: in the job's folder.
-        folder: in which it belongs, below the output folder, with a slash at its end.
+        name: its name in the job's work directory.
+        folder: its destination directory, relative to the output directory and with a trailing slash.
         check: XXH3-64 of the file, as 16 hexadecimal digits.
     """
 
@@ -42,7 +42,7 @@ def encode_list(parts: list[FolderPart]) -> bytes:
 
 
 def read_list(path: bytes) -> list[FolderPart]:
-    """Returns the parts that a task's output lists; none if it is no list. Cost: a few microseconds if it is none."""
+    """Returns the parts that a task's output lists. For any other output, returns an empty list in microseconds."""
     with open(path, "rb") as file:
         if file.read(len(MARK)) != MARK:
             return []
@@ -50,17 +50,17 @@ def read_list(path: bytes) -> list[FolderPart]:
 
 
 def part_name(output: bytes, number: int) -> bytes:
-    """Returns the path of a part, whose list is ``output``."""
+    """Returns the path of part ``number`` of the task output at ``output``."""
     return b"%s.part-%d" % (output, number)
 
 
 def beside(output: bytes, part: FolderPart) -> bytes:
-    """Returns the path of a part."""
+    """Returns the path of a part, which is in the same directory as its list ``output``."""
     return os.path.join(os.path.dirname(output), part.name)
 
 
 def is_as_written(path: bytes, size: int, check: int) -> bool:
-    """Whether an output is intact, and if it is a list, also the parts. Reads all of it.
+    """Reads a task output and any parts that it lists, and returns whether all sizes and checksums match.
 
     Args:
         check: XXH3-64 of the file.

@@ -1,4 +1,4 @@
-"""Part files hold the output lines of a job. They are written once, checked, and on the disk when they are closed."""
+"""Part files hold the output of a job. They are written once, checksummed, and synced when closed."""
 
 from __future__ import annotations
 
@@ -32,8 +32,8 @@ CHECK_BYTES = 4 << 20  # bytes read at a time to check or copy a file
 class PartWriter:
     """Writes a part file; a context manager.
 
-    On a clean exit the file is synced, if ``sync``; on an error it is removed. Its bytes are taken from the budget
-    ``disk``, if there is one.
+    On a clean exit, the file is synced if ``sync`` is set. On an error, it is removed. Its size counts against the
+    budget ``disk``, if there is one.
 
     Raises:
         OutputExistsError: the file exists already or cannot be written.
@@ -47,7 +47,7 @@ class PartWriter:
         self._sync = sync
         self._disk = disk
         self._taken = 0
-        self._sent = 0  # bytes whose writing to the disk was started
+        self._sent = 0  # writeback was started up to this offset
         with writing(path):
             self._file = open(path, "xb", buffering=0, opener=open_apart)  # noqa: SIM115 - closed in __exit__
 
@@ -92,20 +92,20 @@ class PartWriter:
 
 
 def copy_part(path: bytes, target: bytes) -> None:
-    """Copies a file to another file system; the copy is synced when this returns. Errors as of :class:`PartWriter`."""
+    """Copies a file to another file system and syncs the copy. Raises the errors of :class:`PartWriter`."""
     with PartWriter(target) as copy, open(path, "rb", buffering=0) as file:
         while data := file.read(CHECK_BYTES):
             copy.write(data)
 
 
 def lines_of_part(path: bytes) -> Iterator[bytes]:
-    """Yields the lines of a part file of ours."""
+    """Yields the lines of a part file owned by the current user."""
     with reading(path), open(path, "rb", opener=own_opener) as file:
         yield from file
 
 
 def pieces_of_part(path: bytes, start: int = 0, piece_bytes: int = CHECK_BYTES) -> Iterator[bytes]:
-    """Yields the bytes of a part file of ours behind an offset."""
+    """Yields the bytes of a part file owned by the current user in blocks, starting at ``start``."""
     with reading(path), open(path, "rb", buffering=0, opener=own_opener) as file:
         file.seek(start)
         while data := file.read(piece_bytes):
@@ -113,7 +113,7 @@ def pieces_of_part(path: bytes, start: int = 0, piece_bytes: int = CHECK_BYTES) 
 
 
 def write_back(path: bytes, *, wait: bool) -> None:
-    """Has the system write the bytes of a file to the disk, or waits until it has done so. They are not durable yet."""
+    """Starts the writeback of a file or, with ``wait``, waits for it to finish. This does not make the file durable."""
     with open(path, "rb", buffering=0) as file:
         if wait:
             finish_writeback(file.fileno())
@@ -155,7 +155,7 @@ def read_part(path: bytes, size: int, check: str) -> bytes:
 
 
 def measure_file(path: bytes) -> tuple[int, str, int]:
-    """Returns what :func:`file_check` does, and how many lines end in a file, whoever owns it.
+    """Returns the size, checksum (as in :func:`file_check`) and newline count of a file of any owner.
 
     Raises:
         InputError: the file cannot be read.

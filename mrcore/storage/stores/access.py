@@ -1,4 +1,4 @@
-"""Requests by URL: finds and keeps the store of a URL, calls it in a thread, and turns its errors into mrcore's."""
+"""Performs store requests by URL: creates and caches the store, calls it in a thread, and converts its errors."""
 
 from __future__ import annotations
 
@@ -60,27 +60,28 @@ BUILT_IN = {
     **dict.fromkeys(("http", "https"), "web.Web"),
     "hdfs": "hdfs.Hdfs",
 }
-"""The module of this package and the factory for each scheme. fsspec reads all others."""
-STALE_S = 5.0  # a store that is refused access is made again if it is older, because its credentials may be renewed
-TELL_S = 5.0  # between notes about a long listing
-OUTAGE_TELL_S = 10.0  # of failures, after which the user is told; again after a minute at the earliest
-GUARD_S = 1.0  # of failures, after which a request is repeated only if its guard still allows it
+"""The factory for each scheme, as ``module.name`` in this package. All other schemes go to fsspec."""
+# A store older than this is recreated when access is denied, because its credentials may have been renewed.
+STALE_S = 5.0
+TELL_S = 5.0  # the delay before the first progress message about a listing; it then doubles
+OUTAGE_TELL_S = 10.0  # notify the user after failing for this long, at most once a minute
+GUARD_S = 1.0  # after failing for this long, a request is retried only if its guard allows it
 
 _lock = threading.Lock()
-_stores: dict[str, tuple[Store, float]] = {}  # by prefix, each with the time at which it was made
-_made_in: tuple[int, dict[str, str]] = 0, {}  # the process and its environment
+_stores: dict[str, tuple[Store, float]] = {}  # prefix -> (store, creation time)
+_made_in: tuple[int, dict[str, str]] = 0, {}  # the process ID and environment for which the stores were created
 _outage_told_at: dict[str, float] = {}  # by root
 _retried_at: dict[str, float] = {}  # by root
 
 
 def refresh() -> None:
-    """Forgets the stores if the environment has changed. Call it before a listing, or when an output is opened."""
+    """Drops cached stores after a fork or an environment change. Call it before listing or opening an output."""
     global _made_in, _lock
     if _made_in[0] != os.getpid():
         _lock = threading.Lock()
-    if _made_in != (now := (os.getpid(), dict(os.environ))):
+    if _made_in != (context := (os.getpid(), dict(os.environ))):
         _stores.clear()
-        _made_in = now
+        _made_in = context
 
 
 def store_of(url: str) -> Store:
@@ -94,27 +95,32 @@ def store_of(url: str) -> Store:
 
 
 def _store(url: str, *, renew: bool = False) -> tuple[Store, float]:
+    """Returns the cached store for a URL and its creation time, creating the store if needed.
+
+    With ``renew``, a store older than ``STALE_S`` is recreated.
+    """
     if _made_in[0] != os.getpid():
         refresh()
     (prefix, settings) = settings_of(url)
     root = split_url(url)[0]
-    if not renew and (found := _stores.get(prefix)) is not None:
-        return found
+    if not renew and (cached := _stores.get(prefix)) is not None:
+        return cached
     with _lock:
-        if (found := _stores.get(prefix)) is None or time.monotonic() - found[1] > STALE_S:
+        if (cached := _stores.get(prefix)) is None or time.monotonic() - cached[1] > STALE_S:
             try:
-                found = (_factory_of(url)(root, settings), time.monotonic())
-                _stores[prefix] = found
+                cached = (_factory_of(url)(root, settings), time.monotonic())
+                _stores[prefix] = cached
             except ImportError as error:
                 package = (error.name or "it").partition(".")[0]
-                is_ours = package in ("obstore", "botocore", "hdfs_native")
-                remedy = install_advice("stores") if is_ours else f"pip install {package}"
-                missing = UsageError(f"{shown(url)} needs a library: {error.name or error}: {remedy}")
-                raise local_fault(missing) from None
-        return found
+                is_in_extra = package in ("obstore", "botocore", "hdfs_native")
+                remedy = install_advice("stores") if is_in_extra else f"pip install {package}"
+                usage_error = UsageError(f"{shown(url)} needs a library: {error.name or error}: {remedy}")
+                raise local_fault(usage_error) from None
+        return cached
 
 
 def _factory_of(url: str) -> Factory:
+    """Returns the store factory for a URL's scheme: registered, built in, from an entry point, or else fsspec's."""
     scheme = url.partition("://")[0]
     if (factory := registered_factory(scheme)) is not None:
         return factory
@@ -136,12 +142,15 @@ def _ask(
     is_known: bool = False,
     guard: Callable[[], None] | None = None,
 ) -> T:
-    """Calls a function with the store and the key of a URL, under the store's retry policy.
+    """Returns ``work(store, key)`` for a URL, under the store's retry policy.
+
+    If access is denied to a store older than ``STALE_S``, the call is repeated once with fresh credentials.
 
     Args:
-        is_request: it may go to the server.
-        is_known: the store has answered some process of this job, so its address is right.
-        guard: raises an error if the request may no longer be repeated.
+        writes: whether to raise output errors rather than input errors.
+        is_request: whether ``work`` may contact the server. If not, the retry policy is skipped.
+        is_known: whether the store has already responded to a process of this job, so that its address is correct.
+        guard: raises an error if the request may no longer be retried.
     """
 
     def with_retries(store: Store, key: str) -> T:
@@ -154,18 +163,18 @@ def _ask(
     def ask() -> T:
         key = split_url(url)[1]
         try:
-            store, made = _store(url)
+            store, created_at = _store(url)
             try:
                 return with_retries(store, key)
             except PermissionError:
-                if time.monotonic() - made <= STALE_S:
+                if time.monotonic() - created_at <= STALE_S:
                     raise
             store._forget_credentials()
             return with_retries(_store(url, renew=True)[0], key)
         except (MrcoreError, MemoryError):
             raise
         except Exception as error:
-            raise _error(url, error, writes=writes) from None  # the text of a library's error may have a secret
+            raise _error(url, error, writes=writes) from None  # not chained: the library's message may contain a secret
 
     return call(ask)
 
@@ -173,7 +182,10 @@ def _ask(
 def _before_retry(
     url: str, guard: Callable[[], None] | None, failure: TransientError, failing_s: float, *, tells: bool
 ) -> None:
-    """Only listings and HEADs tell of an outage: the driver makes these, and each worker would repeat the note."""
+    """Records a retry, notifies the user of a long outage if ``notifies`` is set, and calls the guard when it is due.
+
+    Only the driver's requests, such as listings and HEADs, notify, because each worker would repeat the message.
+    """
     root = split_url(url)[0]
     _retried_at[root] = time.monotonic()
     if tells and failing_s >= OUTAGE_TELL_S and time.monotonic() - _outage_told_at.get(root, -60.0) >= 60:
@@ -184,29 +196,33 @@ def _before_retry(
 
 
 def has_retried_since(url: str, moment_s: float) -> bool:
-    """Whether a request to the store of a URL was repeated after a moment on the monotonic clock."""
+    """Returns whether a request to a URL's store was retried at or after a time on the monotonic clock."""
     return _retried_at.get(split_url(url)[0], -1.0) >= moment_s
 
 
 def _error(url: str, error: Exception, *, writes: bool) -> MrcoreError:
-    why = reason(error) if isinstance(error, OSError) else f"{type(error).__name__}: {error}"
-    why = without_secrets(why.partition("\n")[0])
-    why = why.replace("--store PREFIX", store_argument(url))
+    """Converts a store's exception into a user-facing error, removing secrets and filling in the suggested commands."""
+    message = reason(error) if isinstance(error, OSError) else f"{type(error).__name__}: {error}"
+    message = without_secrets(message.partition("\n")[0])
+    message = message.replace("--store PREFIX", store_argument(url))
     if QUERY not in settings_of(url)[1].options:  # else the URL works only with its query, which is not shown
-        why = why.replace("mrcore doctor URL", _doctor_command(url, writes=writes))
-    url = url.removesuffix("/")  # a listing has added it to what may be the name of an object
+        message = message.replace("mrcore doctor URL", _doctor_command(url, writes=writes))
+    url = url.removesuffix("/")  # a listing may have appended it to an object's name
     is_outage = isinstance(error, ConnectionError | ExpiredCredentialsError)
     failure: MrcoreError
     if writes:
-        failure = (OutputUnavailableError if is_outage else OutputExistsError)(f"cannot write: {shown(url)}: {why}")
+        failure = (OutputUnavailableError if is_outage else OutputExistsError)(f"cannot write: {shown(url)}: {message}")
         failure.is_final = True  # the store has retried
     else:
-        failure = (InputUnavailableError if is_outage else InputError)(f"cannot read: {shown(url)}: {why}")
+        failure = (InputUnavailableError if is_outage else InputError)(f"cannot read: {shown(url)}: {message}")
     return local_fault(failure) if is_outage or isinstance(error, PermissionError) else failure
 
 
 def store_argument(url: str) -> str:
-    """Returns the ``--store`` to which advice appends a setting. It has the present ones, since it replaces them."""
+    """Returns a ``--store`` argument with a URL's current non-secret settings, to which advice can append another.
+
+    The current settings are included because the new argument replaces them.
+    """
     prefix, settings = settings_of(re.sub(r"(?<=://)\d+@", "", url) if is_http(url) else url)
     words = [prefix]
     for name, value in (encode_settings(settings) | dict(settings.options)).items():
@@ -217,22 +233,22 @@ def store_argument(url: str) -> str:
 
 
 def _doctor_command(url: str, *, writes: bool) -> str:
-    """Returns the command that checks an input, or the folder of an output, with the settings of this job."""
-    place = url.removesuffix("/")  # a listing has added it to what may be the name of an object
+    """Returns the ``mrcore doctor`` command that checks an input or output location with this job's settings."""
+    location = url.removesuffix("/")  # a listing may have appended it to an object's name
     prefix, settings = settings_of(url)
     if writes and len(folder := re.sub(r"(?<=/)(_work/.*|[^/]*)$", "", url)) > len(prefix):
-        place = folder
-    command = f"mrcore doctor {shlex.quote(shown(place))}"
+        location = folder
+    command = f"mrcore doctor {shlex.quote(shown(location))}"
     return f"{command} {store_argument(url)}" if encode_settings(settings) else command
 
 
 def is_denied(error: MrcoreError) -> bool:
-    """Whether an error of this module says that the credentials lack a right, or are wrong."""
+    """Returns whether an error from this module was caused by missing permissions or invalid credentials."""
     return isinstance(error.__context__, PermissionError)
 
 
 class suppress_denial:  # noqa: N801 - it is used as contextlib.suppress is
-    """Lets a job do without a request that its rights do not cover."""
+    """A context manager that ignores access-denied errors, for requests that a job can do without."""
 
     def __enter__(self) -> None:
         pass
@@ -245,6 +261,7 @@ class suppress_denial:  # noqa: N801 - it is used as contextlib.suppress is
 
 
 def _object(root: str, info: ObjectInfo) -> StoredObject:
+    """Returns the object for a listing entry. An entry without a version gets a random one."""
     return StoredObject(f"{root}/{info.key}", info.size, info.version or UNVERSIONED + os.urandom(8).hex())
 
 
@@ -252,7 +269,7 @@ def head(url: str, *, writes: bool = False) -> StoredObject | None:
     """Returns the object at a URL, if there is one.
 
     Args:
-        writes: it belongs to an output. Errors are then ``OutputExistsError``, and else ``InputError``.
+        writes: whether the URL is an output, so that errors are ``OutputExistsError`` instead of ``InputError``.
     """
     info = _ask(url, lambda store, key: store.head(key), writes=writes)
     return None if info is None else _object(split_url(url)[0], info)._replace(url=url)
@@ -261,63 +278,65 @@ def head(url: str, *, writes: bool = False) -> StoredObject | None:
 def list_folder(
     url: str, *, deep: bool, stem: str = "", most: int | None = None, writes: bool = False
 ) -> list[StoredObject]:
-    """Returns what :meth:`mrcore.Store.list` does for a folder, whose URL ends with a slash.
+    """Returns the objects under a directory URL that ends with a slash; see :meth:`mrcore.Store.list`.
 
     Args:
-        stem: only names that begin so are needed. Subfolders may then come as they do in a deep listing.
-        most: so many are enough.
+        stem: list only names with this prefix. Subdirectories may then be expanded as in a deep listing.
+        most: stop after this many objects.
     """
-    found = list[StoredObject]()
+    objects = list[StoredObject]()
     root = split_url(url)[0]
 
     def work(store: Store, key: str) -> None:
-        found.clear()
+        objects.clear()
         for info in store.list_matches(key, stem) if stem else store.list(key, deep):
             if info.key.startswith(key + stem) and info.key != key:
-                found.append(_object(root, info))
-            if len(found) == most:
+                objects.append(_object(root, info))
+            if len(objects) == most:
                 return
 
     if most is not None or threading.current_thread() is not threading.main_thread():
         _ask(url, work, writes=writes)
-        return found
+        return objects
     request = Request(lambda: _ask(url, work, writes=writes))
     seconds = TELL_S
     try:
         while not request.wait(seconds):
-            note(f"still listing {shown(url)}" + (f": {len(found):,} objects so far" if found else ""))
+            note(f"still listing {shown(url)}" + (f": {len(objects):,} objects so far" if objects else ""))
             seconds *= 2
     except BaseException:
         request.cancel()
         raise
     request.result()
-    return found
+    return objects
 
 
-def read_range(one: StoredObject, start: int, stop: int, buffer: Buffer | None = None) -> memoryview:
-    """Returns a non-empty range of an object, in the version that was found; perhaps in the beginning of a buffer."""
+def read_range(stored_object: StoredObject, start: int, stop: int, buffer: Buffer | None = None) -> memoryview:
+    """Returns a non-empty range of an object's listed version. The result may be a view of the start of ``buffer``."""
 
     def read(store: Store, key: str) -> Buffer:
         if buffer is None:
-            return store.read(key, one.version, start, stop)
-        return store.read_into(key, one.version, start, memoryview(buffer)[: stop - start])
+            return store.read(key, stored_object.version, start, stop)
+        return store.read_into(key, stored_object.version, start, memoryview(buffer)[: stop - start])
 
     try:
-        data = memoryview(_ask(one.url, read, is_known=True))
+        data = memoryview(_ask(stored_object.url, read, is_known=True))
     except InputError as error:
-        if one.url in str(error) or shown(one.url) in str(error):
+        if stored_object.url in str(error) or shown(stored_object.url) in str(error):
             raise
-        what = f"input changed while it was read: {shown(one.url)}: {error}"
-        raise InputError(f"{what}: run the job again when nothing writes to it") from None
+        problem = f"input changed while it was read: {shown(stored_object.url)}: {error}"
+        raise InputError(f"{problem}: run the job again when nothing writes to it") from None
     if len(data) != stop - start:
-        what = f"got {len(data):,} bytes for a range of {stop - start:,} at byte {start:,}"
-        raise InputError(f"cannot read: {shown(one.url)}: {what}: run the job again when nothing writes to it")
+        problem = f"got {len(data):,} bytes for a range of {stop - start:,} at byte {start:,}"
+        raise InputError(
+            f"cannot read: {shown(stored_object.url)}: {problem}: run the job again when nothing writes to it"
+        )
     return data
 
 
-def read_small(one: StoredObject, most: int) -> bytes:
-    """Returns the first bytes of an object, up to so many."""
-    return bytes(read_range(one, 0, min(one.size, most))) if one.size else b""
+def read_small(stored_object: StoredObject, size_max: int) -> bytes:
+    """Returns up to the first ``size_max`` bytes of an object."""
+    return bytes(read_range(stored_object, 0, min(stored_object.size, size_max))) if stored_object.size else b""
 
 
 # ---- writing ------------------------------------------------------------------------------------
@@ -327,12 +346,12 @@ def check_writable(url: str) -> None:
     """Raises UsageError if the store of a URL is read-only."""
     if type(_ask(url, lambda store, key: store, writes=True, is_request=False)).put is Store.put:
         scheme = url.partition("://")[0]
-        how = "write to s3://, gs://, az://, hdfs:// or a local path"
-        raise UsageError(f"output is in a read-only store: {shown(url)}: mrcore only reads {scheme}://: {how}")
+        remedy = "write to s3://, gs://, az://, hdfs:// or a local path"
+        raise UsageError(f"output is in a read-only store: {shown(url)}: mrcore only reads {scheme}://: {remedy}")
 
 
 def check_put(url: str) -> None:
-    """Raises OutputExistsError if the rights do not allow an object at a URL. Nothing is written there."""
+    """Raises OutputExistsError if writing to a URL is not permitted. The object itself is not changed."""
     _ask(url, lambda store, key: store.check_put(key), writes=True)
 
 
@@ -340,7 +359,7 @@ def put(url: str, source: BinaryIO | bytes, *, guard: Callable[[], None] | None 
     """Creates or replaces an object.
 
     Args:
-        guard: is called before the request is repeated after a while, and raises an error if it must not be.
+        guard: called before each retry once the request has failed for ``GUARD_S``. It raises to prevent the retry.
     """
     file = io.BytesIO(source) if isinstance(source, bytes) else source
 
@@ -357,12 +376,12 @@ def sends_conditions(url: str) -> bool:
 
 
 def put_new(url: str, data: bytes, *, is_fence: bool = False) -> bool:
-    """Creates an object unless it exists with other bytes; returns whether it has these now.
+    """Creates an object unless it exists, and returns whether the object now contains ``data``.
 
-    A client that repeats the request after a lost answer is told that its own object exists, so that is read back.
+    A retry after a lost response conflicts with its own first attempt, so an existing object is read back and compared.
 
     Args:
-        is_fence: the write must be atomic even with ``only_writer``, as those to the state of a stream.
+        is_fence: whether the write must be atomic even with ``only_writer``, as writes to a stream's state must be.
     """
     if not is_fence and settings_of(url)[1].only_writer and not sends_conditions(url):
         if head(url, writes=True) is None:
@@ -387,7 +406,7 @@ def put_new_file(url: str, file: BinaryIO) -> bool:
 
 
 def move(url: str, to: str, *, guard: Callable[[], None] | None = None) -> None:
-    """Gives an object another URL in its store; the old one may stay. For ``guard``, see :func:`put`."""
+    """Moves an object within its store, possibly leaving the source in place. For ``guard``, see :func:`put`."""
     _ask(to, lambda store, key: store.move(split_url(url)[1], key), writes=True, guard=guard)
 
 
@@ -406,7 +425,7 @@ def delete(urls: Sequence[str], *, guard: Callable[[], None] | None = None) -> N
 
 
 def one_for_each_store(urls: Iterable[str]) -> list[str]:
-    """Returns one of the URLs for each configured prefix, or root, that they have."""
+    """Returns one representative URL for each configured prefix or store root among ``urls``."""
     return list({settings_of(url)[0]: url for url in urls}.values())
 
 
@@ -428,7 +447,7 @@ def variable_for_workers(urls: Iterable[str]) -> dict[str, str]:
 
 
 def files_for_workers(urls: Iterable[str]) -> dict[str, str]:
-    """Returns the data files that the variable refers to, by name."""
+    """Returns the paths, by name, of the data files that workers need to access the stores of ``urls``."""
     return {name: path for url in urls for name, path in store_of(url)._files_for_workers.items()}
 
 

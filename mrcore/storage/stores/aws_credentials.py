@@ -1,8 +1,8 @@
-"""Finds the credentials for S3: in the settings, in the environment, or by botocore's chain.
+"""Finds the credentials for S3: in the settings, in the environment, or through botocore's provider chain.
 
-botocore takes 0.2 s to load, so it is asked only for what the other two leave open. The workers of a machine share its
-answer, and renew it after half of its lifetime. Each renewal has a new session, because after a failure botocore's own
-credentials do not ask again for minutes, whatever the retry policy says.
+botocore takes 0.2 s to import, so it is used only if the first two have none. The workers of a machine share its
+result, and renew it after half of its lifetime. Each renewal uses a new session, because after a failure botocore's own
+credentials do not refresh for minutes, regardless of the retry policy.
 """
 
 from __future__ import annotations
@@ -28,12 +28,13 @@ if TYPE_CHECKING:
     from mrcore.storage.stores.retries import RetryPolicy
 
 ASK_S = 1.0  # the shortest time between two requests for credentials
-_MARGIN_S = 2.0  # for a request to reach the store before its keys expire
+_MARGIN_S = 2.0  # time for a request to reach the store before its keys expire
 _LIFETIME_MAX_S = 24 * 3600
 _KEYS = ("access_key_id", "secret_access_key", "session_token")
 _FILES = {"AWS_CONFIG_FILE": "~/.aws/config", "AWS_SHARED_CREDENTIALS_FILE": "~/.aws/credentials"}
 _SET_FOR_WORKERS = r"MRCORE_|PYTHON|PYTEST_|RAY_|DASK_|.*_NUM_THREADS|.*MALLOC_"
-_BUSY_CODES = ("IDPCommunicationError", "ResponseParserError")  # the second for the page of a gateway before STS
+# The second comes from a gateway's error page in front of STS.
+_BUSY_CODES = ("IDPCommunicationError", "ResponseParserError")
 _CHECK = "check them with aws sts get-caller-identity, or log in again"
 _NONE = (
     "no credentials found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE; for a public bucket add "
@@ -68,11 +69,12 @@ def profiles_text() -> str:
     return text
 
 
-def aws_topic(*question: object) -> str:
-    """Returns the name under which processes with the same settings share an answer of botocore."""
+def aws_topic(*lookup: object) -> str:
+    """Returns the cache key under which processes with the same AWS configuration share a botocore result."""
     text = profiles_text()
-    pattern = f"(?!{_SET_FOR_WORKERS})" if "credential_process" in text else "AWS_|BOTO|HOME$"  # a program may read any
-    return topic_of(question, text, sorted(item for item in os.environ.items() if re.match(pattern, item[0])))
+    # A credential process may read any environment variable, so nearly all of them are then part of the key.
+    pattern = f"(?!{_SET_FOR_WORKERS})" if "credential_process" in text else "AWS_|BOTO|HOME$"
+    return topic_of(lookup, text, sorted(item for item in os.environ.items() if re.match(pattern, item[0])))
 
 
 def open_session(profile: str | None) -> Any:
@@ -84,14 +86,17 @@ def open_session(profile: str | None) -> Any:
     try:
         session.get_scoped_config()
     except BotoCoreError as error:
-        known = ", ".join(session.available_profiles) if isinstance(error, ProfileNotFound) else ""
-        remedy = f"choose one of {known}" if known else "correct it with aws configure"
+        profile_names = ", ".join(session.available_profiles) if isinstance(error, ProfileNotFound) else ""
+        remedy = f"choose one of {profile_names}" if profile_names else "correct it with aws configure"
         raise UsageError(f"AWS configuration: {shown(str(error))}: {remedy}") from None
     return session
 
 
 class _Answer(NamedTuple):
-    """What the chain has given last. It has a failure if the keys have expired, and the service is busy or down."""
+    """The latest result of botocore's provider chain.
+
+    ``failure`` is set if the keys have expired and the credential service is busy or down.
+    """
 
     keys: Keys = Keys(None, None, None)
     source: str = "a credential service"
@@ -104,7 +109,7 @@ class AwsAccess:
     """The credentials for a bucket.
 
     Args:
-        options: of the store; the keys are taken out.
+        options: the options of the store. The access keys are removed from this dict.
 
     Attributes:
         source: where the credentials come from.
@@ -116,12 +121,12 @@ class AwsAccess:
 
     def __init__(self, settings: StoreSettings, options: dict[str, Any], retries: RetryPolicy) -> None:
         self._profile = settings.profile
-        get = os.environ.get
+        getenv = os.environ.get
         token = take_option(options, _KEYS[2], "token")
         keys = Keys(take_option(options, _KEYS[0]), take_option(options, _KEYS[1]), token)
         self.source = "the options"
         if not any(keys) and not settings.profile:
-            keys = Keys(*[get(f"AWS_{name.upper()}", "").strip() or None for name in _KEYS])
+            keys = Keys(*[getenv(f"AWS_{name.upper()}", "").strip() or None for name in _KEYS])
             self.source = "the environment"
         if not all(key.isprintable() for key in keys if key):
             raise UsageError(f"a key or the session token in {self.source} has a control character: copy it again")
@@ -134,106 +139,117 @@ class AwsAccess:
         self._renew_at = math.inf
         if not keys[0] and not settings.anonymous:
             self._renew_at = 0.0
-            with contextlib.suppress(TransientError):  # the first request waits; here, all other stores would, too
+            # Leave retries to the first request, because waiting here would block the creation of all other stores.
+            with contextlib.suppress(TransientError):
                 self._renew()
 
     def keys(self) -> Keys:
-        """Returns the current keys. If they have expired, it waits for their service as for the store."""
+        """Returns the current keys. If they have expired, renewal is retried under the store's retry policy."""
         if now_s() >= self._renew_at:
-            self._renew_at = self._expires_at  # so long, other threads go on with the old keys
-            copy.copy(self._retries).run(self._renew)  # this answer does not show that the store exists
+            self._renew_at = self._expires_at  # other threads keep using the old keys until they expire
+            # A copy, because success here does not prove that the store exists.
+            copy.copy(self._retries).run(self._renew)
         return self._keys
 
     def invalidate(self) -> None:
-        """Keeps the next store from getting the same answer of the chain, whose keys were refused."""
+        """Drops rejected keys from the machine-wide cache, so that the next store gets new ones."""
         invalidate(self._topic)
 
     def _renew(self) -> None:
+        """Loads keys from the machine-wide cache, which refreshes them if stale. Raises TransientError in an outage."""
         self._topic = aws_topic("credentials", self._profile)
         entry = cached(self._topic, self._next_answer)
-        answer = _Answer(*entry.value)
-        self.source = answer.source
-        if answer.failure:
-            raise TransientError(answer.failure, _CHECK, is_unreachable=answer.is_unreachable)
-        self._keys = Keys(*answer.keys)
-        self._expires_at = answer.expires_at
+        result = _Answer(*entry.value)
+        self.source = result.source
+        if result.failure:
+            raise TransientError(result.failure, _CHECK, is_unreachable=result.is_unreachable)
+        self._keys = Keys(*result.keys)
+        self._expires_at = result.expires_at
         self._renew_at = entry.stale_at
 
     def _next_answer(self, stale: Any) -> tuple[_Answer, float]:
-        answer = _Answer(*stale) if stale else _Answer(self._keys, expires_at=self._expires_at)
+        """Returns new credentials and the seconds to cache them. On a failure, keeps the old keys until they expire."""
+        result = _Answer(*stale) if stale else _Answer(self._keys, expires_at=self._expires_at)
         try:
-            answer = _ask_chain(self._profile, has_worked=bool(answer.keys[0]))
+            result = _ask_chain(self._profile, has_worked=bool(result.keys[0]))
         except TransientError as error:
-            if now_s() >= answer.expires_at:
-                answer = answer._replace(failure=error.what, is_unreachable=error.is_unreachable)
+            if now_s() >= result.expires_at:
+                result = result._replace(failure=error.what, is_unreachable=error.is_unreachable)
         except (PermissionError, UsageError):
-            if now_s() >= answer.expires_at:
+            if now_s() >= result.expires_at:
                 raise
-        return answer, max(ASK_S, (answer.expires_at - now_s()) / 2)
+        return result, max(ASK_S, (result.expires_at - now_s()) / 2)
 
     def credentials_for_obstore(self) -> dict[str, Any]:
         """Returns the current keys, as obstore's credential providers do."""
         key, secret, token = self.keys()
         soon = datetime.datetime.now(datetime.UTC) + datetime.timedelta(seconds=ASK_S)
-        until = None if self._renew_at == math.inf else soon
-        return {"access_key_id": key, "secret_access_key": secret, "token": token, "expires_at": until}
+        expires_at = None if self._renew_at == math.inf else soon
+        return {"access_key_id": key, "secret_access_key": secret, "token": token, "expires_at": expires_at}
 
     def settings_for_workers(self, shared: StoreSettings) -> StoreSettings:
-        """With ``forward``, adds the current keys."""
+        """Returns the settings for workers, which include the current keys if ``forward`` is set."""
         if not shared.forward or shared.anonymous:
             return shared
         return shared._replace(options={**shared.options, **self.keys()._asdict()})
 
 
 def _ask_chain(profile_name: str | None, *, has_worked: bool) -> _Answer:
+    """Returns credentials from botocore's provider chain, or raises TransientError or PermissionError.
+
+    ``has_worked`` means that the chain returned keys earlier, so that missing credentials indicate an outage.
+    """
     from botocore.credentials import RefreshableCredentials
 
     session = open_session(profile_name)
     owner = f"profile {session.profile or 'default'}"
     if "mfa_serial" in (profile := session.get_scoped_config()) and "role_arn" in profile:
-        what = f"{owner} asks for an MFA code, which workers cannot do"
-        raise PermissionError(f"{what}: set its keys with aws configure export-credentials --format env")
+        problem = f"{owner} asks for an MFA code, which workers cannot do"
+        raise PermissionError(f"{problem}: set its keys with aws configure export-credentials --format env")
     try:
         credentials = session.get_credentials()
         frozen = None if credentials is None else credentials.get_frozen_credentials()
-    except Exception as error:  # whose text may have what a credential process has printed
+    except Exception as error:  # not chained: its message may include a credential process's output
         raise _chain_error(error, f"cannot get the credentials of {owner}", has_worked=has_worked) from None
     if frozen is None:
         if has_worked or _is_metadata_service_busy(session):
             raise TransientError("the instance metadata service gives no credentials", _CHECK)
         raise PermissionError(_NONE)
     lifetime_s = math.inf
-    if isinstance(credentials, RefreshableCredentials):  # whose expiry is not public
+    # The expiry time is not public, so find it by bisecting on refresh_needed().
+    if isinstance(credentials, RefreshableCredentials):
         lifetime_s = bisect.bisect(range(1, _LIFETIME_MAX_S), False, key=credentials.refresh_needed)
     keys = Keys(frozen.access_key, frozen.secret_key, frozen.token)
     return _Answer(keys, f"{credentials.method} ({owner})", now_s() + lifetime_s - _MARGIN_S)
 
 
-def _chain_error(error: Exception, what: str, *, has_worked: bool) -> OSError:
+def _chain_error(error: Exception, problem: str, *, has_worked: bool) -> OSError:
     """Returns a TransientError if a service is busy or down, and else a PermissionError."""
     from botocore import exceptions
 
     status = 0
     code = type(error).__name__
-    is_silent = isinstance(error, exceptions.ConnectionError | exceptions.HTTPClientError)
+    has_no_response = isinstance(error, exceptions.ConnectionError | exceptions.HTTPClientError)
     if isinstance(error, exceptions.MissingDependencyException):  # aws login signs with the AWS Common Runtime
-        return PermissionError(f"{what}: {code}: this kind of credential needs a library: pip install 'botocore[crt]'")
+        return PermissionError(
+            f"{problem}: {code}: this kind of credential needs a library: pip install 'botocore[crt]'"
+        )
     if isinstance(error, exceptions.ClientError):
         status = error.response.get("ResponseMetadata", {}).get("HTTPStatusCode", 0)
         code = shown(str(error.response.get("Error", {}).get("Code", ""))[:60])
     elif isinstance(error, exceptions.CredentialRetrievalError | exceptions.MetadataRetrievalError):
-        # Only the text tells. If botocore rewords it, a refusal is repeated for a few seconds.
-        in_text = re.search(r"non 200 response \(?([0-9]{3})", str(error))
-        status = int(in_text[1]) if in_text else 0
-        is_silent = not status and (has_worked or "custom-process" not in str(error))
-    what += f": {status} {code}" if status else f": {code}"
-    if is_silent or code in _BUSY_CODES or isinstance(error_for(status, code), TransientError):
-        return TransientError(what, _CHECK, is_unreachable=is_silent and not has_worked)
-    return PermissionError(f"{what}: {_CHECK}")
+        # Only the message has the status. If botocore rewords it, a denial is retried for a few seconds.
+        status_match = re.search(r"non 200 response \(?([0-9]{3})", str(error))
+        status = int(status_match[1]) if status_match else 0
+        has_no_response = not status and (has_worked or "custom-process" not in str(error))
+    problem += f": {status} {code}" if status else f": {code}"
+    if has_no_response or code in _BUSY_CODES or isinstance(error_for(status, code), TransientError):
+        return TransientError(problem, _CHECK, is_unreachable=has_no_response and not has_worked)
+    return PermissionError(f"{problem}: {_CHECK}")
 
 
 def _is_metadata_service_busy(session: Any) -> bool:
-    """Asks EC2's service for the instance's role. botocore takes a throttled service for an absent one."""
+    """Returns whether EC2's metadata service is throttled or failing, which botocore mistakes for its absence."""
     import http.client
 
     if os.environ.get("AWS_EC2_METADATA_DISABLED", "").lower() == "true":

@@ -1,4 +1,4 @@
-"""The interface of stores, and the settings that a store is made with."""
+"""The interface of stores, and the settings with which a store is created."""
 
 from __future__ import annotations
 
@@ -24,32 +24,33 @@ if TYPE_CHECKING:
     from mrcore.storage.stores.s3_copies import RangeCopier
 
 UNVERSIONED = "?"
-"""Begins the version of an object whose store reports none. The rest is random, so no two listings agree on it."""
+"""The version prefix of an object whose store reports no version. The rest is random, so no two listings agree."""
 MODIFIED = "modified "
-"""Begins the version of an object without an ETag."""
-PART_BYTES = 5 << 20  # S3 takes no smaller parts of an upload
-PARTS_MAX = 9000  # and at most 10,000
+"""The version prefix of an object without an ETag."""
+PART_BYTES = 5 << 20  # S3's minimum part size in a multipart upload
+PARTS_MAX = 9000  # S3 allows at most 10,000 parts
 
-# Options of plug-ins have any name, so everything that sounds like a credential counts as one, with these exceptions.
+# Plug-ins can have any option names, so every name that resembles a credential counts as one, unless it matches
+# _SETTING.
 _CREDENTIAL = r"(?i)key|secret|token|pass|sas|auth|header|credential|proxy|cookie|connection|service_account|query"
 _SETTING = (
     r"(?i).*(kms.key.(id|name)|bucket.key.enabled|authority_(host|id)|key\.provider\.(path|uri)|\.authentication"
     r"|\.failover\.proxy\.provider\..*|\.connection\.[\w.]+)"
 )
-# These belong to the credentials or the network of one machine, but tell nothing that opens a store.
+# These options are specific to one machine's credentials or network, but are not secret.
 _PUBLIC_CREDENTIAL = (
     r"(?i).*(access_key_id|_file|_filename|_path|keytab|_uri|credential_type|application_credentials|service_account"
     r"|look_for_keys|proxy_(url|excludes|ca_certificate))"
 )
-_STORAGE_HEADERS = ("x-amz-", "x-goog-", "x-ms-")  # which choose the encryption, the storage class and so on
+_STORAGE_HEADERS = ("x-amz-", "x-goog-", "x-ms-")  # these select the encryption, the storage class and so on
 
 
 class ObjectInfo(NamedTuple):
     """An object in a store.
 
     Attributes:
-        key: its path below the root, without a slash at the beginning. That of a folder ends with a slash.
-        size: in bytes.
+        key: its path below the root, without a leading slash. The key of a directory ends with a slash.
+        size: its size in bytes.
         version: any text that changes whenever the bytes do, such as an ETag; the same in listings and in ``head``.
     """
 
@@ -59,7 +60,7 @@ class ObjectInfo(NamedTuple):
 
 
 class StoreSettings(NamedTuple):
-    """What :func:`mrcore.configure_store` has said about a prefix. The attributes are its arguments."""
+    """The settings for a URL prefix. The attributes are the arguments of :func:`mrcore.configure_store`."""
 
     endpoint: str | None = None
     region: str | None = None
@@ -74,7 +75,7 @@ class StoreSettings(NamedTuple):
 
 
 def is_secret_option(name: str, value: object = "") -> bool:
-    """Whether an option may be a secret, judging by its name. An address is one if it has a user or a query."""
+    """Returns whether an option's name suggests a secret. An address counts only if it has a user or a query."""
     if not _is_credential(name):
         return False
     return re.fullmatch(_PUBLIC_CREDENTIAL, name) is None or re.search(r"[@?{]", str(value)) is not None
@@ -100,10 +101,10 @@ class Store:
     :func:`mrcore.register_store`, and test it with :class:`mrcore.testing.StoreContract`.
 
     Attributes:
-        copy_bytes_max: the largest object that :meth:`copy` takes; None: any. The driver downloads and uploads larger
-            parts of a result, except in S3.
-        can_list: if not, URLs name single objects, and are never patterns.
-        credentials: where they come from, for ``mrcore doctor``.
+        copy_bytes_max: the size of the largest object that :meth:`copy` accepts, or None for no limit. The driver
+            downloads and uploads larger parts of a result, except in S3.
+        can_list: whether the store can list objects. If not, URLs name single objects and are never patterns.
+        credentials: a description of the source of the credentials, for ``mrcore doctor``.
 
     Example:
         This read-only store has its objects in a dict.
@@ -128,21 +129,21 @@ class Store:
     copy_bytes_max: int | None = None
     can_list = True
     credentials = ""
-    _retries: RetryPolicy | None = None  # with which mrcore repeats the operations of its own stores
+    _retries: RetryPolicy | None = None  # the retry policy of a built-in store
     _files_for_workers: Mapping[str, str] = MappingProxyType({})  # paths by name, which are sent as data files
     _range_copier: RangeCopier | None = None  # for objects that are too large for copy()
 
     def list(self, prefix: str, deep: bool) -> Iterable[ObjectInfo]:
-        """Returns the objects in a folder, in any order; none if it does not exist.
+        """Returns the objects in a directory, in any order. A missing directory has none.
 
         Args:
-            prefix: the key of the folder with a slash at its end, or empty for the root.
-            deep: include the objects in all subfolders. Otherwise the subfolders themselves are included.
+            prefix: the key of the directory with a trailing slash, or empty for the root.
+            deep: whether to list recursively. Otherwise the subdirectories themselves are included.
         """
         raise NotImplementedError
 
     def head(self, key: str) -> ObjectInfo | None:
-        """Returns an object's size and version; None if there is no such object, or only a folder."""
+        """Returns an object's size and version, or None if the key does not exist or is a directory."""
         raise NotImplementedError
 
     def read(self, key: str, version: str, start: int, stop: int) -> Buffer:
@@ -154,42 +155,45 @@ class Store:
         raise NotImplementedError
 
     def put(self, key: str, file: BinaryIO) -> None:
-        """Creates or replaces an object with the bytes of a seekable file, whole or not at all, in bounded memory."""
+        """Atomically creates or replaces an object with the bytes of a seekable file, using bounded memory."""
         raise NotImplementedError
 
     def put_new(self, key: str, data: bytes) -> bool:
-        """Creates an object unless it exists, atomically; returns whether it did. A lost answer may give False."""
+        """Atomically creates an object unless it exists, and returns whether it did.
+
+        It may return False for its own object if a response was lost.
+        """
         raise NotImplementedError
 
     def copy(self, key: str, to: str) -> None:
-        """Creates or replaces the object ``to`` with the bytes of another one, whole or not at all."""
+        """Atomically creates or replaces the object ``to`` with a copy of the object ``key``."""
         raise NotImplementedError
 
     def delete(self, keys: Sequence[str]) -> None:
-        """Deletes objects. Absent keys are no error."""
+        """Deletes objects, ignoring keys that do not exist."""
         raise NotImplementedError
 
     def read_into(self, key: str, version: str, start: int, buffer: memoryview) -> Buffer:
-        """Optional: does what :meth:`read` does for ``len(buffer)`` bytes, and may return the buffer, filled."""
+        """Optional: reads ``len(buffer)`` bytes like :meth:`read`, but may fill and return ``buffer``."""
         return self.read(key, version, start, start + len(buffer))
 
     def check_put(self, key: str) -> None:
-        """Optional: raises what :meth:`put` would for lack of rights, but leaves the object as it is."""
+        """Optional: raises the permission error that :meth:`put` would raise, without changing the object."""
         probe = f"{key[: key.rfind('/') + 1]}.probe.{os.urandom(8).hex()}.mrcore"  # readers skip hidden names
         self.put(probe, io.BytesIO())
-        with contextlib.suppress(PermissionError):  # the result itself needs no right to delete
+        with contextlib.suppress(PermissionError):  # writing the result needs no permission to delete
             self.delete([probe])
 
     def move(self, key: str, to: str) -> None:
-        """Optional: does what :meth:`copy` does, and may remove the source. Override it if the store can rename."""
+        """Optional: copies an object like :meth:`copy`, and may remove the source. Override it to use a rename."""
         self.copy(key, to)
 
     def list_matches(self, prefix: str, stem: str) -> Iterable[ObjectInfo]:
-        """Optional: lists a folder as :meth:`list` does, deep or not, but may omit names that lack a beginning."""
+        """Optional: lists a directory, recursively or not, and may omit names that do not start with ``stem``."""
         return self.list(prefix, False)
 
     def _forget_credentials(self) -> None:
-        """Is called when access was refused, before the store is made again."""
+        """Drops cached credentials. Called after access was denied, before the store is recreated."""
 
     def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
         """Optional: returns the settings with which other machines reach this store. Only ``forward`` adds secrets."""

@@ -1,4 +1,4 @@
-"""The options of a store that concern its HTTP connections. They have obstore's names, whichever client gets them."""
+"""The HTTP connection options of a store. They use obstore's names, regardless of the client."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from mrcore.errors import UsageError, shown
 from mrcore.storage.stores.settings import seconds_of
 
 TIMEOUTS = {"connect_timeout": 5.0, "read_timeout": 20.0, "timeout": 24 * 3600.0}
-"""In seconds. A silent server ends a request, and a slow one does not: ``timeout`` covers the whole body."""
-ASSEMBLY_TIMEOUT_S = 120.0  # for the answer to a copy or to an upload in parts, which the server has to assemble
+"""The defaults in seconds. ``timeout`` covers the whole body, so it is long: only a stalled transfer should fail."""
+ASSEMBLY_TIMEOUT_S = 120.0  # for the response to a copy or multipart upload, which the server has to assemble
 NAMES = (
     *TIMEOUTS,
     "allow_http",
@@ -30,20 +30,22 @@ _BOOLEANS = {
 
 
 def take_client_options(options: dict[str, Any]) -> dict[str, Any]:
-    """Removes these options from those of a store and returns them, with all timeouts in seconds.
+    """Removes the HTTP connection options from a store's options and returns them, with all timeouts in seconds.
 
     Raises:
-        UsageError: one is invalid.
+        UsageError: an option is invalid.
     """
-    given = {name: options.pop(name) for name in NAMES if name in options}
-    timeouts = {name: seconds_of(name, given[name]) if name in given else TIMEOUTS[name] for name in TIMEOUTS}
-    if not isinstance(given.get("default_headers", {}), dict):
+    client_options = {name: options.pop(name) for name in NAMES if name in options}
+    timeouts = {
+        name: seconds_of(name, client_options[name]) if name in client_options else TIMEOUTS[name] for name in TIMEOUTS
+    }
+    if not isinstance(client_options.get("default_headers", {}), dict):
         raise UsageError("default_headers of a store must be a dict: pass it in the options of mr.configure_store()")
-    return given | timeouts
+    return client_options | timeouts
 
 
 def is_true(name: str, value: object) -> bool:
-    """Returns the value of an option that is a boolean, or a word for one."""
+    """Parses a boolean option, given as a bool or a word such as ``yes`` or ``off``. Raises UsageError otherwise."""
     try:
         return _BOOLEANS[str(value).lower()]
     except KeyError:
