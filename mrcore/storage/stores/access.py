@@ -157,7 +157,7 @@ def _ask(
         if store._retries is None or not is_request:
             return work(store, key)
         store._retries.has_answered |= is_known
-        with before_each_retry(functools.partial(_before_retry, url, guard, tells=not is_known)):
+        with before_each_retry(functools.partial(_before_retry, url, guard, notifies=not is_known)):
             return store._retries.run(lambda: work(store, key))
 
     def ask() -> T:
@@ -180,7 +180,7 @@ def _ask(
 
 
 def _before_retry(
-    url: str, guard: Callable[[], None] | None, failure: TransientError, failing_s: float, *, tells: bool
+    url: str, guard: Callable[[], None] | None, failure: TransientError, failing_s: float, *, notifies: bool
 ) -> None:
     """Records a retry, notifies the user of a long outage if ``notifies`` is set, and calls the guard when it is due.
 
@@ -188,7 +188,7 @@ def _before_retry(
     """
     root = split_url(url)[0]
     _retried_at[root] = time.monotonic()
-    if tells and failing_s >= OUTAGE_TELL_S and time.monotonic() - _outage_told_at.get(root, -60.0) >= 60:
+    if notifies and failing_s >= OUTAGE_TELL_S and time.monotonic() - _outage_told_at.get(root, -60.0) >= 60:
         _outage_told_at[root] = time.monotonic()
         note(f"{shown(root)}: {failure.what}, for {failing_s:.0f} s: trying again")
     if guard is not None and failing_s >= GUARD_S:
