@@ -19,10 +19,13 @@ if TYPE_CHECKING:
 
 
 def move_in_store(source: StoredObject, to: str, threads: int = 1, guard: Callable[[], None] = lambda: None) -> str:
-    """Does what :func:`access.move` does, in ranges if need be. Returns why the store cannot; empty if it is done.
+    """Moves an object like :func:`access.move`, falling back to a multipart copy if it is too large or refused.
 
     Args:
-        threads: how many ranges are copied at a time.
+        threads: the number of ranges to copy concurrently.
+
+    Returns:
+        An empty string on success, or else the reason why the store cannot copy the object.
     """
     limit = access.store_of(to).copy_bytes_max
     if limit is not None and source.size > limit:
@@ -35,14 +38,16 @@ def move_in_store(source: StoredObject, to: str, threads: int = 1, guard: Callab
         refusal = _answer_in(error)
     else:
         return ""
-    # Servers and gateways have limits of their own, and no common code for them. The smallest ranges may fit.
+    # Servers and gateways have their own size limits, and no common error code for them. Try the smallest ranges.
     return refusal if _copy_in_ranges(source, to, 0, threads, guard) else ""
 
 
 def _copy_in_ranges(source: StoredObject, to: str, limit: int, threads: int, guard: Callable[[], None]) -> str:
+    """Copies an object with a multipart copy. Returns an empty string on success, or else the store's reason."""
+
     def copy(store: Store, key: str) -> str:
         if store._range_copier is None:
-            return "it has no copy in ranges"
+            return "the store does not support multipart copies"
         store._range_copier.copy(split_url(source.url)[1], key, source.size, limit, threads, guard)
         return ""
 
@@ -55,44 +60,49 @@ def _copy_in_ranges(source: StoredObject, to: str, limit: int, threads: int, gua
 
 
 def _answer_in(error: OutputExistsError) -> str:
-    """Returns what the store has said, without the URL."""
+    """Returns the store's own message from a write error, without the URL or secrets."""
     cause = error.__context__
     return without_secrets(cause.answer if isinstance(cause, RefusalError) else str(cause) or "not implemented")
 
 
 def abort_copies(url: str, guard: Callable[[], None]) -> None:
-    """Frees the ranges that a killed process has copied towards a URL, if that is possible."""
+    """Aborts the multipart copies to a URL that a killed process left unfinished, if the store supports that."""
     if (copier := access.store_of(url)._range_copier) is not None:
         access.write_with(url, lambda store, key: copier.abort_uploads(key, guard))
 
 
 def check_copy(source: StoredObject, folder: str) -> None:
-    """Copies a tiny object into a folder and deletes the copy, unless the store's commits copy no such object.
+    """Checks that a store can copy objects, by copying a tiny one into ``folder`` and deleting the copy.
+
+    The check is skipped if a commit would not copy such an object, for example because the store can rename.
 
     Raises:
-        OutputExistsError: the store cannot copy it.
+        OutputExistsError: the store refuses the copy.
     """
     store = access.store_of(folder)
     may_rename = type(store).move is not Store.move
     if may_rename or (store.copy_bytes_max is not None and source.size > store.copy_bytes_max):
         return
-    if why := _probe(folder, lambda probe: move_in_store(source, probe)):
-        what = f"the store refuses to copy objects, which an output of parts needs: {shown(folder)}: {why}"
-        raise OutputExistsError(f"{what}: check its options, write a single file, or choose another store")
+    if refusal := _probe(folder, lambda probe: move_in_store(source, probe)):
+        problem = f"the store refuses to copy objects, which an output of parts needs: {shown(folder)}: {refusal}"
+        raise OutputExistsError(f"{problem}: check its options, write a single file, or choose another store")
 
 
 def large_part_warning(source: StoredObject, folder: str) -> str:
-    """Tries a copy in ranges in the same way; returns a warning if large parts would pass through the driver."""
+    """Tests a multipart copy, and returns a warning if large parts would pass through the driver, or else ``""``."""
     limit = access.store_of(folder).copy_bytes_max
-    if limit is None or not (why := _probe(folder, lambda probe: _copy_in_ranges(source, probe, 0, 1, lambda: None))):
+    if limit is None or not (
+        refusal := _probe(folder, lambda probe: _copy_in_ranges(source, probe, 0, 1, lambda: None))
+    ):
         return ""
-    what = f"parts of more than {show_size(limit)} pass through the driver, because the store cannot copy them"
-    return f"{what} ({why}): for smaller parts, raise -R (reducers=)"
+    problem = f"parts of more than {show_size(limit)} pass through the driver, because the store cannot copy them"
+    return f"{problem} ({refusal}): for smaller parts, raise -R (reducers=)"
 
 
 def _probe(folder: str, copy_to: Callable[[str], str]) -> str:
+    """Calls ``copy_to`` with a temporary URL and deletes the copy. Returns its failure reason, empty on success."""
     probe = f"{folder}.probe.{os.urandom(8).hex()}.mrcore"  # readers skip hidden names, and jobs remove these
-    if not (why := copy_to(probe)):
-        with access.suppress_denial():  # a new output needs no right to delete
+    if not (refusal := copy_to(probe)):
+        with access.suppress_denial():  # a new output needs no permission to delete
             access.delete([probe])
-    return why
+    return refusal

@@ -14,7 +14,7 @@ REFUSED = (
     "async_wrapper", "asynclocal", "asyncwrapper", "blockcache", "cached", "dask", "data", "dir", "dvc", "file",
     "filecache", "generic", "git", "libarchive", "local", "memory", "reference", "simplecache", "tar", "zip",
 )  # fmt: skip
-"""They reach this machine's files or memory, or wrap another file system."""
+"""The fsspec schemes that are rejected because they access local files or memory, or wrap another file system."""
 
 
 def open_store(root: str, settings: StoreSettings) -> Store:
@@ -24,24 +24,24 @@ def open_store(root: str, settings: StoreSettings) -> Store:
         UsageError: the scheme is unknown or refused, or a library is missing.
     """
     scheme = root.partition("://")[0]
-    unknown = f"unknown URL scheme: {shown(root)}: use s3://, gs://, az://, hdfs://, http:// or https://"
+    unknown_message = f"unknown URL scheme: {shown(root)}: use s3://, gs://, az://, hdfs://, http:// or https://"
     if scheme in REFUSED:
-        why = "it stands for local data, or wraps another URL: use a plain path, or the URL of the file itself"
-        raise UsageError(f"unsupported URL scheme: {shown(root)}: {why}")
+        advice = "it stands for local data, or wraps another URL: use a plain path, or the URL of the file itself"
+        raise UsageError(f"unsupported URL scheme: {shown(root)}: {advice}")
     try:
         import fsspec
     except ImportError:
         remedy = install_advice("stores")
-        raise UsageError(f"{unknown}; others, such as hf:// and sftp://, need fsspec: {remedy}") from None
+        raise UsageError(f"{unknown_message}; others, such as hf:// and sftp://, need fsspec: {remedy}") from None
     try:
-        kind = fsspec.get_filesystem_class(scheme)
+        filesystem_class = fsspec.get_filesystem_class(scheme)
     except ValueError:
-        raise UsageError(f"{unknown}, or install an fsspec plug-in for {scheme}://") from None
+        raise UsageError(f"{unknown_message}, or install an fsspec plug-in for {scheme}://") from None
     except ImportError as error:
         name = (getattr(error.__cause__, "name", None) or "").partition(".")[0]
         raise UsageError(f"{shown(root)} needs a library: {error.args[0] or f'install {name}'}") from None
     if scheme == "hf" and root != "hf://buckets":
         from mrcore.storage.stores.hub import Hub
 
-        return Hub(root, settings, kind)
-    return (Sftp if scheme in ("sftp", "ssh") else FsspecStore)(root, settings, kind)
+        return Hub(root, settings, filesystem_class)
+    return (Sftp if scheme in ("sftp", "ssh") else FsspecStore)(root, settings, filesystem_class)

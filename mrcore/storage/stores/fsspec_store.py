@@ -31,7 +31,10 @@ _KNOWN_HOSTS = "~/.ssh/known_hosts", "/etc/ssh/ssh_known_hosts"
 
 
 class FsspecStore(Store):
-    """A file system of fsspec, which gets the options. Only asynchronous ones take several requests at a time."""
+    """A read-only store on an fsspec file system. Requests are serialized unless the file system is asynchronous.
+
+    The store's options are passed to the file system.
+    """
 
     credentials = "the options, fsspec's configuration, or the plug-in's own sources"
 
@@ -47,26 +50,26 @@ class FsspecStore(Store):
         self._top = ""  # the path of the root
 
     def connect(self, **more: Any) -> Any:
-        """Returns a new file system."""
+        """Returns a new fsspec file system, created with the store's options and any extra keyword arguments."""
         import fsspec.core
 
         options = ({"use_listings_cache": False} if self._is_async else {}) | self.options | more
         try:
             system, path = fsspec.core.url_to_fs(f"{self.root}/x", **options, skip_instance_cache=True)
         except (TypeError, ValueError) as error:
-            how = "check them and the URL, or upgrade fsspec"
-            raise UsageError(f"invalid options for {shown(self.root)}: {error}: {how}") from None
+            remedy = "check them and the URL, or upgrade fsspec"
+            raise UsageError(f"invalid options for {shown(self.root)}: {error}: {remedy}") from None
         self._top = path.removesuffix("x")
         return system
 
     def ask(self, work: Callable[[Any], T]) -> T:
-        """Calls the file system without its cached listings. After a failure, it tries a new connection once."""
+        """Returns ``work(file_system)``, bypassing cached listings. After a failure, reconnects and retries once."""
         with self._lock:
             if (system := self._system) is not None:
                 try:
                     if not self._is_async:
                         system.invalidate_cache()
-                        system.dircache.clear()  # the base class does not
+                        system.dircache.clear()  # fsspec's default invalidate_cache() does not clear this
                     return work(system)
                 except (FileNotFoundError, NotADirectoryError, PermissionError):
                     raise
@@ -77,41 +80,41 @@ class FsspecStore(Store):
                 self._system = system
                 return work(system)
             except (ConnectionError, TimeoutError, EOFError) as error:
-                why = getattr(error, "strerror", None) or str(error) or "timed out"
-                how = "check the address and the network"
-                raise TransientError(f"no answer from {self.root}: {why}", how, is_unreachable=True) from None
+                cause = getattr(error, "strerror", None) or str(error) or "timed out"
+                remedy = "check the address and the network"
+                raise TransientError(f"no answer from {self.root}: {cause}", remedy, is_unreachable=True) from None
 
     def details(self, key: str) -> Mapping[str, Any] | None:
-        """Returns what the file system says about a file or a folder; None if there is none."""
+        """Returns fsspec's ``info`` for a file or directory, or None if it does not exist."""
         try:
             return self.ask(lambda system: system.info(self._top + key))  # type: ignore[no-any-return]
         except (FileNotFoundError, NotADirectoryError):
             return None
 
     def list(self, prefix: str, deep: bool) -> Iterator[ObjectInfo]:
-        """See :meth:`mrcore.Store.list`. fsspec's own ``find`` omits the folders that it cannot read."""
+        """Yields the objects under ``prefix``. fsspec's ``find`` is avoided because it skips unreadable directories."""
         if prefix and (self.details(prefix[:-1]) or {}).get("type") != "directory":
             return
-        waiting = [prefix]
-        while waiting:
-            folder = waiting.pop()
+        pending_dirs = [prefix]
+        while pending_dirs:
+            folder = pending_dirs.pop()
             for entry in self.ask(lambda system, folder=folder: system.ls(self._top + folder, detail=True)):  # type: ignore[misc]
-                if entry["name"].strip("/") == (self._top + folder).strip("/"):  # the marker of the folder
+                if entry["name"].strip("/") == (self._top + folder).strip("/"):  # the directory's own marker
                     continue
                 key = folder + entry["name"].rstrip("/").rpartition("/")[2]
                 if entry["type"] == "directory" and deep:
-                    waiting.append(f"{key}/")
+                    pending_dirs.append(f"{key}/")
                 elif entry["type"] == "directory":
                     yield ObjectInfo(f"{key}/")
-                elif found := _info(key, entry) or self.head(key):  # as locally, only links to files are followed
-                    yield found
+                elif info := _info(key, entry) or self.head(key):  # as locally, only links to files are followed
+                    yield info
 
     def head(self, key: str) -> ObjectInfo | None:
-        """See :meth:`mrcore.Store.head`."""
+        """Returns a file's size and version, or None if it is missing or not a file."""
         return None if (details := self.details(key)) is None else _info(key, details)
 
     def read(self, key: str, version: str, start: int, stop: int) -> bytes:
-        """See :meth:`mrcore.Store.read`. No condition can be sent, so the version is compared afterwards."""
+        """Returns a byte range of a file. fsspec has no conditional reads, so the version is checked afterwards."""
         try:
             data = self.ask(lambda system: self.fetch(system, self._top + key, start, stop))
         except TransientError:
@@ -127,23 +130,25 @@ class FsspecStore(Store):
         return system.cat_file(path, start=start, end=stop)  # type: ignore[no-any-return]
 
     def _check(self, key: str, version: str) -> None:
-        if (now := self.head(key)) is None:
+        """Raises InputError if a file was deleted or no longer has this version."""
+        if (current := self.head(key)) is None:
             raise InputError("it was deleted")
-        if now.version != ("" if version.startswith(UNVERSIONED) else version):
+        if current.version != ("" if version.startswith(UNVERSIONED) else version):
             raise InputError("it was replaced")
 
 
 def _info(key: str, details: Mapping[str, Any]) -> ObjectInfo | None:
+    """Converts fsspec's details of an entry to an ObjectInfo, or returns None if the entry is not a file."""
     if details["type"] != "file":
         return None
     if details.get("size") is None:
         raise OSError("the file system does not tell the size: download the file first")
-    sign = next((str(details[name]).strip('"') for name in _SIGNS_OF_CHANGE if details.get(name)), "")
-    return ObjectInfo(key, int(details["size"]), sign and f"{sign}, {details['size']} bytes")
+    version_tag = next((str(details[name]).strip('"') for name in _SIGNS_OF_CHANGE if details.get(name)), "")
+    return ObjectInfo(key, int(details["size"]), version_tag and f"{version_tag}, {details['size']} bytes")
 
 
 class Sftp(FsspecStore):
-    """``sftp://[USER@]HOST[:PORT]``. fsspec trusts any host and reads no ``known_hosts``, so that is done here."""
+    """The store for ``sftp://[USER@]HOST[:PORT]``. It verifies ``known_hosts`` itself, as fsspec trusts any host."""
 
     credentials = "the options, the SSH agent, or the keys in ~/.ssh"
 
@@ -155,17 +160,21 @@ class Sftp(FsspecStore):
             raise UsageError(f"this fsspec cannot check the host of {shown(root)}: pip install --upgrade fsspec")
         self._seconds = read_timeout(self.options)
         self._files = [str(self.options.pop("known_hosts"))] if "known_hosts" in self.options else _KNOWN_HOSTS
-        if not (log := logging.getLogger("paramiko")).handlers:  # it would print the tracebacks of what it raises
+        # Otherwise paramiko also prints the errors that it raises.
+        if not (log := logging.getLogger("paramiko")).handlers:
             log.addHandler(logging.NullHandler())
 
     def connect(self, **more: Any) -> Any:
-        """Adds timeouts, and the check of the host unless the user has chosen a laxer policy."""
+        """Returns a new SFTP file system with timeouts.
+
+        The host key is verified unless the user chose a laxer policy.
+        """
         import fsspec.config
         import paramiko
 
-        given = fsspec.config.conf.get("sftp", {}) | fsspec.config.conf.get("ssh", {}) | self.options
-        more = {name: given.get(name, self._seconds) for name in ("timeout", "banner_timeout", "channel_timeout")}
-        if given.get("host_key_policy", "reject") == "reject":
+        configured = fsspec.config.conf.get("sftp", {}) | fsspec.config.conf.get("ssh", {}) | self.options
+        more = {name: configured.get(name, self._seconds) for name in ("timeout", "banner_timeout", "channel_timeout")}
+        if configured.get("host_key_policy", "reject") == "reject":
             check = {"missing_host_key": lambda _, client, host, key: self._check_host(host, key)}
             more["host_key_policy"] = type("KnownHosts", (paramiko.MissingHostKeyPolicy,), check)
         try:
@@ -173,15 +182,18 @@ class Sftp(FsspecStore):
         except paramiko.SSHException as error:
             if "uthentication" not in str(error):
                 raise ConnectionError(str(error)) from None
-            how = "write sftp://USER@HOST, and give a key to the SSH agent, or a password to mr.configure_store()"
-            raise PermissionError(f"the login was refused: {how}") from None
+            remedy = "write sftp://USER@HOST, and give a key to the SSH agent, or a password to mr.configure_store()"
+            raise PermissionError(f"the login was refused: {remedy}") from None
         except OSError as error:
             raise ConnectionError(error.strerror or str(error)) from None
         system.ftp.get_channel().settimeout(self._seconds)
         return system
 
     def _check_host(self, host: str, key: Any) -> None:
-        """Looks for the lines with the key. paramiko's own parser fails at a line with a marker."""
+        """Raises UsageError unless ``known_hosts`` lists this key for the host, and has not revoked it.
+
+        The files are parsed here, because paramiko's parser fails on lines with a marker such as ``@revoked``.
+        """
         import paramiko
 
         names = []
@@ -191,10 +203,10 @@ class Sftp(FsspecStore):
         hashed = [paramiko.HostKeys.hash_host(host, name) if name.startswith("|1|") else host for name in names]
         if "@revoked" in names or not any(map(str.__eq__, names, hashed)):
             name, _, port = host[1:].partition("]:") if host.startswith("[") else (host, "", "22")
-            what = f"the host key of {shown(self.root)} is unknown, changed or revoked: {key.fingerprint}"
-            raise UsageError(f"{what}: if it is the right one: ssh-keyscan -p {port} {name} >> {self._files[0]}")
+            problem = f"the host key of {shown(self.root)} is unknown, changed or revoked: {key.fingerprint}"
+            raise UsageError(f"{problem}: if it is the right one: ssh-keyscan -p {port} {name} >> {self._files[0]}")
 
     def fetch(self, system: Any, path: str, start: int, stop: int) -> bytes:
-        """Asks for all pieces at once. ``cat_file`` waits for each 32 KiB."""
+        """Returns a range of a file, using pipelined requests. ``cat_file`` would wait for each 32 KiB."""
         with system.open(path, "rb") as file:
             return b"".join(file.readv([(start, stop - start)]))

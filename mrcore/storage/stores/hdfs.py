@@ -1,12 +1,14 @@
 """The Hadoop Distributed File System, through hdfs-native, which needs no Java.
 
-HDFS shows a file while it is written. So a file is written under a hidden name beside its place, and then renamed.
+HDFS makes a file visible while it is written. So a file is written under a hidden name in its directory, and then
+renamed.
 
-The NameNode offers a dead DataNode for new blocks for ten minutes. The library replaces one that dies within a block,
-but can neither exclude one nor abandon a block. So a write that meets one begins anew, with fewer and larger blocks,
-each of which is one more draw of nodes. If all draws fail, as with three replicas on three nodes, it writes fewer
-replicas, and has the NameNode add the others. Appending to the complete blocks was rejected: the lease recovery before
-it waits for the dead node, once for every block that has drawn it.
+The NameNode keeps assigning new blocks to a dead DataNode for ten minutes. The library replaces a DataNode that dies in
+the middle of a block, but can neither exclude a node nor abandon a block. So a write that is assigned a dead node
+starts over with fewer and larger blocks, because each block is another chance to get that node. If every attempt fails,
+as with three replicas on three nodes, it writes fewer replicas and lets the NameNode add the others. Appending to the
+complete blocks was rejected: the lease recovery before an append waits for the dead node, once for every block that was
+assigned to it.
 """
 
 from __future__ import annotations
@@ -44,19 +46,22 @@ T = TypeVar("T")
 PORT = 8020
 DEFAULT_FS = "fs.defaultFS"
 ATTEMPTS = "dfs.client.failover.max.attempts"
-_ARGUMENTS = ("config_dir", "kerberos_principal", "kerberos_keytab", "kerberos_cache")  # of the client
+# Options passed to the client's constructor.
+_ARGUMENTS = ("config_dir", "kerberos_principal", "kerberos_keytab", "kerberos_cache")
 _PIECE_BYTES = 1 << 20
-# that have to arrive within the timeout
+# The numbers of data packets and of listing entries that must arrive within one timeout.
 _PACKETS = 32
 _ENTRIES = 1000
 _MADE_FOR_OUTPUT = r"(?s)(?:.*/)?(?:_work|_work/[0-9a-f]{32}|[^/=]+=[^/]*)"
 _TRANSIENT = ("SafeModeException", "StandbyException", "RetriableException")
-_PIPELINE_ERRORS = ("no answer", "HDFS client", "IOException", "NotReplicatedYetException")  # as _explained begins
+# Prefixes of the translated error messages that may indicate a failed DataNode.
+_PIPELINE_ERRORS = ("no answer", "HDFS client", "IOException", "NotReplicatedYetException")
 _TRIES_MAX = 48
 _TRIES_WITH_ALL_REPLICAS = 12
-_TRIES_WITH_SOME_REPLICAS = 36  # up to here one replica is left out, and later all but one
-_SILENT_TRY_COUNTS = 3  # a try that has timed out counts as so many, because it is slow
-_PIPELINE_S = 1.0  # for DataNodes to accept a block; it grows with each timeout, since they may just be slow
+_TRIES_WITH_SOME_REPLICAS = 36  # up to this many tries, one replica is omitted; after that, all but one
+_SILENT_TRY_COUNTS = 3  # a timed-out try counts as this many, because it is slow
+# The initial timeout for DataNodes to accept a block. It grows after each timeout, as they may just be slow.
+_PIPELINE_S = 1.0
 _ABSENT = FileNotFoundError, NotADirectoryError
 
 _requests_in = 0  # the process that has started the library's threads
@@ -73,16 +78,16 @@ os.register_at_fork(after_in_child=_keep_clients)
 
 
 class _PipelineError(Exception):
-    """The DataNodes of a block have not taken it, although the NameNode answers."""
+    """The DataNodes failed to store a block, although the NameNode responds."""
 
     def __init__(self, failure: TransientError, status: Any, *, is_silence: bool) -> None:
         self.failure = failure
-        self.status = status  # of the unfinished file
+        self.status = status  # the status of the unfinished file
         self.is_silence = is_silence
 
 
 class Hdfs(Store):
-    """``hdfs://HOST[:PORT]``, ``hdfs://NAME_SERVICE``, and ``hdfs://`` for ``fs.defaultFS``.
+    """The store for ``hdfs://HOST[:PORT]``, ``hdfs://NAME_SERVICE``, and ``hdfs://`` (meaning ``fs.defaultFS``).
 
     Options with a dot in their names are Hadoop's settings, and override those of its files.
     """
@@ -90,37 +95,42 @@ class Hdfs(Store):
     def __init__(self, root: str, settings: StoreSettings) -> None:
         global _requests_in
         if _requests_in not in (0, os.getpid()):  # every request would hang
-            what = f"cannot use {shown(root)} in a process that was forked after a request to HDFS"
-            raise UsageError(f"{what}: start it with the method 'spawn' or 'forkserver'")
+            problem = f"cannot use {shown(root)} in a process that was forked after a request to HDFS"
+            raise UsageError(f"{problem}: start it with the method 'spawn' or 'forkserver'")
         _requests_in = os.getpid()
         options = dict(settings.options)
         self._seconds = read_timeout(options)
         self._retries = RetryPolicy(options)
         arguments = {name: options.pop(name) for name in _ARGUMENTS if name in options}
         if unknown := [name for name in options if "." not in name]:
-            how = f"use a setting of Hadoop, read_timeout, retry_timeout, {', '.join(_ARGUMENTS)}"
-            raise UsageError(f"unknown option for {shown(root)}: {shown(unknown[0])}: {how}")
-        given = {name: str(value).lower() if isinstance(value, bool) else str(value) for name, value in options.items()}
-        config = _site_settings(arguments.get("config_dir")) | given
+            remedy = f"use a setting of Hadoop, read_timeout, retry_timeout, {', '.join(_ARGUMENTS)}"
+            raise UsageError(f"unknown option for {shown(root)}: {shown(unknown[0])}: {remedy}")
+        overrides = {
+            name: str(value).lower() if isinstance(value, bool) else str(value) for name, value in options.items()
+        }
+        config = _site_settings(arguments.get("config_dir")) | overrides
         self._default = {DEFAULT_FS: config.get(DEFAULT_FS, "")} if root == "hdfs://" else {}
         self.endpoint = _address(self._default.get(DEFAULT_FS, root), config)
         if ATTEMPTS not in config and re.search(r":\d+$", self.endpoint):  # there is no other NameNode to wait for
-            given[ATTEMPTS] = "2"
+            overrides[ATTEMPTS] = "2"
         user = "HADOOP_USER_NAME" if "HADOOP_USER_NAME" in os.environ else "the login name"
         is_secure = config.get("hadoop.security.authentication", "").lower() == "kerberos"
         self.credentials = "Kerberos, or a delegation token" if is_secure else f"none: the user is {user}"
-        self._client = self._call(lambda: hdfs_native.Client(self.endpoint, given, **arguments))
+        self._client = self._call(lambda: hdfs_native.Client(self.endpoint, overrides, **arguments))
         _clients.add(self._client)
 
     def _call(self, work: Callable[..., T], *arguments: object, timeout_s: float = 0.0) -> T:
-        """Calls the library in a thread that can be abandoned, because it waits forever for a silent NameNode."""
+        """Returns ``work(*arguments)``, or raises TransientError after a timeout.
+
+        The call runs in a thread that can be abandoned, because the library waits forever for an unresponsive NameNode.
+        """
         results = list[T]()
         errors = list[BaseException]()
 
         def run() -> None:
             try:
                 results.append(work(*arguments))
-            except BaseException as error:  # a panic of Rust is no Exception
+            except BaseException as error:  # a Rust panic is not an Exception
                 errors.append(error)
 
         timeout_s = min(timeout_s or self._seconds, self._seconds)
@@ -128,61 +138,63 @@ class Hdfs(Store):
         if errors:
             raise self._explained(errors[0])
         if not results:
-            how = "check the NameNode and the DataNodes, or raise the option read_timeout"
+            remedy = "check the NameNode and the DataNodes, or raise the option read_timeout"
             raise TransientError(
-                f"no answer from {self.endpoint} for {round(timeout_s, 3):g} s", how, is_unreachable=True
+                f"no answer from {self.endpoint} for {round(timeout_s, 3):g} s", remedy, is_unreachable=True
             )
         return results[0]
 
     def _each(self, items: Iterator[T], count: int) -> Iterator[T]:
-        """Yields the items of one of the library's iterators, with a timeout for each so many."""
+        """Yields the items of a library iterator, applying the timeout to every ``count`` items."""
         while True:
-            yield from (some := self._call(lambda: [*itertools.islice(items, count)]))
-            if len(some) < count:
+            yield from (chunk := self._call(lambda: [*itertools.islice(items, count)]))
+            if len(chunk) < count:
                 return
 
     def _explained(self, error: BaseException) -> BaseException:
-        """Returns an error of one line. The library's texts have the server's stack trace."""
+        """Converts a library error, which includes the server's stack trace, into a one-line error with a remedy."""
         text = re.split(r"\n|\\n", str(error))[0].replace('\\"', '"')
-        kind, said = found.groups() if (found := re.match(r'\w*RPCError\("[\w.$]*?(\w+)", "(.*)', text)) else ("", text)
-        said = said.removesuffix('")')[:300]
+        kind, message = (
+            match.groups() if (match := re.match(r'\w*RPCError\("[\w.$]*?(\w+)", "(.*)', text)) else ("", text)
+        )
+        message = message.removesuffix('")')[:300]
         if isinstance(error, MemoryError):
             return error
-        if file := re.search(r"(/.*) \(is not a directory\)|is not a directory: (/.*)", said):
-            return NotADirectoryError(f"{file[1] or file[2]} is a file, not a folder: choose another path")
+        if file_match := re.search(r"(/.*) \(is not a directory\)|is not a directory: (/.*)", message):
+            return NotADirectoryError(f"{file_match[1] or file_match[2]} is a file, not a folder: choose another path")
         if isinstance(error, FileNotFoundError | FileExistsError):
-            return type(error)(f"{said.rstrip('.')}: try again when nothing else writes there")
-        if kind == "PathIsNotEmptyDirectoryException" or "must both be directories" in said:
+            return type(error)(f"{message.rstrip('.')}: try again when nothing else writes there")
+        if kind == "PathIsNotEmptyDirectoryException" or "must both be directories" in message:
             return IsADirectoryError("it is a folder: remove it, or choose another name")
         if kind == "InvalidPathException":
             return OSError("HDFS allows no : in names: choose another name")
-        if kind == "AccessControlException" or re.search("SASL|GSSAPI", said):
-            return PermissionError(f"{said}: set HADOOP_USER_NAME to a user who has the right, or run kinit")
+        if kind == "AccessControlException" or re.search("SASL|GSSAPI", message):
+            return PermissionError(f"{message}: set HADOOP_USER_NAME to a user who has the right, or run kinit")
         if not kind and isinstance(error, OSError):
-            how = "check the host, the port and the network"
-            return TransientError(f"no answer from {self.endpoint}: {said}", how, is_unreachable=True)
-        if "All DataNodes failed" in said:
+            remedy = "check the host, the port and the network"
+            return TransientError(f"no answer from {self.endpoint}: {message}", remedy, is_unreachable=True)
+        if "All DataNodes failed" in message:
             return TransientError("no replica of a block can be read", "check the DataNodes")
         if kind in _TRANSIENT:
-            return TransientError(f"{kind}: {said}", "wait until the NameNode is active, and has left safe mode")
-        return OSError(f"{kind or 'HDFS client'}: {said}: check the cluster and its configuration")
+            return TransientError(f"{kind}: {message}", "wait until the NameNode is active, and has left safe mode")
+        return OSError(f"{kind or 'HDFS client'}: {message}: check the cluster and its configuration")
 
     def list(self, prefix: str, deep: bool) -> Iterator[ObjectInfo]:
-        """See :meth:`mrcore.Store.list`."""
-        waiting = [prefix]
-        while waiting:  # the library's own recursion ends at a folder that has just been removed
-            folder = waiting.pop()
+        """Yields the files under ``prefix``: recursively if ``deep``, and otherwise with the subdirectories."""
+        pending_dirs = [prefix]
+        while pending_dirs:  # the library's own recursion stops at a directory that has just been removed
+            folder = pending_dirs.pop()
             with contextlib.suppress(*_ABSENT):
                 for status in self._each(self._call(self._client.list_status, "/" + folder[:-1]), _ENTRIES):
                     if status.isdir and deep:
-                        waiting.append(status.path[1:] + "/")
+                        pending_dirs.append(status.path[1:] + "/")
                     elif status.isdir:
                         yield ObjectInfo(status.path[1:] + "/")
-                    elif status.path[1:].startswith(folder):  # a file lists itself
+                    elif status.path[1:].startswith(folder):  # listing a file returns the file itself
                         yield _info(status.path[1:], status)
 
     def head(self, key: str) -> ObjectInfo | None:
-        """See :meth:`mrcore.Store.head`."""
+        """Returns a file's size and version, or None if it is missing or a directory."""
         try:
             status = self._call(self._client.get_file_info, f"/{key}")
         except _ABSENT:
@@ -190,14 +202,14 @@ class Hdfs(Store):
         return None if status.isdir else _info(key, status)
 
     def read(self, key: str, version: str, start: int, stop: int) -> bytes:
-        """See :meth:`mrcore.Store.read`. A reader has the blocks of the file that it opened, so the check follows."""
+        """Returns a byte range of a file. The version is checked after opening, which fixes the blocks to be read."""
         try:
             reader = self._call(self._client.read, f"/{key}")
         except _ABSENT:
             raise InputError("it was deleted") from None
         current = self.head(key) or ObjectInfo(key)
         if current.version != version or len(reader) < stop:
-            # The time of a file changes when it is closed, and a reader lacks the block that is being written.
+            # The modification time changes only on close, and a reader does not see the block being written.
             is_open = current.version.partition(",")[0] == version.partition(",")[0]
             raise InputError("it is open for writing" if is_open else "it was replaced")
         try:
@@ -206,19 +218,19 @@ class Hdfs(Store):
             raise self._data_node_error(error) from None
 
     def _data_node_error(self, error: OSError) -> TransientError:
-        """Returns an error that blames a DataNode instead of the NameNode. The library does not say which one."""
+        """Returns an error that names a DataNode as the cause. The library does not report which one failed."""
         cause = str(error).rpartition(": ")[0].replace(f" from {self.endpoint}", "")
-        what = f"a DataNode of {self.endpoint} has failed: {cause}"
+        problem = f"a DataNode of {self.endpoint} has failed: {cause}"
         return TransientError(
-            what, "find it by its last contact in hdfs dfsadmin -report, or raise the option retry_timeout"
+            problem, "find it by its last contact in hdfs dfsadmin -report, or raise the option retry_timeout"
         )
 
     def put(self, key: str, file: BinaryIO) -> None:
-        """See :meth:`mrcore.Store.put`."""
+        """Atomically creates or replaces a file with the bytes of ``file``."""
         self._write(key, file, overwrite=True)
 
     def put_new(self, key: str, data: bytes) -> bool:
-        """See :meth:`mrcore.Store.put_new`."""
+        """Atomically creates a file unless it exists, and returns whether it did."""
         with contextlib.suppress(FileExistsError):
             if self.head(key) is None:  # writing takes half a second
                 self._write(key, io.BytesIO(data), overwrite=False)
@@ -226,23 +238,26 @@ class Hdfs(Store):
         return False
 
     def copy(self, key: str, to: str) -> None:
-        """See :meth:`mrcore.Store.copy`. The bytes pass this process."""
+        """Copies a file by streaming its bytes through this process."""
         self._write(to, self._call(self._client.read, f"/{key}"), overwrite=True)
 
     def _write(self, key: str, file: BinaryIO, *, overwrite: bool) -> None:
-        """Writes the rest of a file, and tries again until its blocks avoid dead DataNodes; see the module."""
+        """Uploads the rest of ``file``, retrying until none of its blocks is assigned to a dead DataNode.
+
+        Retries use larger blocks, so that there are fewer assignments, and eventually fewer replicas.
+        """
         start = file.tell()
         file.seek(0, os.SEEK_END)
         size = file.tell() - start
         options = hdfs_native.WriteOptions()
-        replicas = 0  # that the cluster gives a file; known after a failure
+        replicas = 0  # the cluster's replication factor, known after the first failure
         pipeline_s = _PIPELINE_S
         began = time.monotonic()
-        tries = 0  # that larger blocks would not have saved
+        tries = 0  # counts only failures that larger blocks would not have avoided
         while True:
             file.seek(start)
             try:
-                # A large file is given up early only after a failure. A small one may be a lease, which expires.
+                # A large file gets the short timeout only after a failure. A small one may be an expiring lease.
                 limit_s = pipeline_s if replicas or size <= _PIECE_BYTES else self._seconds
                 return self._write_once(key, file, options, replicas, limit_s, overwrite=overwrite)
             except _PipelineError as error:
@@ -251,12 +266,12 @@ class Hdfs(Store):
                 is_silence = error.is_silence
             replicas = replicas or status.replication or 1
             options.block_size = status.blocksize
-            if status.blocksize <= status.length < size:  # a failure of the first block would meet a larger one too
+            if status.blocksize <= status.length < size:  # larger blocks do not help if the first block failed
                 options.block_size *= min(4, -(-size // status.blocksize))
             else:
                 tries += _SILENT_TRY_COUNTS if is_silence else 1
             if is_silence:
-                pipeline_s *= 1.32  # a minute at the last try
+                pipeline_s *= 1.32  # reaches a minute at the last try
             if tries >= _TRIES_MAX or is_cancelled():
                 raise failure
             announce_retry(failure, time.monotonic() - began)
@@ -266,6 +281,12 @@ class Hdfs(Store):
     def _write_once(
         self, key: str, file: BinaryIO, options: Any, replicas: int, pipeline_s: float, *, overwrite: bool
     ) -> None:
+        """Writes a file under a hidden name and renames it to ``key``, or deletes it on an error.
+
+        Args:
+            replicas: the replication factor to restore, if ``options`` reduces it.
+            pipeline_s: the timeout for the first write of each block.
+        """
         folder, name = posixpath.split(f"/{key}")
         hidden = posixpath.join(folder, f".{name[:50]}.{os.urandom(8).hex()}.mrcore")  # a name has at most 255 bytes
         read = functools.partial(self._call, file.read) if isinstance(file, hdfs_native.FileReader) else file.read
@@ -288,7 +309,7 @@ class Hdfs(Store):
             raise
 
     def _send(self, path: str, work: Callable[[], object], timeout_s: float) -> None:
-        """Calls a method of a file's writer, and tells the failures of DataNodes from others."""
+        """Calls a method of a file's writer, and raises _PipelineError if it fails because of a DataNode."""
         began = time.monotonic()
         try:
             self._call(work, timeout_s=timeout_s)
@@ -296,12 +317,12 @@ class Hdfs(Store):
             if not str(error).startswith(_PIPELINE_ERRORS):
                 raise
             is_silence = time.monotonic() - began >= min(timeout_s, _PIPELINE_S)
-            status = self._call(self._client.get_file_info, path)  # which fails too if the NameNode is at fault
+            status = self._call(self._client.get_file_info, path)  # this fails too if the NameNode is at fault
             failure = self._data_node_error(error)
             raise _PipelineError(failure, status, is_silence=is_silence) from None
 
     def move(self, key: str, to: str) -> None:
-        """Renames the file, unless an earlier try has, whose answer was lost."""
+        """Renames a file. It also succeeds if an earlier try renamed it but its response was lost."""
         self._call(self._client.mkdirs, posixpath.dirname(f"/{to}"), 0o755, True)
         try:
             self._call(self._client.rename, f"/{key}", f"/{to}", True)
@@ -310,21 +331,21 @@ class Hdfs(Store):
                 raise
 
     def delete(self, keys: Sequence[str]) -> None:
-        """See :meth:`mrcore.Store.delete`. Folders of work and of partitions go with their last file."""
+        """Deletes files, and then the work and partition directories that this leaves empty."""
         for folder in sorted({posixpath.dirname(key) for key in keys if self._remove(key)}, reverse=True):
             with contextlib.suppress(PermissionError):
                 while re.fullmatch(_MADE_FOR_OUTPUT, folder) and self._remove(folder):
                     folder = posixpath.dirname(folder)
 
     def _remove(self, key: str) -> bool:
-        """Deletes a file or an empty folder; returns whether there was one."""
+        """Deletes a file or an empty directory, and returns whether it did."""
         try:
             return bool(self._call(self._client.delete, f"/{key}"))
         except (*_ABSENT, IsADirectoryError):
             return False
 
     def settings_for_workers(self, settings: StoreSettings) -> StoreSettings:
-        """Adds the default file system of this process, if the URL names no other."""
+        """Returns the settings for workers, with this process's ``fs.defaultFS`` if the URL has no host."""
         shared = super().settings_for_workers(settings)
         return shared._replace(options={**shared.options, **self._default})
 
@@ -334,22 +355,22 @@ def _info(key: str, status: Any) -> ObjectInfo:
 
 
 def _address(url: str, config: dict[str, str]) -> str:
-    """Returns the URL of a name service, or that of a NameNode with its port."""
-    if not (found := re.fullmatch(r"hdfs://([^/]+)/?", url)):
-        how = "write hdfs://HOST:PORT/PATH, or set HADOOP_CONF_DIR to the folder with core-site.xml"
-        raise UsageError(f"hdfs:/// names no NameNode, and {DEFAULT_FS} is {shown(url) or 'not set'}: {how}")
-    if f"dfs.ha.namenodes.{found[1]}" in config:
-        return f"hdfs://{found[1]}"
-    host = config.get(f"dfs.namenode.rpc-address.{found[1]}", found[1])
+    """Resolves an HDFS root to the URL of a name service, or of a NameNode with its port."""
+    if not (match := re.fullmatch(r"hdfs://([^/]+)/?", url)):
+        remedy = "write hdfs://HOST:PORT/PATH, or set HADOOP_CONF_DIR to the folder with core-site.xml"
+        raise UsageError(f"hdfs:/// names no NameNode, and {DEFAULT_FS} is {shown(url) or 'not set'}: {remedy}")
+    if f"dfs.ha.namenodes.{match[1]}" in config:
+        return f"hdfs://{match[1]}"
+    host = config.get(f"dfs.namenode.rpc-address.{match[1]}", match[1])
     if not (parts := re.fullmatch(r"(\[[\w:.]+\]|[\w.-]+)(?::(\d{1,5}))?", host)):
         raise UsageError(f"invalid NameNode: {shown(url)}: write hdfs://HOST:PORT, and a user in HADOOP_USER_NAME")
     return f"hdfs://{parts[1]}:{parts[2] or PORT}"
 
 
 def _site_settings(folder: str | None) -> dict[str, str]:
-    """Returns the settings in Hadoop's files. The library reads them too, but does not show them."""
+    """Returns the settings in Hadoop's configuration files, which the library reads too but does not expose."""
     home = os.environ.get("HADOOP_HOME")
-    found = dict[str, str]()
+    settings = dict[str, str]()
     folder = folder or os.environ.get("HADOOP_CONF_DIR") or (home and os.path.join(home, "etc", "hadoop"))
     for path in [os.path.join(folder, name) for name in ("core-site.xml", "hdfs-site.xml")] if folder else ():
         try:
@@ -358,5 +379,7 @@ def _site_settings(folder: str | None) -> dict[str, str]:
             continue
         except (OSError, ElementTree.ParseError) as error:
             raise UsageError(f"cannot read Hadoop's configuration: {shown(path)}: {error}: correct it") from None
-        found |= {one.findtext("name", "").strip(): one.findtext("value", "").strip() for one in properties}
-    return found
+        settings |= {
+            element.findtext("name", "").strip(): element.findtext("value", "").strip() for element in properties
+        }
+    return settings

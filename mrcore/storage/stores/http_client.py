@@ -1,7 +1,7 @@
 """Sends single HTTP requests over a pool of connections, for S3 and for web servers.
 
-It repeats nothing: a failure of the network becomes a :class:`mrcore.storage.stores.retries.TransientError`. Headers
-are looked at only when somebody needs them, so an odd one breaks no request.
+It never retries: a network failure becomes a :class:`mrcore.storage.stores.retries.TransientError`. Response headers
+are parsed only when they are needed, so an unrelated malformed header does not fail a request.
 """
 
 from __future__ import annotations
@@ -34,24 +34,25 @@ if TYPE_CHECKING:
 
 REDIRECTS_MAX = 10
 IDLE_S = 15.0  # S3 closes a connection after about 20 s without a request
-_PIECE_BYTES = 1 << 20  # that are read between two looks at the clock
-_ERROR_BYTES = 64 << 10  # that are read of the body of an error
+_PIECE_BYTES = 1 << 20  # bytes read between two checks of the deadline
+_ERROR_BYTES = 64 << 10  # the maximum read from the body of an error response
 _REDIRECTS = (301, 302, 303, 307, 308)
-_PUBLIC_HEADERS = ("range", "if-match", "accept-encoding")  # any other one may be a secret of its origin
-# An error may quote the values of these. They are beginnings of names.
+# Other headers may be secret, so they do not follow a redirect to another origin.
+_PUBLIC_HEADERS = ("range", "if-match", "accept-encoding")
+# Name prefixes of the headers whose values may appear in error messages.
 _QUOTABLE_HEADERS = ("host", "x-amz-acl", "x-amz-storage-class", "x-amz-server-side-encryption-aws-kms-key-id")
-URL_SAFE = "/%:@!$&'()*+,;=[]"  # characters that a path keeps, as in browsers
+URL_SAFE = "/%:@!$&'()*+,;=[]"  # characters that are not percent-encoded in a path, as in browsers
 
 
 class HttpClient:
-    """The connections of one store. Several threads may use it.
+    """A thread-safe HTTP client with the connection pool of one store.
 
     Args:
         options: see :func:`mrcore.storage.stores.client_options.take_client_options`.
-        address: of the store, for messages.
+        address: the address of the store, for messages.
 
     Attributes:
-        headers: that the user wants in every request, with names in lower case.
+        headers: the headers to send with every request, with names in lower case.
 
     Raises:
         UsageError: an option is invalid.
@@ -65,25 +66,27 @@ class HttpClient:
         self._router = Router(options, trusts_all=trusts_all)
         # Some firewalls refuse a request without Accept.
         self._own_headers = {"user-agent": str(options.get("user_agent", f"mrcore/{__version__}")), "accept": "*/*"}
-        given_headers = {name.lower(): str(value) for name, value in options.get("default_headers", {}).items()}
-        self.headers = self._own_headers | given_headers
+        user_headers = {name.lower(): str(value) for name, value in options.get("default_headers", {}).items()}
+        self.headers = self._own_headers | user_headers
         for name, value in self.headers.items():
             if not re.fullmatch(r"[!-9;-~]+", name) or not re.fullmatch(r"[\t -~]*", value):
                 raise UsageError(f"invalid header of a store: {shown(name)!r}: use printable ASCII in name and value")
         self._accepts_gzip = False
         self._lock = threading.Lock()
         self._idle: dict[Origin, list[tuple[http.client.HTTPConnection, float]]] = {}  # each with its last use
-        # With __del__, the collector of cycles could finalize the sockets first, and warn that they are not closed.
+        # With __del__, the cycle collector could finalize the sockets first, and warn that they are not closed.
         weakref.finalize(self, _close_all, self._idle).atexit = False
 
     def send(
         self, method: str, url: str, headers: Mapping[str, str], body: bytes | None = None, timeout_s: float = 0.0
     ) -> Response:
-        """Returns the answer to a request, of any status, when its headers have arrived. The caller closes it.
+        """Sends a request and returns its response, of any status, once the headers arrive. The caller closes it.
+
+        GET and HEAD requests follow redirects.
 
         Args:
-            url: percent-encoded.
-            timeout_s: how long the server may be silent, if that is not the store's ``read_timeout``.
+            url: the percent-encoded URL.
+            timeout_s: the read timeout, or 0 for the store's ``read_timeout``.
         """
         headers = {**self.headers, **headers}
         if self._accepts_gzip and "range" in headers:
@@ -98,7 +101,7 @@ class HttpClient:
                 target = shown("{}://{}:{}".format(*_origin_of(url)))
                 response.remark = f"from {target}, to which default_headers do not follow a redirect"
             if response.is_transcoded and "accept-encoding" not in headers:
-                # Other servers would compress on the fly if they were offered gzip, so only this one is.
+                # Offer gzip only to this server, because others would start to compress on the fly.
                 self._accepts_gzip = True
                 headers["accept-encoding"] = "gzip"
             elif "x-amz-date" in headers and response.header("x-amz-bucket-region"):
@@ -116,6 +119,7 @@ class HttpClient:
     def _exchange(
         self, method: str, url: str, headers: Mapping[str, str], body: bytes | None, timeout_s: float
     ) -> Response:
+        """Sends one request on a pooled or new connection and returns its response, without following redirects."""
         origin = _origin_of(url)
         deadline = time.monotonic() + self._total_timeout_s
         with self.network_errors(self._router.shown_proxy(origin)):
@@ -126,18 +130,19 @@ class HttpClient:
                 length = {"content-length": str(len(body))} if body else {}
                 connection.response_class = FinalResponse
                 is_sent = False
-                # A server may refuse an upload and close before it has read the body. Its answer has the reason.
+                # A server may refuse an upload and close before it has read the body. Its response has the reason.
                 with contextlib.suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
                     connection.request(method, target, None, {**headers, **proxy_headers, **length})
                     if body:
                         began_at = time.monotonic()
                         is_sent = send_body(connection.sock, body, timeout_s, deadline)
-                        # The buffers of the peer and of proxies drain unseen. They get as long as the sending took.
+                        # The body may still be in proxy or server buffers, so extend the timeout by the time that
+                        # sending took.
                         wait_s = min(timeout_s + time.monotonic() - began_at, deadline - time.monotonic())
                         connection.sock.settimeout(max(0.001, wait_s if is_sent else 0))
                 response = Response(self, origin, connection, deadline)
                 response.secrets += proxy_headers.values()
-                # Having refused a body, MinIO may close the connection a moment later, without saying so.
+                # After refusing a body, MinIO may close the connection a moment later, without announcing it.
                 response.keeps_connection = not body or (is_sent and response.status < 300)
                 return response
             except BaseException:
@@ -145,6 +150,7 @@ class HttpClient:
                 raise
 
     def _idle_connection(self, origin: Origin) -> http.client.HTTPConnection | None:
+        """Returns a reusable connection from the pool, or None. Stale connections are closed."""
         while True:
             with self._lock:
                 if not self._idle.get(origin):
@@ -157,22 +163,24 @@ class HttpClient:
             connection.close()
 
     def keep(self, origin: Origin, connection: http.client.HTTPConnection) -> None:
-        """Takes back a connection whose answer was read to its end."""
+        """Puts a connection back into the pool after its response was read completely."""
         with self._lock:
             self._idle.setdefault(origin, []).append((connection, time.monotonic()))
 
     @contextlib.contextmanager
     def network_errors(self, proxy: str = "") -> Iterator[None]:
-        """Explains the errors of sockets and of the protocol, which may be those of a proxy."""
+        """Converts socket, TLS and HTTP protocol errors into user-facing errors, which name ``proxy`` if it is set."""
         try:
             yield
         except ssl.SSLCertVerificationError as error:
-            how = "set SSL_CERT_FILE to that of its issuer, or add --store PREFIX,allow_invalid_certificates=1"
-            raise OSError(f"the certificate of {self.address} is not trusted ({error.verify_message}): {how}") from None
+            remedy = "set SSL_CERT_FILE to that of its issuer, or add --store PREFIX,allow_invalid_certificates=1"
+            raise OSError(
+                f"the certificate of {self.address} is not trusted ({error.verify_message}): {remedy}"
+            ) from None
         except ssl.SSLError as error:
             if error.reason in ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE", "PACKET_LENGTH_TOO_LONG"):
-                how = "if that is intended, write the endpoint with http://"
-                raise OSError(f"{self.address} does not speak TLS: {how}") from None
+                remedy = "if that is intended, write the endpoint with http://"
+                raise OSError(f"{self.address} does not speak TLS: {remedy}") from None
             raise no_answer(self.address, "connection lost") from None
         except (OSError, http.client.HTTPException) as error:
             address = f"{self.address} by way of the proxy {proxy}" if proxy else self.address
@@ -186,7 +194,7 @@ def _close_all(idle: Mapping[Origin, list[tuple[http.client.HTTPConnection, floa
 
 
 class Response:
-    """An answer whose body has not been read yet; a context manager."""
+    """An HTTP response whose body has not been read yet; a context manager."""
 
     def __init__(
         self, client: HttpClient, origin: Origin, connection: http.client.HTTPConnection, deadline: float
@@ -197,9 +205,9 @@ class Response:
         self._deadline = deadline
         self._body = connection.getresponse()
         self.status = self._body.status
-        self.keeps_connection = True  # for the next request
-        self.secrets: list[str] = []  # of the request, which the message of an error may repeat
-        self.remark = ""  # for the message of an error
+        self.keeps_connection = True  # whether the connection may be reused
+        self.secrets: list[str] = []  # secrets of the request, to redact if an error response echoes them
+        self.remark = ""  # extra text for the error message
 
     def header(self, name: str) -> str:
         """Returns the first value of a header; empty if there is none."""
@@ -212,7 +220,7 @@ class Response:
 
     @property
     def retry_after_s(self) -> float:
-        """The pause that the server asks for (RFC 9110, 10.2.3). A date counts from the server's own clock."""
+        """The seconds in ``Retry-After`` (RFC 9110, 10.2.3), or 0. A date is relative to the server's own clock."""
         value = self.header("retry-after")
         if re.fullmatch(r"[0-9]{1,9}(\.[0-9]+)?", value):
             return float(value)
@@ -220,24 +228,24 @@ class Response:
         return max(0.0, until - (parse_date(self.header("date")) or time.time())) if until else 0.0
 
     def redirect_from(self, url: str) -> str:
-        """Returns the URL to which the answer redirects; empty if none."""
+        """Returns the redirect target, resolved against ``url``, or an empty string if this is not a redirect."""
         if self.status not in _REDIRECTS or not self.header("location"):
             return ""
         location = urllib.parse.quote(self.header("location").partition("#")[0].encode("latin-1"), safe=URL_SAFE + "?")
         return urllib.parse.urljoin(url, location)
 
     def read_some(self, buffer: memoryview) -> int:
-        """Reads a piece of the body into a buffer that is not empty, and returns its size; 0 only at the end."""
+        """Reads part of the body into a non-empty buffer, and returns the byte count, which is 0 only at the end."""
         with self._client.network_errors():
             if time.monotonic() > self._deadline:
                 raise TimeoutError
             count = self._body.readinto(buffer[:_PIECE_BYTES])
-            if not count and self._body.length:  # http.client takes an early end for the end
+            if not count and self._body.length:  # http.client does not report a truncated body here
                 raise ConnectionResetError
         return count
 
     def read(self, bytes_max: int) -> bytes:
-        """Returns the body, or so many bytes of it."""
+        """Returns up to ``bytes_max`` bytes of the body."""
         pieces = bytearray()
         buffer = memoryview(bytearray(min(bytes_max, self._body.length or _ERROR_BYTES, _PIECE_BYTES)))
         while len(pieces) < bytes_max and (count := self.read_some(buffer[: bytes_max - len(pieces)])):
@@ -245,18 +253,18 @@ class Response:
         return bytes(pieces)
 
     def error_text(self) -> str:
-        """Returns the beginning of the body of an error."""
+        """Returns the start of an error response's body as text."""
         return self.read(_ERROR_BYTES).decode(errors="replace")
 
     def error(self, text: str) -> OSError:
-        """Returns what an error with this body means."""
+        """Returns the exception for this error response, whose body is ``text``."""
         request_id = self.header("x-amz-request-id") or self.header("x-guploader-uploadid")
         details = ", ".join(filter(None, [error_details(text, self.secrets, request_id), self.remark]))
         code = error_code(text) or ("InternalError" if self.status == 200 else "")
         return error_for(self.status, code, self.retry_after_s, details)
 
     def close(self) -> None:
-        """Gives the connection back if the whole answer has arrived, and else closes it."""
+        """Returns the connection to the pool if the whole response was read, and otherwise closes it."""
         connection = self._connection
         self._connection = None
         if connection is None:
@@ -287,7 +295,7 @@ class Response:
 
 
 def parse_date(text: str) -> float:
-    """Returns the seconds since 1970 of a date in any of HTTP's three formats (RFC 9110, 5.6.7); 0 if it is none."""
+    """Returns the Unix time of a date in any of HTTP's three formats (RFC 9110, 5.6.7), or 0 if it is invalid."""
     import email.utils
 
     with contextlib.suppress(ValueError, OverflowError):
@@ -297,6 +305,7 @@ def parse_date(text: str) -> float:
 
 
 def _origin_of(url: str) -> Origin:
+    """Returns the scheme, host and port of an HTTP URL, or raises OSError if the URL is invalid."""
     try:
         parts = urllib.parse.urlsplit(url)
         if parts.scheme in ("http", "https") and parts.hostname:
@@ -308,6 +317,7 @@ def _origin_of(url: str) -> Origin:
 
 
 def _cause_of(error: Exception) -> str:
+    """Returns a short description of a network error, such as ``unknown host``."""
     if isinstance(error, socket.gaierror):
         return "unknown host"
     if isinstance(error, TimeoutError):

@@ -1,4 +1,4 @@
-"""Reads the size, the version and ranges of an object from HTTP answers."""
+"""Reads the size, version and byte ranges of an object from HTTP responses."""
 
 from __future__ import annotations
 
@@ -25,29 +25,32 @@ def range_header(start: int, stop: int) -> dict[str, str]:
 
 
 def size_in(response: Response) -> int:
-    """Returns the size of the whole object that an answer is about."""
-    if response.status == 206 and (sent := re.fullmatch(_CONTENT_RANGE, response.header("content-range"))):
-        return int(sent[3])
+    """Returns the size of the whole object, even if the response has only a range of it."""
+    if response.status == 206 and (content_range := re.fullmatch(_CONTENT_RANGE, response.header("content-range"))):
+        return int(content_range[3])
     if response.status != 206 and re.fullmatch(r"[0-9]{1,19}", length := response.header("content-length")):
         return int(length)
     raise OSError("the server does not tell the size: download it first, or pipe it in with curl")
 
 
 def version_in(response: Response) -> str:
-    """Returns the version of the object that an answer is about; empty if the server gives none."""
+    """Returns the object version in a response, or an empty string if the server reports none."""
     tag = response.header("etag")
     return version_from(tag, 0 if tag else parse_date(response.header("last-modified")), size_in(response))
 
 
 def version_from(tag: str, modified_s: float, size: int) -> str:
-    """Returns the ETag without quotes, which listings of some stores lack; else the time, if that is known."""
+    """Returns a version string: the ETag, or else the modification time and size, or else an empty string.
+
+    The quotes of a strong ETag are removed, because some stores omit them in listings.
+    """
     if tag:
         return tag if tag.startswith("W/") else tag.strip('"')
     return f"{MODIFIED}{modified_s:.0f}, {size} bytes" if modified_s else ""
 
 
 def check_version(response: Response, version: str) -> None:
-    """Raises InputError if an answer is about another version. Without a validator, only a change of size shows."""
+    """Raises InputError if a response has another object version. Without a validator, only sizes are compared."""
     if not version.startswith(UNVERSIONED):
         is_same = version == version_in(response)
     else:
@@ -60,7 +63,7 @@ def check_version(response: Response, version: str) -> None:
 def read_range(
     retries: RetryPolicy, get: Callable[[int, int], Response], version: str, start: int, buffer: memoryview
 ) -> memoryview:
-    """Fills a buffer with a range of an object. After a lost connection, it asks only for the rest.
+    """Fills and returns a buffer with a range of an object. A retry requests only the missing bytes.
 
     Args:
         get: sends a request for a range, and raises for an error.
@@ -93,7 +96,8 @@ def read_range(
 
 
 def _range_in(response: Response) -> tuple[int, int] | None:
+    """Returns the byte range ``[start, stop)`` in a response, or None if its Content-Range is invalid."""
     if response.status != 206:
         return 0, size_in(response)
-    sent = re.fullmatch(_CONTENT_RANGE, response.header("content-range"))
-    return (int(sent[1]), int(sent[2]) + 1) if sent else None
+    content_range = re.fullmatch(_CONTENT_RANGE, response.header("content-range"))
+    return (int(content_range[1]), int(content_range[2]) + 1) if content_range else None

@@ -1,6 +1,6 @@
 """Opens the connections of :mod:`mrcore.storage.stores.http_client`: with or without TLS, directly or by a proxy.
 
-The proxy is the option ``proxy_url``, or else that of ``https_proxy``, ``http_proxy`` or ``all_proxy``.
+The proxy comes from the option ``proxy_url``, or else from ``https_proxy``, ``http_proxy`` or ``all_proxy``.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ if TYPE_CHECKING:
 Origin: TypeAlias = tuple[str, str, int]
 """The scheme, the host and the port of a server."""
 
-# A Python that was not built by the distribution may look for authorities where this system has none.
+# Fallback CA bundles: a Python that was not built by the distribution may expect them at a path that does not exist.
 _SYSTEM_AUTHORITIES = ("/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem")
 
 
 class Router:
-    """Knows the way to each server.
+    """Opens connections to servers, choosing the proxy and TLS settings for each.
 
     Args:
         options: see :func:`mrcore.storage.stores.client_options.take_client_options`.
@@ -57,7 +57,7 @@ class Router:
         self._excluded = [name.strip().lower() for name in str(excluded).split(",") if name.strip()]
 
     def connect(self, origin: Origin) -> http.client.HTTPConnection:
-        """Returns an open connection on which requests reach a server."""
+        """Returns an open connection to a server, through a proxy if one applies."""
         scheme, host, port = origin
         proxy = self._proxy_for(origin)
         connection: http.client.HTTPConnection
@@ -81,12 +81,13 @@ class Router:
         return "" if proxy is None else f"{proxy.scheme}://{proxy.netloc.rpartition('@')[2]}"
 
     def request_target(self, origin: Origin, url: str) -> tuple[str, dict[str, str]]:
-        """Returns what the first line of a request says of a URL, and the headers that a proxy needs."""
+        """Returns the target for the HTTP request line of a URL, and the headers that a proxy needs."""
         if origin[0] == "http" and (proxy := self._proxy_for(origin)) is not None:
             return url, _proxy_headers(proxy)
         return "/" + url.partition("://")[2].removeprefix(urllib.parse.urlsplit(url).netloc).removeprefix("/"), {}
 
     def _through_proxy(self, proxy: urllib.parse.SplitResult, origin: Origin) -> Any:
+        """Returns a socket connected to a proxy. For an HTTPS server, it is a TLS connection through a tunnel."""
         scheme, host, port = origin
         is_secure = proxy.scheme == "https"
         sock = socket.create_connection((proxy.hostname, proxy.port or (443 if is_secure else 80)), self._timeout_s)
@@ -102,13 +103,15 @@ class Router:
         return sock
 
     def _tls_inside(self, tunnel: socket.socket, host: str) -> Any:
+        """Returns a TLS connection to ``host`` inside a proxy tunnel, which may itself use TLS."""
         if not isinstance(tunnel, ssl.SSLSocket):
             return self._tls().wrap_socket(tunnel, server_hostname=host)
-        from urllib3.util.ssltransport import SSLTransport  # the standard library cannot put TLS into TLS
+        from urllib3.util.ssltransport import SSLTransport  # the standard library cannot nest TLS
 
         return SSLTransport(tunnel, self._tls(), host)
 
     def _proxy_for(self, origin: Origin) -> urllib.parse.SplitResult | None:
+        """Returns the parsed proxy URL for a server, or None to connect directly."""
         scheme, host, port = origin
         if scheme not in self._proxies or any(_covers(name, host, port) for name in self._excluded):
             return None
@@ -120,7 +123,7 @@ class Router:
         raise UsageError(f"invalid proxy for {scheme}://: write http://HOST:PORT in {scheme}_proxy or in proxy_url")
 
     def _tls(self) -> ssl.SSLContext:
-        with self._tls_lock:  # loading the authorities takes 50 ms, and all threads connect at once
+        with self._tls_lock:  # loading the CA certificates takes 50 ms, and all threads connect at once
             return self._tls_context
 
     @functools.cached_property
@@ -136,31 +139,34 @@ class Router:
             context.load_verify_locations(bundle)
         try:
             for certificate in self._authorities:
-                if further := _without_known(certificate, defaults.cafile):
-                    context.load_verify_locations(cadata=further)
+                if new_certificates := _without_known(certificate, defaults.cafile):
+                    context.load_verify_locations(cadata=new_certificates)
         except (ssl.SSLError, TypeError, ValueError):
             raise UsageError("invalid certificate in the options of a store: give its text, in PEM format") from None
         return context
 
 
 def _without_known(certificates: str, known_path: str | None) -> str:
-    """Removes the certificates that a file has. A bundle often repeats the system's, which are slow to parse."""
+    """Returns the PEM certificates that are not in the file ``known_path``.
+
+    A user's bundle often repeats the system's certificates, which are slow to parse.
+    """
     pattern = r"-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----"
-    known = set()
+    loaded_blocks = set()
     with contextlib.suppress(OSError), open(known_path or "", encoding="latin-1") as file:
-        known = set(re.findall(pattern, file.read()))
+        loaded_blocks = set(re.findall(pattern, file.read()))
     blocks = re.findall(pattern, certificates) or [certificates]
-    return "\n".join(block for block in blocks if block not in known)
+    return "\n".join(block for block in blocks if block not in loaded_blocks)
 
 
 def _variable(name: str) -> str:
-    """The name in lower case counts first, even with an empty value, as in botocore and urllib."""
+    """Returns a proxy environment variable. As in botocore and urllib, the lower-case name wins even if empty."""
     return os.environ.get(name, os.environ.get(name.upper(), ""))
 
 
 def _covers(excluded: str, host: str, port: int) -> bool:
     """Whether an entry of ``no_proxy`` covers a server: ``*``, a network, or a domain or address and its port."""
-    if excluded.count(":") == 1 or excluded.startswith("["):  # else colons are those of IPv6
+    if excluded.count(":") == 1 or excluded.startswith("["):  # otherwise the colons are part of an IPv6 address
         excluded = excluded.removesuffix(f":{port}").removeprefix("[").removesuffix("]")
     if "/" in excluded:
         import ipaddress
@@ -178,10 +184,10 @@ def _proxy_headers(proxy: urllib.parse.SplitResult) -> dict[str, str]:
 
 
 def _open_tunnel(sock: socket.socket, address: str, headers: Mapping[str, str]) -> None:
-    """Asks a proxy for a tunnel (RFC 9110, 9.3.6). That of ``http.client`` cannot begin on a socket with TLS."""
+    """Opens a CONNECT tunnel (RFC 9110, 9.3.6). ``http.client`` cannot do this on a TLS socket."""
     lines = [f"CONNECT {address} HTTP/1.1", f"host: {address}", *[f"{name}: {headers[name]}" for name in headers]]
     sock.sendall("\r\n".join([*lines, "", ""]).encode())
-    with FinalResponse(sock, method="CONNECT") as answer:
-        answer.begin()
-    if answer.status >= 300:
-        raise OSError(f"Tunnel connection failed: {answer.status}")
+    with FinalResponse(sock, method="CONNECT") as response:
+        response.begin()
+    if response.status >= 300:
+        raise OSError(f"Tunnel connection failed: {response.status}")

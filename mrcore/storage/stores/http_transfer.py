@@ -1,4 +1,4 @@
-"""What ``http.client`` lacks for an exchange: a timeout that measures silence while sending, and interim responses."""
+"""Adds two features to ``http.client``: an inactivity timeout for uploads, and handling of interim responses."""
 
 from __future__ import annotations
 
@@ -16,26 +16,28 @@ _POLL_S = 0.02
 
 
 class FinalResponse(http.client.HTTPResponse):
-    """Skips all interim responses (RFC 9110, 15.2). ``http.client`` skips only 100."""
+    """Skips all interim responses (RFC 9110, 15.2). ``http.client`` skips only status 100."""
 
     def begin(self) -> None:
-        """Reads up to the body."""
+        """Reads the status line and headers of the final response."""
         for _ in range(INTERIM_MAX):
-            if self.fp.peek(1).startswith((b"\r", b"\n")):  # some servers end a response with a spare line
+            if self.fp.peek(1).startswith((b"\r", b"\n")):  # some servers end a response with an extra newline
                 self.fp.read(1)
                 continue
             super().begin()
             if self.status >= 200:
                 return
-            self.headers = None  # type: ignore[assignment]  # or begin() would not read on
+            # The base class's begin() does nothing while the headers are set.
+            self.headers = None  # type: ignore[assignment]
         raise http.client.HTTPException
 
 
 def send_body(sock: socket.socket, body: bytes, silence_s: float, deadline: float) -> bool:
-    """Sends a body, and returns whether the peer has acknowledged all of it before a silence or the deadline.
+    """Sends a body, and returns whether the peer acknowledged all of it in time.
 
-    The timeout of a socket cannot tell a slow link from a dead one. That of ``sendall`` covers the whole body, and the
-    kernel buffers megabytes, which are still on their way when the wait for the answer begins.
+    It gives up at ``deadline``, or after ``silence_s`` seconds without progress. A socket timeout cannot distinguish a
+    slow link from a dead one: the timeout of ``sendall`` covers the whole body, and the kernel buffers megabytes that
+    are still in transit when the wait for the response begins.
     """
     unsent = memoryview(body)
     acknowledged_bytes = 0
@@ -50,8 +52,8 @@ def send_body(sock: socket.socket, body: bytes, silence_s: float, deadline: floa
             progress_at = time.monotonic()
         if time.monotonic() > min(progress_at + silence_s, deadline):
             return False
-        # No event reports an empty queue, but the answer ends the wait for it. Earlier input is an interim response,
-        # a refusal or a message of TLS, and stays readable, so it is waited for only once.
+        # No poll event signals an empty send queue, so wake up on the response instead. Input that arrives earlier (an
+        # interim response, a refusal or a TLS message) stays readable, so poll for input only once.
         if unsent:
             poll.register(sock, select.POLLOUT)
         events = poll.poll(1000 * _POLL_S)

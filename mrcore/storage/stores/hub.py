@@ -38,47 +38,49 @@ class Hub(FsspecStore):
         self._api = HfApi(endpoint=self._system.endpoint, token=self._system.token)
 
     def ask(self, work: Callable[[Any], T]) -> T:
-        """Keeps the listings, which are of commits."""
+        """Returns ``work(file_system)``. Cached listings are kept, because they refer to immutable commits."""
         with self._lock, self._explained():
             return work(self._system)
 
     @contextlib.contextmanager
     def _explained(self) -> Iterator[None]:
+        """Converts retryable errors of the Hub library into TransientError."""
         try:
             yield
         except Exception as error:
             raise _transient_error(error, self._api.endpoint) or error from None
 
     def _place(self, key: str) -> Any:
+        """Returns the repository, revision and path that a key refers to."""
         try:
             return self.ask(lambda system: system.resolve_path(self._top + key))
         except (FileNotFoundError, ValueError):
-            how = "write hf://datasets/OWNER/NAME[@REVISION]/PATH, and set HF_TOKEN if it is private"
-            raise OSError(f"no such repository or revision: {how}") from None
+            remedy = "write hf://datasets/OWNER/NAME[@REVISION]/PATH, and set HF_TOKEN if it is private"
+            raise OSError(f"no such repository or revision: {remedy}") from None
 
     def _pinned(self, key: str) -> tuple[str, str]:
-        """Returns the path of a key at a commit, and the commit."""
-        place = self._place(key.removesuffix("/"))
-        name = place.repo_id
-        kind = place.repo_type
+        """Returns the Hub path of a key with its revision pinned to a commit, and that commit."""
+        resolved = self._place(key.removesuffix("/"))
+        name = resolved.repo_id
+        kind = resolved.repo_type
 
         def current_commit(_: object) -> str:
-            return str(self._api.repo_info(name, revision=place.revision, repo_type=kind, timeout=TIMEOUT_S).sha)
+            return str(self._api.repo_info(name, revision=resolved.revision, repo_type=kind, timeout=TIMEOUT_S).sha)
 
-        commit = commit_of(f"{self._api.endpoint} {kind} {name}@{place.revision}", lambda: self.ask(current_commit))
-        return f"{'' if kind == 'model' else f'{kind}s/'}{name}@{commit}/{place.path_in_repo}".rstrip("/"), commit
+        commit = commit_of(f"{self._api.endpoint} {kind} {name}@{resolved.revision}", lambda: self.ask(current_commit))
+        return f"{'' if kind == 'model' else f'{kind}s/'}{name}@{commit}/{resolved.path_in_repo}".rstrip("/"), commit
 
     def list(self, prefix: str, deep: bool) -> Iterator[ObjectInfo]:
-        """See :meth:`mrcore.Store.list`."""
+        """Yields the objects under ``prefix`` at the pinned commit, recursively if ``deep``."""
         path, commit = self._pinned(prefix)
         with contextlib.suppress(FileNotFoundError):
             for entry in self.ask(lambda system: system.find(path, detail=True).values() if deep else system.ls(path)):
-                if entry["name"].startswith(f"{path}/"):  # a file lists itself
+                if entry["name"].startswith(f"{path}/"):  # listing a file returns the file itself
                     key = prefix + entry["name"][len(path) + 1 :]
                     yield ObjectInfo(key, entry["size"], commit) if entry["type"] == "file" else ObjectInfo(f"{key}/")
 
     def head(self, key: str) -> ObjectInfo | None:
-        """See :meth:`mrcore.Store.head`."""
+        """Returns a file's size and pinned commit, or None if there is no such file."""
         path, commit = self._pinned(key)
         with contextlib.suppress(FileNotFoundError):
             if (entry := self.ask(lambda system: system.info(path)))["type"] == "file":
@@ -86,42 +88,46 @@ class Hub(FsspecStore):
         return None
 
     def read(self, key: str, version: str, start: int, stop: int) -> bytes:
-        """See :meth:`mrcore.Store.read`. ``cat_file`` would list the folder again in each worker."""
+        """Returns a byte range of a file by direct GET. ``cat_file`` would list the directory again in each worker."""
         from huggingface_hub import hf_hub_url
         from huggingface_hub.utils import build_hf_headers, get_session
 
-        place = self._place(key)
-        how = {"repo_type": place.repo_type, "revision": version, "endpoint": self._api.endpoint}
+        resolved = self._place(key)
+        url_options = {"repo_type": resolved.repo_type, "revision": version, "endpoint": self._api.endpoint}
         headers = build_hf_headers(token=self._api.token) | {"Range": f"bytes={start}-{stop - 1}"}
-        url = hf_hub_url(place.repo_id, place.path_in_repo, **how)
+        url = hf_hub_url(resolved.repo_id, resolved.path_in_repo, **url_options)
         with self._explained():
-            answer = get_session().get(url, headers=headers, timeout=TIMEOUT_S)
-        if (failure := _transient_answer(answer)) is not None:
+            response = get_session().get(url, headers=headers, timeout=TIMEOUT_S)
+        if (failure := _transient_answer(response)) is not None:
             raise failure
-        if answer.status_code in (401, 403):
-            raise PermissionError(f"{answer.status_code}: set HF_TOKEN, and accept the repository's terms on the Hub")
-        if answer.status_code not in (200, 206):
-            raise OSError(f"{answer.status_code}: the Hub does not send it at commit {version}: run the job again")
-        return answer.content if answer.status_code == 206 else answer.content[start:stop]  # type: ignore[no-any-return]
+        if response.status_code in (401, 403):
+            raise PermissionError(f"{response.status_code}: set HF_TOKEN, and accept the repository's terms on the Hub")
+        if response.status_code not in (200, 206):
+            raise OSError(f"{response.status_code}: the Hub does not send it at commit {version}: run the job again")
+        return response.content if response.status_code == 206 else response.content[start:stop]  # type: ignore[no-any-return]
 
 
 def _transient_error(error: Exception, endpoint: str) -> TransientError | None:
-    """Returns what an error of the library means if it may pass. Its HTTP client has changed between its releases."""
-    if (answer := getattr(error, "response", None)) is not None:
-        return _transient_answer(answer)
-    kinds = {kind.__name__ for kind in type(error).__mro__}
-    if not kinds.isdisjoint(("ConnectError", "ConnectTimeout")):
+    """Returns a TransientError if an error of the Hub library is retryable, or else None.
+
+    Classes are matched by name, because the library's HTTP client differs between its releases.
+    """
+    if (response := getattr(error, "response", None)) is not None:
+        return _transient_answer(response)
+    class_names = {kind.__name__ for kind in type(error).__mro__}
+    if not class_names.isdisjoint(("ConnectError", "ConnectTimeout")):
         return no_answer(endpoint, "no connection")
-    if not kinds.isdisjoint(("TransportError", "ConnectionError", "Timeout", "ChunkedEncodingError")):
+    if not class_names.isdisjoint(("TransportError", "ConnectionError", "Timeout", "ChunkedEncodingError")):
         return no_answer(endpoint, "connection lost")
     return None
 
 
-def _transient_answer(answer: Any) -> TransientError | None:
-    pause = re.search(r"\bt=(\d+)", f"t={answer.headers.get('Retry-After')};{answer.headers.get('RateLimit')}")
-    retry_after_s = float(pause[1]) if pause and answer.status_code in (429, 503) else 0.0
-    if answer.status_code == 429:
-        how = "the Hub limits the requests: set HF_TOKEN, or try later"
-        return TransientError("429", how, retry_after_s=retry_after_s)
-    error = error_for(answer.status_code, "", retry_after_s)
+def _transient_answer(response: Any) -> TransientError | None:
+    """Returns a TransientError with the server's requested delay if a response is retryable, or else None."""
+    pause = re.search(r"\bt=(\d+)", f"t={response.headers.get('Retry-After')};{response.headers.get('RateLimit')}")
+    retry_after_s = float(pause[1]) if pause and response.status_code in (429, 503) else 0.0
+    if response.status_code == 429:
+        remedy = "the Hub limits the requests: set HF_TOKEN, or try later"
+        return TransientError("429", remedy, retry_after_s=retry_after_s)
+    error = error_for(response.status_code, "", retry_after_s)
     return error if isinstance(error, TransientError) else None

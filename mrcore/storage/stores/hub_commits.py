@@ -1,4 +1,4 @@
-"""Remembers the commit at which a branch of the Hugging Face Hub was found, so that a job reads only one.
+"""Pins each branch of the Hugging Face Hub to a commit, so that a job reads a consistent version.
 
 Between jobs, a branch is looked up again after :data:`PIN_S`. While any job of this process runs, it is not.
 """
@@ -16,25 +16,25 @@ if TYPE_CHECKING:
 PIN_S = 60.0
 
 _lock = threading.Lock()
-_commits: dict[str, tuple[str, float]] = {}  # by branch, each with the time at which it was found
+_commits: dict[str, tuple[str, float]] = {}  # branch -> (commit, time of the lookup)
 _running_jobs = 0
 
 
 def commit_of(branch: str, look_up: Callable[[], str]) -> str:
-    """Returns the commit of a branch, whose name includes the repository and the server."""
+    """Returns the pinned commit of a branch, looking it up if needed. ``branch`` includes repository and server."""
     with _lock:
         _forget_old()
-        known = _commits.get(branch)
-    if known is None:
+        pin = _commits.get(branch)
+    if pin is None:
         commit = look_up()
         with _lock:
-            known = _commits.setdefault(branch, (commit, time.monotonic()))  # another thread may have been faster
-    return known[0]
+            pin = _commits.setdefault(branch, (commit, time.monotonic()))  # another thread may have been faster
+    return pin[0]
 
 
 @contextlib.contextmanager
 def one_commit() -> Iterator[None]:
-    """Keeps all branches at their commits during a job."""
+    """Keeps the pinned commits of all branches from expiring while a job runs."""
     global _running_jobs
     with _lock:
         _forget_old()
@@ -47,6 +47,7 @@ def one_commit() -> Iterator[None]:
 
 
 def _forget_old() -> None:
+    """Drops the expired commit pins, unless a job is running."""
     if not _running_jobs:
         for branch in [branch for branch, (_, found_at) in _commits.items() if time.monotonic() - found_at >= PIN_S]:
             del _commits[branch]

@@ -23,7 +23,9 @@ def is_hub_name(name: str) -> bool:
 
 
 def download_model(name: str, endings: tuple[str, ...]) -> str:
-    """Returns the local path of the file that is named; else of ``model.bin``, or the only file with such an ending.
+    """Downloads a model's file from the Hub, unless it is cached, and returns its local path.
+
+    If ``name`` specifies no file, this is ``model.bin``, or else the only file with one of the ``endings``.
 
     Raises:
         InputError: the repository or its file cannot be found or fetched.
@@ -36,18 +38,20 @@ def download_model(name: str, endings: tuple[str, ...]) -> str:
     if path is not None:
         return path
     try:
-        listed = _library().list_repo_files(repository, revision=parts["revision"])
-    except Exception as error:  # the library and its HTTP client have no common class
+        repo_files = _library().list_repo_files(repository, revision=parts["revision"])
+    except Exception as error:  # the library and its HTTP client share no exception class
         raise _unavailable(repository, error) from error
-    files = [file for file in listed if file.endswith(endings)]
+    files = [file for file in repo_files if file.endswith(endings)]
     if len(files) == 1 and not parts["file"] and (path := download_file(repository, files[0], parts["revision"])):
         return path
-    has = f"it has {shown(', '.join(files[:8]))}" if files else f"it has no file that ends in {' or '.join(endings)}"
-    raise UsageError(f"cannot choose the model: {shown(name)}: {has}: name a file as OWNER/NAME/FILE")
+    contents = (
+        f"it has {shown(', '.join(files[:8]))}" if files else f"it has no file that ends in {' or '.join(endings)}"
+    )
+    raise UsageError(f"cannot choose the model: {shown(name)}: {contents}: name a file as OWNER/NAME/FILE")
 
 
 def download_file(repository: str, file: str, revision: str | None = None) -> str | None:
-    """Returns the local path of a file; None if the repository has no such file.
+    """Downloads a file unless it is cached, and returns its local path, or None if the repository lacks it.
 
     Raises:
         InputError: the repository cannot be found or reached.
@@ -59,10 +63,10 @@ def download_file(repository: str, file: str, revision: str | None = None) -> st
         cached = library.try_to_load_from_cache(repository, file, revision=revision)
         if cached is None:
             raise _unavailable(repository, error) from error
-        return None  # the cache knows that there is no such file
+        return None  # the cache records that the file does not exist
     except library.errors.EntryNotFoundError:
         return None
-    except Exception as error:  # the library and its HTTP client have no common class
+    except Exception as error:  # the library and its HTTP client share no exception class
         raise _unavailable(repository, error) from error
 
 
@@ -71,12 +75,12 @@ def _library() -> Any:
         import huggingface_hub
         import huggingface_hub.errors
     except ImportError as error:
-        how = f"{install_advice('hub')}, or name a local file"
-        raise UsageError(f"a model on the Hugging Face Hub needs the library huggingface_hub: {how}") from error
+        remedy = f"{install_advice('hub')}, or name a local file"
+        raise UsageError(f"a model on the Hugging Face Hub needs the library huggingface_hub: {remedy}") from error
     return huggingface_hub
 
 
 def _unavailable(repository: str, error: Exception) -> InputError:
-    why = shown(str(error).strip().partition("\n")[0][:200])
-    how = "check the name, set HF_TOKEN if the repository is private, or name a local file"
-    return InputError(f"cannot fetch from the Hugging Face Hub: {shown(repository)}: {why}: {how}")
+    cause = shown(str(error).strip().partition("\n")[0][:200])
+    remedy = "check the name, set HF_TOKEN if the repository is private, or name a local file"
+    return InputError(f"cannot fetch from the Hugging Face Hub: {shown(repository)}: {cause}: {remedy}")
