@@ -1,7 +1,8 @@
-"""Divides files into parts that can be searched at the same time, and reads the parts as blocks of whole lines.
+"""Divides files into parts that can be searched in parallel, and reads each part as blocks of complete lines.
 
-A part of a plain file has the lines that begin in its range. Large local files are mapped, which takes a fifth of the
-time to copy them. Everything else is read into the buffer of the thread, and decompressed if its first bytes say so.
+A part of an uncompressed file owns the lines that begin in its byte range. Large local files are mapped, which takes a
+fifth of the time of copying them. All other input is read into a per-thread buffer, and is decompressed if its first
+bytes indicate compression.
 """
 
 from __future__ import annotations
@@ -29,15 +30,16 @@ if TYPE_CHECKING:
     from mrcore.engine.search.sources import Source
     from mrcore.formats.codecs.decompression import Reading
 
-    Block = tuple[mmap.mmap | bytes, int, int]  # a buffer, and a range of it that is not empty
+    Block = tuple[mmap.mmap | bytes, int, int]  # a buffer, and the start and stop of a non-empty range in it
 
+# The size of the parts of a local file.
 PART_BYTES = 16 * MIB
-REMOTE_PART_BYTES = 64 * MIB  # each part begins with the delay of a request
-OVERRUN_BYTES = 16 << 10  # read at a time behind a part, for the end of its last line
+REMOTE_PART_BYTES = 64 * MIB  # larger, because each remote part pays the latency of a request
+OVERRUN_BYTES = 16 << 10  # bytes read at a time past the end of a part, to complete its last line
 
 
 class Part(NamedTuple):
-    """A range of a plain file; or, if ``stop`` is None, a whole source of any kind."""
+    """A byte range of an uncompressed file, or a whole source of any kind if ``stop`` is None."""
 
     source: Source
     start: int = 0
@@ -45,12 +47,12 @@ class Part(NamedTuple):
 
     @property
     def is_last(self) -> bool:
-        """Whether the source ends with it."""
+        """Whether this is the last part of its source."""
         return self.stop in (None, self.source.size)
 
 
 def parts_of(source: Source) -> Iterator[Part]:
-    """Yields the parts of a source, until it is done."""
+    """Yields the parts of a source, until it is marked as done. Only large uncompressed files have several."""
     part_bytes = REMOTE_PART_BYTES if is_remote(source.path) else PART_BYTES
     size_min = part_bytes if is_remote(source.path) else MAP_MIN
     is_divisible = source.error is None and not source.encoding
@@ -63,6 +65,7 @@ def parts_of(source: Source) -> Iterator[Part]:
 
 
 def _is_plain(source: Source) -> bool:
+    """Returns whether a source is uncompressed. If it is unreadable, sets its ``error`` and returns False."""
     try:
         head = sample(source.path, 0, HEAD_BYTES)
     except MrcoreError as error:
@@ -72,14 +75,19 @@ def _is_plain(source: Source) -> bool:
 
 
 def _packing_of(source: Source, head: bytes) -> str:
-    """Returns how a source is compressed. Of what would be text to its user but is not to the search, it takes note."""
+    """Returns the compression format of a source with the first bytes ``head``, or an empty string.
+
+    Sets ``source.raw_format`` if the source is an archive or in a Unicode encoding that will be searched as raw bytes,
+    although the user probably expects its text to be searched.
+    """
     try:
         packing = compressed.packing_of(source.path, head)
     except InputError:
-        # A compressed tar file is refused for its name. Its text is searched like that of a plain one.
+        # packing_of() rejects a compressed tar file by its name. Here it is decompressed and searched like a plain tar
+        # file.
         packing = compressed.compression_of(b"", head)
-        if not packing and (named := compressed.packing_by_name(source.path)) != "tar":
-            source.raw_format = named
+        if not packing and (format_by_name := compressed.packing_by_name(source.path)) != "tar":
+            source.raw_format = format_by_name
         return packing
     if packing in compressed.UNICODE and not source.encoding.startswith(packing):
         source.raw_format = packing
@@ -89,11 +97,12 @@ def _packing_of(source: Source, head: bytes) -> str:
 def small_text(source: Source, size_max: int) -> bytes | None:
     """Returns the text of a small local file, at a fifth of the fixed cost of a :class:`BlockReader`.
 
-    Returns None if anything is unusual, such as compression, a new size or an error. That reader then handles it.
+    Returns None in any unusual case, such as compression, a changed size or an error. The caller then falls back to a
+    :class:`BlockReader`.
     """
     if source.state is None or source.encoding or not 0 < source.state.size <= size_max:
         return None
-    if source.is_standard_input or compressed.has_packed_name(source.path):  # some formats have no mark
+    if source.is_standard_input or compressed.has_packed_name(source.path):  # some formats have no magic number
         return None
     try:
         fd = os.open(source.path, os.O_RDONLY | os.O_CLOEXEC)
@@ -107,17 +116,17 @@ def small_text(source: Source, size_max: int) -> bytes | None:
 
 
 class BlockReader:
-    """Reads one part after the other, for one thread. A block is valid until the next one is requested."""
+    """Reads parts as blocks of lines, for one thread. A block is valid until the next one is requested."""
 
     def __init__(self, block_bytes: int) -> None:
         self._block_bytes = block_bytes
         self._buffer: mmap.mmap | None = None
 
     def blocks(self, part: Part, allowance: Allowance) -> Generator[Block]:
-        """Yields the text of a part. If reading fails, the complete lines before that come first.
+        """Yields the blocks of a part. If a read fails, the complete lines read so far are yielded before the error.
 
         Raises:
-            InputError: the source cannot be read, is damaged, or has become shorter.
+            InputError: the source cannot be read, is corrupt, or has become shorter.
             BudgetError: a line or the decompressor needs too much memory.
             TruncatedError: a mapped file has become shorter.
         """
@@ -138,13 +147,18 @@ class BlockReader:
             raise read_error(source.name, error) from error
 
     def _read(self, read: Reading, is_ready: Callable[[], bool], allowance: Allowance) -> Iterator[Block]:
+        """Reads text into the thread's buffer, and yields it as blocks of complete lines.
+
+        A block is yielded when it is full, or when ``is_ready`` reports that the next read would wait.
+        """
         if self._buffer is None:
             self._buffer = _new_buffer(self._block_bytes + 2 * PIECE_BYTES)
         buffer = self._buffer
         filled = 0
-        lines_end = 0  # of the last complete line
+        lines_end = 0  # the offset after the last complete line
         while True:
-            if filled + PIECE_BYTES > len(buffer):  # one line fills it; the larger buffer is not kept
+            # A single line fills the buffer, so use a larger one for this part only.
+            if filled + PIECE_BYTES > len(buffer):
                 allowance.add_line(filled, 2)
                 larger = _new_buffer(2 * len(buffer))
                 memoryview(larger)[:filled] = memoryview(buffer)[:filled]
@@ -169,11 +183,12 @@ class BlockReader:
 
 
 def _new_buffer(size: int) -> mmap.mmap:
-    """Returns memory of which only the pages that are used cost anything, unlike those of a bytearray."""
+    """Returns an anonymous mapping. Unlike in a bytearray, only the pages that are touched use memory."""
     return mmap.mmap(-1, size, mmap.MAP_PRIVATE)
 
 
 def _mapped(source: Source, start: int, stop: int) -> Iterator[Block]:
+    """Maps a file, and yields the lines that begin in ``[start, stop)`` as one block, if there are any."""
     assert source.size is not None
     with open_bytes(source.path, source.size, state=source.state) as data:
         first = next_line(data, start - 1, stop) if start else 0
@@ -189,32 +204,35 @@ class _RangeReader:
         self._fd = fd
         self._at = max(0, start - 1)
         self._stop = stop
-        self._end = source.size  # until the end of the last line is known
+        self._end = source.size  # lowered once the end of the last line is found
         self._is_in_earlier_line = start > 0
 
     def read(self, view: memoryview) -> int:
+        """Reads the next bytes of the range's lines into ``view``. Returns their number, or 0 at the end."""
         while self._at < (self._stop if self._is_in_earlier_line else self._end):
-            at = self._at
-            wanted = min(self._end, max(at, self._stop) + OVERRUN_BYTES) - at
-            if not (count := read_into(self._fd, view[:wanted], at)):
+            offset = self._at
+            read_size = min(self._end, max(offset, self._stop) + OVERRUN_BYTES) - offset
+            if not (count := read_into(self._fd, view[:read_size], offset)):
                 break  # closing the file reports that it has become shorter
-            last_from = max(0, self._stop - 1 - at)
-            if last_from < count and (line_feed := bytes(view[last_from:count]).find(b"\n")) >= 0:
-                count = last_from + line_feed + 1
-                self._end = at + count
+            # The last line ends at the first LF at or after the range's last byte.
+            last_byte_index = max(0, self._stop - 1 - offset)
+            if last_byte_index < count and (line_feed := bytes(view[last_byte_index:count]).find(b"\n")) >= 0:
+                count = last_byte_index + line_feed + 1
+                self._end = offset + count
             self._at += count
             if not self._is_in_earlier_line:
                 return count
-            if skipped := bytes(view[:count]).find(b"\n") + 1:
+            # Drop the rest of the line that began before the range.
+            if skipped_bytes := bytes(view[:count]).find(b"\n") + 1:
                 self._is_in_earlier_line = False
-                if skipped < count:
-                    view[: count - skipped] = view[skipped:count]
-                    return count - skipped
+                if skipped_bytes < count:
+                    view[: count - skipped_bytes] = view[skipped_bytes:count]
+                    return count - skipped_bytes
         return 0
 
 
 def _utf8_reader(fd: int, source: Source, allowance: Allowance) -> Reading:
-    """Does what :func:`_text_reader` does, and converts the text if the user has stated its encoding."""
+    """Returns a read function for a source's decompressed text, transcoded to UTF-8 if the user gave an encoding."""
     read = _text_reader(fd, source, allowance)
     if not source.encoding:
         return read
@@ -225,12 +243,13 @@ def _utf8_reader(fd: int, source: Source, allowance: Allowance) -> Reading:
 
 
 def _text_reader(fd: int, source: Source, allowance: Allowance) -> Reading:
-    """Returns what reads a source from where it is to its end, decompressed."""
+    """Returns a read function for the rest of a source, which decompresses it if its first bytes require that."""
     read_more = reader_from(fd) or (lambda view: os.readv(fd, [view]))
     first_bytes = memoryview(bytearray(HEAD_BYTES))
     head = b""
     has_ended = False  # a terminal reports its end only once
-    while len(head) < HEAD_BYTES and b"\n" not in head and not has_ended:  # a complete line must not wait for more
+    # Do not block on more input once a line is complete.
+    while len(head) < HEAD_BYTES and b"\n" not in head and not has_ended:
         count = read_more(first_bytes[len(head) :])
         head += first_bytes[len(head) : len(head) + count]
         has_ended = not count
@@ -250,7 +269,7 @@ def _text_reader(fd: int, source: Source, allowance: Allowance) -> Reading:
 
     source.is_compressed = True
     allowance.add_codec(compressed.kind_of(packing), memory_of(packing))
-    # As a file that may grow, a truncated one gives all of its text, as it does to zgrep.
+    # With may_grow, a truncated file yields all of its text before the error, as with zgrep.
     decompressor = Decompressor(read, packing, source.path, may_grow=True, looks=False)
 
     def read_text(view: memoryview) -> int:
@@ -266,7 +285,10 @@ def _is_always_ready() -> bool:
 
 
 def _readiness_of(fd: int) -> Callable[[], bool]:
-    """Returns what tells whether a stream can be read without waiting, so that its lines are searched as they come."""
+    """Returns a function that tests whether ``fd`` is readable without blocking.
+
+    It lets the lines of a stream be searched as they arrive.
+    """
     import select
 
     poll = select.poll()

@@ -1,8 +1,9 @@
 """Divides the memory budget of a search.
 
-Each thread has a share for its buffers, and waiting results and held context have limits. Half of the budget is a
-reserve for what exceeds a share: a very long line, or a large window of compressed data. Only the task whose output
-comes next may use it, so tasks never wait for each other in a circle, and what fits does not depend on the threads.
+Each thread has a share for its buffers. Queued results and retained context lines have their own limits. Half of the
+budget is a reserve for anything that exceeds a thread's share: a very long line, or a large decompression window. Only
+the task whose output comes next may use the reserve. Tasks therefore cannot deadlock, and whether an input fits does
+not depend on the number of threads.
 """
 
 from __future__ import annotations
@@ -16,26 +17,28 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
 PIECE_BYTES = 256 << 10
-"""Read at a time. It never varies, so the lines that are found before damaged data do not depend on the budget."""
+"""The bytes per read. It is fixed, so that the lines found before corrupt data do not depend on the budget."""
 
-BLOCK_MAX = 4 * MIB  # searched at a time; this makes the cost of Python and of compiling for RE2 small
+BLOCK_MAX = 4 * MIB  # the maximum bytes searched at a time, which amortize Python's overhead and RE2's compilation
 BLOCK_MIN = 64 << 10
-# of objects, for each thread
+# The bounds on each thread's read-ahead from an object store.
 READ_AHEAD_MIN = MIB
 READ_AHEAD_MAX = 32 * MIB
+# The maximum bytes of results that are queued for output.
 WAITING_MAX = 256 * MIB
-RE2_BYTES = 24 * MIB  # of pyarrow itself
+RE2_BYTES = 24 * MIB  # the memory of the pyarrow library itself
 RE2_THREAD_BYTES = 8 * MIB  # RE2's limit for a pattern and its automaton
 
 
 class MemoryPlan(NamedTuple):
-    """The sizes that fit into a budget.
+    """The division of a search's memory budget.
 
     Attributes:
-        block_bytes: of text that a thread searches at a time.
-        spare_bytes: what is left of a thread's share.
-        waiting_bytes: of results that wait for their turn.
-        context_bytes: of earlier lines that are held for ``-B``.
+        block_bytes: the text that a thread searches at a time.
+        spare_bytes: the unassigned rest of a thread's share.
+        reserve_bytes: the memory for a long line or a decompressor that exceeds ``spare_bytes``.
+        waiting_bytes: the limit for results that are queued for output.
+        context_bytes: the limit for earlier lines that are retained for ``-B``.
     """
 
     threads: int
@@ -48,11 +51,14 @@ class MemoryPlan(NamedTuple):
 
 
 def plan_memory(budget: int, threads: int, *, copies: int, table_bytes: int, has_regex: bool) -> MemoryPlan:
-    """Returns the plan for at most so many threads.
+    """Divides a memory budget among at most ``threads`` search threads.
+
+    After the shared tables, 3/8 goes to the threads, 1/2 to the reserve, and 1/16 each to queued results and to context
+    lines.
 
     Args:
-        copies: bytes of memory for each byte of a block.
-        table_bytes: what the patterns take.
+        copies: the bytes of memory needed per byte of a block.
+        table_bytes: the size of the compiled patterns.
 
     Raises:
         BudgetError: not even one thread fits.
@@ -77,10 +83,10 @@ def plan_memory(budget: int, threads: int, *, copies: int, table_bytes: int, has
 
 
 class Allowance:
-    """The memory that the search of one file takes beyond the blocks of its thread.
+    """Accounts for the memory that searching one file needs in addition to its thread's blocks.
 
     Args:
-        wait_for_turn: returns when all earlier output has been written.
+        wait_for_turn: blocks until all earlier output has been written.
     """
 
     def __init__(self, plan: MemoryPlan, wait_for_turn: Callable[[], None], name: bytes) -> None:
@@ -90,17 +96,18 @@ class Allowance:
         self._codec_bytes = 0
 
     def add_codec(self, kind: str, size: int) -> None:
-        """Takes the memory of a decompressor. It may wait, and raises BudgetError if that is too much."""
+        """Reserves ``size`` bytes for a decompressor. May block, and raises BudgetError if they can never fit."""
         self._take(size, f"{kind} data")
         self._codec_bytes = size
 
     def add_line(self, size: int, copies: int) -> None:
-        """Takes the memory for a line that is longer than a block, in place of that for an earlier one."""
+        """Reserves memory for a line that is longer than a block, replacing the reservation for any earlier line."""
         self._take(self._codec_bytes + size * copies, "a long line")
 
-    def _take(self, size: int, what: str) -> None:
+    def _take(self, size: int, purpose: str) -> None:
+        """Checks that ``size`` bytes fit. If they need the shared reserve, waits until this task's output is next."""
         if size > self._plan.reserve_bytes:
             remedy = f"it needs {show_size(size)} or more, and may take half of the budget: raise --memory"
-            raise BudgetError(f"not enough memory for {what}: {shown(self._name)}: {remedy}")
+            raise BudgetError(f"not enough memory for {purpose}: {shown(self._name)}: {remedy}")
         if size > self._plan.spare_bytes:
             self._wait_for_turn()

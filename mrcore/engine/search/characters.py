@@ -1,7 +1,7 @@
-"""Trees that match characters of UTF-8 instead of bytes: bit c of a leaf stands for the code point c.
+"""Syntax trees that match Unicode characters instead of bytes: bit c of a leaf represents code point c.
 
-RE2 matches such a tree. The literal searches and the check for ``-o`` work on bytes, so they get trees that are derived
-from it. The classes and the cases are those of GNU grep with ``LC_ALL=C.UTF-8``.
+RE2 matches these trees. The literal searches and the longest-match check for ``-o`` work on bytes, so byte trees are
+derived for them. Character classes and case folding follow GNU grep with ``LC_ALL=C.UTF-8``.
 """
 
 from __future__ import annotations
@@ -21,19 +21,19 @@ if TYPE_CHECKING:
 
     from mrcore.engine.search.tree import Node
 
-ALL = byte_range(0, 0xD7FF) | byte_range(0xE000, 0x10FFFF)  # surrogates are no characters
+ALL = byte_range(0, 0xD7FF) | byte_range(0xE000, 0x10FFFF)  # surrogates are not characters
 
 _ASCII = byte_range(0, 0x7F)
 _ANY_MULTIBYTE = Concat((byte_range(0xC2, 0xF4), Repeat(byte_range(0x80, 0xBF), 1, 3)))
-_CASED_END = 0x1F000  # no later code point has another case
-_LISTED_MAX = 256  # characters of a leaf whose bytes a prefilter looks for
+_CASED_END = 0x1F000  # no higher code point has a case mapping
+_LISTED_MAX = 256  # a prefilter treats a set with more characters than this as any multibyte character
 
 
 @functools.cache
 def class_of(name: bytes) -> int:
     """Returns the characters of a class such as ``alpha``, or raises UsageError."""
     if (bits := class_bits(name)) is None:
-        raise UsageError("classes and words of Unicode need the locale C.UTF-8: install it, or remove --unicode")
+        raise UsageError("Unicode classes and word boundaries need the locale C.UTF-8: install it, or remove --unicode")
     return int.from_bytes(bits, "little") & ALL
 
 
@@ -44,12 +44,13 @@ def word_characters() -> int:
 
 @functools.cache
 def in_any_case(members: int) -> int:
-    """Returns a set with all characters that have the same capital as one of its own."""
+    """Returns a character set extended with every character that has the same uppercase form as a member."""
     return functools.reduce(int.__or__, [group for group in _case_groups() if group & members], members)
 
 
 @functools.cache
 def _case_groups() -> list[int]:
+    """Returns the sets of characters that share an uppercase form, as bit masks."""
     letters = "".join(map(chr, (*range(0xD800), *range(0xE000, _CASED_END))))
     groups: dict[str, int] = {}
     for letter, capital in zip(letters, change_case(letters, True), strict=True):
@@ -59,7 +60,7 @@ def _case_groups() -> list[int]:
 
 
 def is_ascii(node: Node) -> bool:
-    """Whether a tree has the same matches if it is taken for one of bytes."""
+    """Returns whether a character tree has only ASCII sets and line anchors, and so can be used as a byte tree."""
     return all(
         leaf <= _ASCII if isinstance(leaf, int) else leaf in (tree.LINE_START, tree.LINE_END)
         for leaf in tree.leaves(node)
@@ -67,12 +68,13 @@ def is_ascii(node: Node) -> bool:
 
 
 def prefilter_of(node: Node) -> Node:
-    """Returns a small tree of bytes that matches at least where a tree of characters does."""
+    """Returns a small byte tree that matches wherever a character tree does, and possibly elsewhere."""
     return tree.with_leaves(node, _bytes_of)
 
 
 @functools.cache
 def _bytes_of(leaf: int | Anchor) -> Node:
+    """Returns a byte tree that matches at least the UTF-8 encodings of a character set. Word anchors are dropped."""
     if isinstance(leaf, Anchor):
         return leaf if is_ascii(leaf) else EMPTY
     if leaf.bit_count() > _LISTED_MAX:
@@ -90,9 +92,10 @@ def _bytes_of(leaf: int | Anchor) -> Node:
 
 
 def first_is_longest(node: Node, fit: Callable[[Node], Node]) -> Node | None:
-    """Does what :func:`mrcore.engine.search.longest.first_is_longest` does.
+    """Reorders a character tree so that RE2's first match is the longest one. Returns None if no order works.
 
-    For that function, one byte stands for all characters that the pattern does not tell apart.
+    Each class of characters that the pattern does not distinguish is replaced by one stand-in byte.
+    :func:`mrcore.engine.search.longest.first_is_longest` reorders that byte tree, and the result is mapped back.
     """
     if (ordered := longest.by_fixed_length(node)) is not None:
         return fit(ordered)
@@ -107,12 +110,14 @@ def first_is_longest(node: Node, fit: Callable[[Node], Node]) -> Node | None:
     def bytes_of(members: int) -> int:
         return sum([byte for byte, characters in zip(free_bytes, classes, strict=False) if characters & members])
 
-    sides = {tree.WORD: bytes_of(words), tree.NOT_WORD: tree.ALL & ~bytes_of(words)}
+    anchor_sets = {tree.WORD: bytes_of(words), tree.NOT_WORD: tree.ALL & ~bytes_of(words)}
 
     def stand_in_for(leaf: int | Anchor) -> int | Anchor:
         if isinstance(leaf, int):
             return bytes_of(leaf)
-        return Anchor(tuple([(sides.get(before, before), sides.get(after, after)) for before, after in leaf.contexts]))
+        return Anchor(
+            tuple([(anchor_sets.get(before, before), anchor_sets.get(after, after)) for before, after in leaf.contexts])
+        )
 
     stand_ins = {leaf: stand_in_for(leaf) for leaf in leaves}
     originals = {stand_in: leaf for leaf, stand_in in stand_ins.items()}

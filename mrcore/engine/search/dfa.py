@@ -1,8 +1,7 @@
 """Compiles a pattern into the tables of ``csrc/text/mr_dfa.h``, if they are small.
 
-Most patterns that people type have a few dozen states. A table then decides a short line in a tenth of the time that
-a call of RE2 takes, and saves the import of pyarrow. RE2 builds states only as the text needs them, so it gets the
-rest.
+Most handwritten patterns have a few dozen states. A table then tests a short line in a tenth of the time of an RE2
+call, and avoids importing pyarrow. Larger patterns fall back to RE2, which builds states lazily.
 """
 
 from __future__ import annotations
@@ -15,16 +14,20 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.engine.search.tree import Node
 
-STEPS_MAX = 250_000  # for each table: about half the time of importing pyarrow, and at most 250 KB
+STEPS_MAX = 250_000  # the step limit per table: about half the time of importing pyarrow, and at most 250 KB
 
 _DEAD = 0
 
 
 def dfa_finder(for_lines: Node, for_matches: Node | None) -> DfaFinder | None:
-    """Returns the finder of a pattern; None if it would take too long to build.
+    """Returns a DFA finder for a pattern, or None if building it would take too long.
+
+    One DFA tests whether a line matches. To locate matches, a reverse DFA finds their starts and an anchored DFA their
+    ends.
 
     Args:
-        for_matches: a pattern that matches in the same lines, if its matches are needed.
+        for_lines: the pattern that selects lines.
+        for_matches: a pattern that selects the same lines and defines the matches, or None if they are not needed.
     """
     try:
         lines = _table(Automaton(for_lines, STEPS_MAX), is_anchored=False, stops_at_match=True)
@@ -37,24 +40,32 @@ def dfa_finder(for_lines: Node, for_matches: Node | None) -> DfaFinder | None:
 
 
 def _reversed(node: Node) -> Node:
+    """Returns a pattern that matches the reverse of each string that ``node`` matches."""
     if isinstance(node, Concat):
         return Concat(tuple(map(_reversed, reversed(node.items))))
     if isinstance(node, Choice):
         return Choice(tuple(map(_reversed, node.branches)))
     if isinstance(node, Repeat):
         return node._replace(body=_reversed(node.body))
-    return Anchor(tuple([(behind, before) for before, behind in node.contexts])) if isinstance(node, Anchor) else node
+    return Anchor(tuple([(after, before) for before, after in node.contexts])) if isinstance(node, Anchor) else node
 
 
 def _table(automaton: Automaton, *, is_anchored: bool, stops_at_match: bool = False) -> Dfa:
-    """Returns the DFA for matches that begin where it starts or, unless ``is_anchored``, anywhere behind."""
+    """Builds a DFA from an NFA by the subset construction.
+
+    Each row of the table has, for each byte class, the next state and whether a match ends before that byte.
+
+    Args:
+        is_anchored: whether matches must begin where the DFA starts, rather than at any later offset.
+        stops_at_match: whether the DFA enters the dead state at the first match.
+    """
     kind_of = {members: kind for members in automaton.classes for kind in automaton.kinds if members & kind}
     restart = () if is_anchored else (automaton.start,)
-    # A state is a set of the automaton's states and the kind of the last byte. Their numbers begin behind _DEAD.
+    # A DFA state is a set of NFA states and the kind of the previous byte. State numbers start after _DEAD.
     states: list[tuple[States, int]] = [((automaton.start,), kind) for kind in automaton.kinds]
     numbers = {state: number for number, state in enumerate(states, 1)}
     rows = [[(_DEAD, False)] * len(automaton.classes)]
-    for current, last_kind in states:  # which grows meanwhile
+    for current, last_kind in states:  # a worklist: the loop appends each new state
         closures = {kind: automaton.closure(current, last_kind, kind, set()) for kind in automaton.kinds}
         rows.append([])
         for members, kind in kind_of.items():
@@ -74,16 +85,19 @@ def _table(automaton: Automaton, *, is_anchored: bool, stops_at_match: bool = Fa
 
 
 def _able_to_accept(rows: list[list[tuple[int, bool]]]) -> set[int]:
-    """Returns the states from which a match can be reached. Without the others, ``^a`` looks at one byte of a line."""
-    sources: list[list[int]] = [[] for _ in rows]
+    """Returns the DFA states from which a match is reachable, by searching backward from the accepting states.
+
+    The other states become the dead state, so that ``^a`` reads only one byte of each line.
+    """
+    predecessors: list[list[int]] = [[] for _ in rows]
     for state, row in enumerate(rows):
         for target, _ in row:
-            sources[target].append(state)
-    waiting = [state for state, row in enumerate(rows) if any(accepts for _, accepts in row)]
-    alive = set(waiting)
-    while waiting:
-        for source in sources[waiting.pop()]:
-            if source not in alive:
-                alive.add(source)
-                waiting.append(source)
+            predecessors[target].append(state)
+    stack = [state for state, row in enumerate(rows) if any(accepts for _, accepts in row)]
+    alive = set(stack)
+    while stack:
+        for predecessor in predecessors[stack.pop()]:
+            if predecessor not in alive:
+                alive.add(predecessor)
+                stack.append(predecessor)
     return alive

@@ -1,4 +1,4 @@
-"""Searches sources in parallel, and yields what it finds in input order.
+"""Searches sources in parallel, and yields the results in input order.
 
 A task is a part of a large file, a stream, or several small files.
 """
@@ -30,20 +30,22 @@ if TYPE_CHECKING:
     from mrcore.engine.search.sources import Source
 
 TASK_FILES_MAX = 64
-TASK_BYTES = MIB  # from which no further file joins a task
-TINY_BYTES = 64 << 10  # of the average plain local file in a task that the calling thread runs
-_LIST_COPIES = 4  # of a block: its buffer, and for each line of it an entry, an offset and headers in several copies
+TASK_BYTES = MIB  # small files are added to a task until it reaches this size
+TINY_BYTES = 64 << 10  # a task of uncompressed local files with a smaller average size runs in the calling thread
+# Memory per byte of a block: its buffer, plus an entry, an offset and several copies of a header for each line.
+_LIST_COPIES = 4
 _PIECE_OBJECT_BYTES = 256
 
 
 class Piece(NamedTuple):
-    """What was found in some consecutive lines of a source.
+    """The search result for consecutive lines of a source.
 
     Attributes:
-        lines: how many they are, if lines are numbered.
-        records: see ``csrc/text/mr_grep.h``.
-        is_last: no more of the source follows.
-        error: why not, if it could not be searched to its end.
+        lines: the number of lines covered, if lines are counted.
+        selected: the number of selected lines among them.
+        records: the lines or matches to print, encoded as ``csrc/text/mr_grep.h`` describes.
+        is_last: whether this is the last result for the source.
+        error: the error that ended the search of the source early, if any.
     """
 
     source: Source
@@ -55,27 +57,27 @@ class Piece(NamedTuple):
 
     @property
     def memory_bytes(self) -> int:
-        """What it takes, about."""
+        """The approximate size of this result in bytes."""
         return len(self.records) + _PIECE_OBJECT_BYTES
 
 
 class FileSearch:
-    """One search.
+    """A parallel search of files within a memory budget.
 
     Args:
-        threads: at most; fewer if the budget requires it.
+        threads: the maximum number of threads. Fewer are used if the budget requires it.
 
     Attributes:
-        plan: how it divides the budget.
+        plan: the division of the budget.
 
     Raises:
-        BudgetError: it is too small even for one.
+        BudgetError: the budget is too small even for one thread.
     """
 
     def __init__(self, matcher: Matcher, selection: Selection, *, threads: int, budget: int) -> None:
         self._matcher = matcher
         self._selection = selection
-        # Context behind the last selected line may be needed, and only the report knows which line that is.
+        # Context after the last selected line may be needed, and only the report knows which line that is.
         self._count_max = UNLIMITED if selection.after else selection.count_max
         self._copies = copies_of(matcher, selection)
         self.plan = plan_memory(
@@ -88,14 +90,15 @@ class FileSearch:
         self._of_thread: dict[int, tuple[BlockReader, LineSearcher]] = {}
 
     def pieces(self, sources: Iterable[Source]) -> Generator[list[Piece]]:
-        """Yields the pieces of all sources, each time all that are ready. Closing it stops the search.
+        """Yields the results for all sources in order, as lists of those that are ready. Closing it stops the search.
 
-        Once a source is marked as done, its further pieces may be incomplete or missing. So may all those of a source
-        without a selected line, unless the selection ``reports_all``.
+        Once a source is marked as done, its further results may be incomplete or missing. The same holds for a source
+        without any selected line, unless the selection has ``reports_all``.
         """
         return OrderedTasks[Piece](self.plan.threads, self.plan.waiting_bytes).results(self._tasks(sources))
 
     def _tasks(self, sources: Iterable[Source]) -> Iterator[_Task]:
+        """Yields one task for each part of a large source, and one for each group of consecutive small files."""
         parts: list[Part] = []
         size = 0
         for source in sources:
@@ -113,7 +116,7 @@ class FileSearch:
             yield _Task(self, parts)
 
     def search_parts(self, parts: list[Part], turn: Turn) -> Generator[Piece]:
-        """Yields the pieces of a task."""
+        """Searches the parts of one task, and yields their results."""
         searcher = self._tools()[1]
         with self._fetching(parts):
             for part in parts:
@@ -122,6 +125,7 @@ class FileSearch:
                 if source.error is not None:
                     yield Piece(source, 0, 0, b"", True, source.error)
                     continue
+                # Fast path: read and search a small file in one call each.
                 if part.stop is None and (text := small_text(source, self.plan.block_bytes)) is not None:
                     stop, lines, selected, records = searcher.search(text, 0, len(text), self._count_max)
                     if stop == len(text) or selected >= self._count_max:  # else it has too many lines for one call
@@ -132,12 +136,13 @@ class FileSearch:
                     yield from self._search_part(part, turn)
 
     def _search_part(self, part: Part, turn: Turn) -> Iterator[Piece]:
+        """Searches a part block by block, and yields its results. A read error is passed on in the last result."""
         source = part.source
         block_bytes = self.plan.block_bytes
         reader, searcher = self._tools()
         allowance = Allowance(self.plan, turn.wait, source.name)
         count_left = self._count_max
-        lines = 0  # since the last piece, and the same for `selected`
+        lines = 0  # `lines` and `selected` count what has not been yielded yet
         selected = 0
         has_long_line = False
         error: MrcoreError | None = None
@@ -153,6 +158,8 @@ class FileSearch:
                         searched = searcher.search(data, start, stop, count_left)
                         start = searched.stop
                         count_left -= searched.selected
+                        # Line numbers in records are relative to their piece, so earlier lines need a piece of their
+                        # own.
                         if searched.records:
                             if lines:
                                 yield Piece(source, lines, 0, b"")
@@ -165,7 +172,7 @@ class FileSearch:
                         break
         except TruncatedError:
             error = InputError(f"truncated while it was read: {shown(source.name)}: search it again")
-        except UsageError:  # of the pattern, and not of this file
+        except UsageError:  # caused by the pattern, not by this file
             raise
         except MrcoreError as caught:
             error = caught
@@ -174,6 +181,7 @@ class FileSearch:
         yield Piece(source, lines, selected, b"", part.is_last or error is not None, error)
 
     def _tools(self) -> tuple[BlockReader, LineSearcher]:
+        """Returns the calling thread's reader and searcher, and creates them on first use."""
         thread = threading.get_ident()
         if thread not in self._of_thread:
             block_bytes = self.plan.block_bytes
@@ -184,7 +192,7 @@ class FileSearch:
         return self._of_thread[thread]
 
     def _fetching(self, parts: list[Part]) -> contextlib.AbstractContextManager[None]:
-        """Fetches the parts that are in objects ahead of a body that reads them in order."""
+        """Returns a context that prefetches the parts in an object store. They must then be read in order."""
         ranges = [
             [(stored, part.start - 1, stored.size if part.stop is None else part.stop + OVERRUN_BYTES)]
             for part in parts
@@ -198,15 +206,18 @@ class FileSearch:
 
 
 class _Task:
+    """The search of some parts, as a task for :class:`OrderedTasks`."""
+
     def __init__(self, search: FileSearch, parts: list[Part]) -> None:
         self._search = search
         self._parts = parts
         sources = [part.source for part in parts]
-        # Threads would pass the GIL back and forth at each system call, which takes longer than to search a tiny file.
+        # Threads would hand over the GIL at each system call, which takes longer than searching a tiny file.
         are_tiny = sum([source.size or 0 for source in sources]) < TINY_BYTES * len(sources) and not any(
             source.state is None or has_packed_name(source.path) for source in sources
         )
-        self.is_inline = are_tiny or sources[0].size is None  # a stream may wait for ever
+        # A stream may block forever, and only the calling thread can be interrupted.
+        self.is_inline = are_tiny or sources[0].size is None
 
     def run(self, turn: Turn) -> Generator[Piece]:
         return self._search.search_parts(self._parts, turn)

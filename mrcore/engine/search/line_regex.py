@@ -1,4 +1,4 @@
-"""Matches a pattern with RE2, in the lines that a :class:`LineSearch` has listed."""
+"""Matches patterns with RE2 against the candidate lines of a :class:`LineSearch`."""
 
 from __future__ import annotations
 
@@ -23,21 +23,22 @@ if TYPE_CHECKING:
     from mrcore.engine.search.tree import Node
     from mrcore.kernels.text.line_search import LineSearch
 
-RE2_NODES = 10_000  # of patterns that RE2 gets together, so that they stay within its memory limit
-NODES_MAX = 500_000  # of one pattern; RE2 refuses even smaller ones
-GROUP_LINES = 16  # that RE2 searches as one text if matches are rare, because a call costs as much as 50 bytes
+RE2_NODES = 10_000  # the maximum nodes of the patterns combined into one regex, to stay within RE2's memory limit
+NODES_MAX = 500_000  # the maximum nodes of one pattern; RE2 rejects even smaller ones
+# If matches are rare, RE2 searches this many lines as one text, because a call costs as much as 50 bytes.
+GROUP_LINES = 16
 
 
 class LineRegex:
-    """Some patterns, of which a line must match one. Threads may share it.
+    """Tests with RE2 whether lines match any of several patterns. Threads may share an instance.
 
     Args:
-        for_matches: a pattern that matches in the same lines, if :meth:`write_matches` will be called.
-        shown: what messages call the patterns.
-        is_unicode: they are trees of :mod:`mrcore.engine.search.characters`.
+        for_matches: a pattern that selects the same lines and defines the matches for :meth:`write_matches`, or None.
+        shown: the text that identifies the patterns in error messages.
+        is_unicode: whether the patterns are character trees (:mod:`mrcore.engine.search.characters`).
 
     Attributes:
-        copies: the most bytes of memory that it takes for each byte of text.
+        copies: the maximum bytes of memory needed per byte of text.
 
     Raises:
         UsageError: pyarrow is missing, or RE2 cannot match the patterns as GNU grep does.
@@ -49,15 +50,16 @@ class LineRegex:
         self._is_unicode = is_unicode
         if not arrow_regex.is_installed():
             remedy = f"{install_advice('arrow')}; or search for plain text with -F"
-            what = "a pattern of this size"
+            subject = "a pattern of this size"
             if is_unicode:
-                what = "a pattern that matches characters"
+                subject = "a pattern that matches characters"
                 remedy = install_advice("arrow")
-            raise UsageError(f"{what} needs RE2, which is in pyarrow: {shown}: {remedy}")
+            raise UsageError(f"{subject} needs RE2, which is in pyarrow: {shown}: {remedy}")
         if max(map(tree.unrolled_size, patterns)) > NODES_MAX:
             raise self._too_large()
-        whole = Choice(tuple(patterns)) if for_matches is None else for_matches
-        anchors = {node for node in tree.walk(whole) if isinstance(node, Anchor)}
+        combined = Choice(tuple(patterns)) if for_matches is None else for_matches
+        anchors = {node for node in tree.walk(combined) if isinstance(node, Anchor)}
+        # RE2 has no look-around. For word anchors, the lines are rewritten ("wrapped") as regex_text describes.
         needs_wrapping = is_unicode or tree.WORD_START in anchors or tree.WORD_END in anchors
         self._form = WRAPPED if needs_wrapping or (wants_matches and tree.NO_WORD_BEFORE in anchors) else PLAIN
         dialect = regex_text.WRAPPED if self._form == WRAPPED else regex_text.PLAIN
@@ -69,19 +71,21 @@ class LineRegex:
         self._for_several_lines = []
         if not needs_wrapping:
             self._for_several_lines = [regex_text.text_of(group, regex_text.SEVERAL_LINES) for group in groups]
-        self._for_matches = regex_text.text_of(self._first_is_longest(whole), dialect) if wants_matches else ""
+        self._for_matches = regex_text.text_of(self._first_is_longest(combined), dialect) if wants_matches else ""
         # Marks make a text up to three times as long, and pyarrow holds that in a string and in a growing array.
         self.copies = (4 if self._form == WRAPPED else 2) * (8 if wants_matches else 1)
         if is_unicode:
             self.copies += 1  # the lines before they are wrapped
-        # So that RE2 refuses a pattern before there is any output, and pyarrow is imported before there are threads.
+        # Run a trial match, so that RE2 rejects a pattern before any output, and pyarrow is imported before any thread
+        # starts.
         self._match([*self._for_lines, self._for_matches], memoryview(b" "), memoryview(array.array("q", [0, 1])))
 
     def keep_matching(self, search: LineSearch, data: Buffer, *, are_rare: bool) -> None:
-        """Removes the lines without a match from the list, which is not empty.
+        """Removes the lines without a match from the search's candidate list, which must not be empty.
 
         Args:
-            are_rare: probably fewer than one in :data:`GROUP_LINES` of them match.
+            are_rare: whether probably fewer than one in :data:`GROUP_LINES` candidates match. If so, whole groups of
+                lines are eliminated first.
         """
         if are_rare and self._for_several_lines:
             text, offsets = search.gather(data, TERMINATED)
@@ -91,7 +95,7 @@ class LineRegex:
             search.keep(self._match(self._for_lines, *self._gather(search, data)))
 
     def write_matches(self, search: LineSearch, data: Buffer) -> bytes:
-        """Returns the records of the matches in the listed lines."""
+        """Returns the output records for the matches in the search's listed lines."""
         mark = "\nM\n" if self._form == WRAPPED else "\n"
         lines = self._gather(search, data)
         if (marked := arrow_regex.mark_bytes(self._for_matches, *lines, mark, is_utf8=self._is_unicode)) is None:
@@ -101,25 +105,27 @@ class LineRegex:
         return search.write_marked(data, self._form, *marked)
 
     def _gather(self, search: LineSearch, data: Buffer) -> tuple[memoryview, memoryview]:
+        """Returns the text and the offsets of the candidate lines, in the form that the RE2 patterns expect."""
         if self._is_unicode:
             return wrap(*search.gather(data, PLAIN), self._word_bits)
         return search.gather(data, self._form)
 
     def _first_is_longest(self, pattern: Node) -> Node:
+        """Reorders a pattern so that RE2 finds the longest match, as ``-o`` requires, or raises UsageError."""
         remedy = "search for each alternative separately, or remove -o and pipe the lines through GNU grep -o"
         first_is_longest = characters.first_is_longest if self._is_unicode else longest.first_is_longest
         try:
             ordered = first_is_longest(pattern, regex_text.with_small_counts)
         except TooComplex:
-            what = "-o is not supported for a pattern so complex that RE2 might miss the longest match"
-            raise UsageError(f"{what}: {self._shown}: {remedy}") from None
+            problem = "-o is not supported for a pattern so complex that RE2 might miss the longest match"
+            raise UsageError(f"{problem}: {self._shown}: {remedy}") from None
         if ordered is None:
-            what = "-o is not supported where RE2 would take the first alternative, and GNU grep the longest"
-            raise UsageError(f"{what}: {self._shown}: {remedy}")
+            problem = "-o is not supported where RE2 would take the first alternative, and GNU grep the longest"
+            raise UsageError(f"{problem}: {self._shown}: {remedy}")
         return ordered
 
     def _match(self, patterns: list[str], text: memoryview, offsets: memoryview) -> bytes:
-        """Returns a bit for each text, which is set if one of the patterns matches in it."""
+        """Returns a bitmap of the strings, delimited by ``offsets`` in ``text``, that match any of the patterns."""
         all_bits = 0
         for pattern in patterns:
             if (bits := arrow_regex.match_bytes(pattern, text, offsets, is_utf8=self._is_unicode)) is None:
@@ -132,6 +138,7 @@ class LineRegex:
 
 
 def _grouped(patterns: Sequence[Node]) -> list[Node]:
+    """Combines consecutive patterns into alternations of at most ``RE2_NODES`` nodes. A larger pattern stays alone."""
     groups: list[list[Node]] = [[]]
     size = 0
     for pattern in patterns:

@@ -18,30 +18,32 @@ if TYPE_CHECKING:
     from mrcore.kernels.text.finders import Finder
 
 UNLIMITED = 1 << 60
-BYTES_FOR_LINE = 64  # of a block, for each line that may be listed at a time
+BYTES_FOR_LINE = 64  # the candidate list holds one line for every this many bytes of a block
 
+# The bytes of text on which finders are timed, and from which they estimate byte frequencies.
 SAMPLE_BYTES = 64 << 10
 HISTOGRAM_BYTES = 8 << 10
-# bytes of text; it doubles from one to the other
+# The bytes of text searched between two tunings. The interval doubles from the minimum to the maximum.
 TUNING_INTERVAL_MIN = 256 << 10
 TUNING_INTERVAL_MAX = 128 * MIB
-# about, on one core of an AMD EPYC
+# RE2's approximate cost per byte and per line, on one core of an AMD EPYC.
 RE2_BYTE_NS = 2
 RE2_LINE_NS = 100
-HANDICAP = 1.25  # for each later finder: a sample may lack what all of them find, and the first is likely the rarest
-RARE_SHARE = 1 / 32  # of the lines; then most groups of 16 have no match
+# A cost factor per rank: a sample may have no hit for any finder, and the first is likely the most selective.
+HANDICAP = 1.25
+RARE_SHARE = 1 / 32  # if a smaller fraction of the lines match, most groups of 16 lines have no match
 
 
 class Selection(NamedTuple):
-    """Which lines are selected, and what is kept of them.
+    """Specifies which lines a search selects, and what it returns for them.
 
     Attributes:
-        keeps: ``nothing`` but their number, the ``lines``, or the ``matches`` in them.
-        is_numbered: the numbers of the lines are needed.
-        is_bare: the lines are printed as they are, so the records need no headers.
-        before, after: lines of context.
-        count_max: of each file; no further ones are needed.
-        reports_all: the files without a selected line are needed too.
+        keeps: ``nothing`` for only their count, ``lines`` for the lines, or ``matches`` for the matches in them.
+        is_numbered: whether line numbers are needed.
+        is_bare: whether the lines are printed without a prefix, so that the records need no headers.
+        before, after: the number of context lines.
+        count_max: the maximum number of selected lines needed per file.
+        reports_all: whether files without a selected line are reported too.
     """
 
     is_inverted: bool = False
@@ -55,7 +57,7 @@ class Selection(NamedTuple):
 
 
 class Searched(NamedTuple):
-    """The result for a text up to the offset ``stop``. Its ``lines`` are counted only if they are needed."""
+    """The result of searching a text up to the offset ``stop``. ``lines`` is 0 unless a line count is needed."""
 
     stop: int
     lines: int
@@ -64,16 +66,16 @@ class Searched(NamedTuple):
 
 
 def copies_of(matcher: Matcher, selection: Selection) -> int:
-    """Returns the most bytes of memory that a search takes for each byte of a line, besides the line itself."""
-    # Records exist in the kernel, as a result, and as a result that the report holds; then twice as output.
+    """Returns the maximum bytes of memory that a search needs per byte of a line, excluding the line itself."""
+    # A record exists in the kernel, in a queued result, in a result that the report retains, and twice as output.
     for_records = {"nothing": 0, "lines": 5, "matches": 6}[selection.keeps]
     if matcher.exact is not None and selection.keeps == "matches":
-        return for_records + 4  # the marks of a DFA
+        return for_records + 4  # the DFA marks the match starts
     return for_records + (matcher.regex.copies if matcher.regex else 0)
 
 
 class LineSearcher:
-    """The state of one thread."""
+    """Searches blocks of lines in one thread, and periodically switches to the fastest finder for the text."""
 
     def __init__(self, matcher: Matcher, selection: Selection, block_bytes: int) -> None:
         self._exact = None if matcher.exact is None else matcher.exact()
@@ -82,7 +84,7 @@ class LineSearcher:
         self._lines_max = max(1, block_bytes // BYTES_FOR_LINE)
         self._finders: list[Finder | None] = [make() for make in matcher.finders]
         if matcher.exact is not None or matcher.regex is not None:
-            self._finders.append(self._exact)  # no prefilter; None lists all lines, for RE2
+            self._finders.append(self._exact)  # the option of using no prefilter; None passes all lines to RE2
         self._finder = self._finders[0]
         self._searched_bytes = 0
         self._tuned_until = TUNING_INTERVAL_MIN
@@ -94,14 +96,17 @@ class LineSearcher:
         self._search = self._new_search()
 
     def search(self, data: Buffer, start: int, stop: int, count_max: int) -> Searched:
-        """Searches the first lines of ``data[start:stop]``, or all of them. It may stop after so many selected ones."""
+        """Searches the lines of ``data[start:stop]``, and returns the result with the offset reached.
+
+        It may stop early, when the candidate list is full or ``count_max`` lines are selected.
+        """
         selection = self._selection
         search = self._search
         if self._searched_bytes + stop - start >= self._tuned_until:
             self._tune(copy_of(data, start, min(stop, start + SAMPLE_BYTES)))
             searched_bytes = self._searched_bytes + stop - start
             self._tuned_until = searched_bytes + min(searched_bytes, TUNING_INTERVAL_MAX)
-        is_final = not (self._is_prefilter(self._finder) or selection.is_inverted)  # each listed line is selected
+        is_final = not (self._is_prefilter(self._finder) or selection.is_inverted)  # every line found is selected
         stop = search.find(self._finder, data, start, stop, count_max if is_final else UNLIMITED)
         self._searched_bytes += stop - start
         if search.count and self._is_prefilter(self._finder):
@@ -121,6 +126,7 @@ class LineSearcher:
         return Searched(stop, lines, selected, records)
 
     def _is_prefilter(self, finder: Finder | None) -> bool:
+        """Returns whether the lines that a finder lists are only candidates, which must be confirmed."""
         return self._regex is not None or (self._exact is not None and finder is not self._exact)
 
     def _confirm(self, data: Buffer) -> None:
@@ -144,7 +150,7 @@ class LineSearcher:
         )
 
     def _tune(self, sample: bytes) -> None:
-        """Chooses the finder. All give the same output, so it does no harm that timing decides."""
+        """Chooses the fastest finder on a sample. All finders give the same output, so timing cannot affect it."""
         for finder in self._finders:
             if finder is not None:
                 finder.tune(sample[:HISTOGRAM_BYTES])
@@ -153,9 +159,9 @@ class LineSearcher:
             self._finder = self._finders[costs.index(min(costs))]
 
     def _cost_ns(self, finder: Finder | None, sample: bytes) -> float:
-        """Returns the time to decide on the lines of a sample, for each byte."""
+        """Returns the nanoseconds per byte to search a sample with a finder, including confirming its candidates."""
         times_ns = []
-        for _ in range(2):  # the first time, the tables are not in the cache
+        for _ in range(2):  # the first run warms the CPU cache
             began_ns = time.perf_counter_ns()
             stop = self._search.find(finder, sample, 0, len(sample), UNLIMITED)
             if self._exact is not None and finder is not self._exact:

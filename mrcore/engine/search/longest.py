@@ -1,8 +1,9 @@
 """Rewrites a pattern for ``-o``, so that RE2 finds the matches that POSIX prescribes.
 
-Of the matches that start at the same offset, POSIX takes the longest, and RE2 the first in the order of the pattern:
-``a|ab`` gives ``ab`` and ``a``. They agree for most patterns, and for some others once the alternatives are reordered.
-The check runs both rules on the pattern's automaton for all texts at once, by the subset construction.
+Among the matches that start at the same offset, POSIX chooses the longest, and RE2 the first in pattern order. For
+``a|ab`` on the text ``ab``, POSIX matches ``ab`` and RE2 matches ``a``. The rules agree for most patterns, and for some
+others once their alternatives are reordered. To check this for all texts at once, a subset construction simulates both
+rules on the pattern's NFA.
 """
 
 from __future__ import annotations
@@ -22,37 +23,41 @@ if TYPE_CHECKING:
 
     from mrcore.engine.search.tree import Node
 
-STEPS_MAX = 3_000_000  # of the check, about a second; the subset construction can be exponential
-NODES_MAX = 100_000  # of the automaton
-# of an item, which are compared in pairs
+STEPS_MAX = 3_000_000  # limits the check to about a second, because the subset construction can be exponential
+NODES_MAX = 100_000  # the maximum size of the unrolled pattern
+# Limits on the number and length of an item's alternatives, which _cannot_overtake() compares pairwise.
 _ALTERNATIVES_MAX = 64
 _ALTERNATIVE_BYTES_MAX = 64
 
 
 def first_is_longest(node: Node, fit: Callable[[Node], Node]) -> Node | None:
-    """Returns a pattern whose first match at an offset is the longest one of ``node``, unless that is empty.
+    """Returns a pattern whose first match at each offset is the longest non-empty match of ``node``.
 
-    The result never matches the empty text, which ``-o`` does not print. It is None if no order that was tried works.
+    The result never matches the empty string, which ``-o`` does not print. Returns None if none of the tried orders of
+    alternatives works.
 
     Args:
-        fit: makes other changes that keep the matches, but perhaps not their order.
+        fit: a further rewrite of the pattern, which preserves its matches but possibly not their order.
 
     Raises:
-        TooComplex: it would take too long to find out.
+        TooComplex: the check would take too long.
     """
     if tree.unrolled_size(node) > NODES_MAX:
         raise TooComplex
-    solid = _EmptyRemover().nonempty(node)
-    if _cannot_overtake(solid):
-        return fit(solid)
+    nonempty = _EmptyRemover().nonempty(node)
+    if _cannot_overtake(nonempty):
+        return fit(nonempty)
     for order in _longest_first, tuple, reversed:
-        if not _has_longer_match(Automaton(candidate := fit(_reordered(solid, order)), STEPS_MAX)):
+        if not _has_longer_match(Automaton(candidate := fit(_reordered(nonempty, order)), STEPS_MAX)):
             return candidate
     return None
 
 
 def by_fixed_length(node: Node) -> Node | None:
-    """Returns the alternatives of a pattern with the longest first, if each has one length, as in a list of words."""
+    """Returns the pattern with its longest alternatives first, or None unless each has a fixed, nonzero length.
+
+    This covers the common case of a list of words.
+    """
     branches = node.branches if isinstance(node, Choice) else (node,)
     if all(0 < shortest(branch) == _longest(branch) for branch in branches):
         return Choice(tuple(_longest_first(branches)))
@@ -60,11 +65,12 @@ def by_fixed_length(node: Node) -> Node | None:
 
 
 def _cannot_overtake(node: Node) -> bool:
-    """A quick proof that the rules agree, for patterns such as ``.{0,40}error.{0,40}``, whose automaton is huge.
+    """Returns True if a cheap test proves that a pattern's first match is always its longest.
 
-    A longer match than the first must overtake it in some item: enter no later, and leave later. In a repetition of one
-    byte set, the first match could then have gone as far, and would have preferred to. In another item, it takes an
-    alternative that can match inside another one and end before it.
+    This handles patterns such as ``.{0,40}error.{0,40}``, whose DFA is huge. A match that is longer than the first must
+    overtake it in some item: it enters the item no later, and leaves it later. That is impossible in a greedy
+    repetition of one byte set, where the first match would have gone equally far. In any other item, it requires an
+    alternative that can match inside another alternative and end before it.
     """
     if isinstance(node, Concat):
         return all(map(_cannot_overtake, node.items))
@@ -82,6 +88,7 @@ def _cannot_overtake(node: Node) -> bool:
 
 
 def _longest(node: Node) -> float:
+    """Returns the maximum length of a match, which is infinite for an unbounded repetition."""
     if isinstance(node, Concat):
         return sum(map(_longest, node.items))
     if isinstance(node, Choice):
@@ -96,6 +103,7 @@ def _longest_first(branches: tuple[Node, ...]) -> list[Node]:
 
 
 def _reordered(node: Node, order: Callable[[tuple[Node, ...]], Iterable[Node]]) -> Node:
+    """Returns the pattern with the branches of every alternation rearranged by ``order``."""
     if isinstance(node, Concat):
         return Concat(tuple([_reordered(item, order) for item in node.items]))
     if isinstance(node, Choice):
@@ -104,7 +112,7 @@ def _reordered(node: Node, order: Callable[[tuple[Node, ...]], Iterable[Node]]) 
 
 
 class _EmptyRemover:
-    """Removes the empty matches from a pattern, and from all that it repeats: libraries differ on such loops."""
+    """Removes the empty matches from a pattern and from each loop body, because libraries differ on such loops."""
 
     def __init__(self) -> None:
         self._nodes_left = NODES_MAX
@@ -116,7 +124,7 @@ class _EmptyRemover:
             return self._whole(node)
         if isinstance(node, Choice):
             return Choice(tuple(map(self.nonempty, node.branches)))
-        if isinstance(node, Concat):  # one of its items is the first that takes a byte
+        if isinstance(node, Concat):  # one branch for each item that can be the first to consume a byte
             return Choice(
                 tuple(
                     [
@@ -139,7 +147,7 @@ class _EmptyRemover:
         return Repeat(self.nonempty(node.body), 1, node.most)
 
     def _whole(self, node: Node) -> Node:
-        """Returns a pattern with all matches of ``node``."""
+        """Returns a pattern with the same matches as ``node``, in which no loop body matches the empty string."""
         self._count_node()
         if isinstance(node, Concat):
             return Concat(tuple(map(self._whole, node.items)))
@@ -152,7 +160,7 @@ class _EmptyRemover:
         return Repeat(self.nonempty(node.body), node.least if shortest(node.body) else 0, node.most)
 
     def _empty(self, node: Node) -> Node:
-        """Returns the condition under which ``node``, which can do so, matches the empty text."""
+        """Returns the anchors under which a nullable ``node`` matches the empty string (``EMPTY`` for always)."""
         self._count_node()
         if isinstance(node, Concat):
             conditions = [condition for condition in map(self._empty, node.items) if condition is not EMPTY]
@@ -165,7 +173,7 @@ class _EmptyRemover:
         return node
 
     def _needs_empty_copies(self, repeat: Repeat) -> bool:
-        """Whether its required copies can be empty at some positions only, as in ``(^|a){2}``."""
+        """Returns whether a repetition's required copies can be empty only at anchors, as in ``(^|a){2}``."""
         return repeat.least > 0 and not shortest(repeat.body) and self._empty(repeat.body) is not EMPTY
 
     def _count_node(self) -> None:
@@ -175,30 +183,36 @@ class _EmptyRemover:
 
 
 def _unrolled(repeat: Repeat) -> Node:
+    """Returns a repetition with its required copies written out, followed by a repetition of the optional ones."""
     optional = Repeat(repeat.body, 0, None if repeat.most is None else repeat.most - repeat.least)
     return Concat((*[repeat.body] * repeat.least, optional))
 
 
 def _has_longer_match(automaton: Automaton) -> bool:
-    """Whether in some text, a match that RE2 has dropped for an earlier one ends where none that it keeps does."""
-    # A configuration has the states that RE2 follows, those that it has dropped, and the kind of the last byte.
-    waiting: list[tuple[States, States, int]] = [((automaton.start,), (), kind) for kind in automaton.kinds]
-    seen = set(waiting)
-    while waiting:
-        kept_before, dropped_before, last_kind = waiting.pop()
+    """Returns whether, for some text, the longest match is longer than the match that RE2 chooses.
+
+    When an NFA state accepts, RE2 drops all states of lower preference. This function explores all reachable
+    configurations while also following the dropped states. RE2 misses a match if one of those accepts at an offset
+    where no surviving state does.
+    """
+    # A configuration holds the states that RE2 still follows, the dropped states, and the kind of the previous byte.
+    stack: list[tuple[States, States, int]] = [((automaton.start,), (), kind) for kind in automaton.kinds]
+    seen = set(stack)
+    while stack:
+        live_before, dropped_before, last_kind = stack.pop()
         for kind in automaton.kinds:
             visited: set[int] = set()
-            kept = automaton.closure(kept_before, last_kind, kind, visited)
+            live = automaton.closure(live_before, last_kind, kind, visited)
             dropped = automaton.closure(dropped_before, last_kind, kind, visited)
             if MATCH in dropped:
                 return True
-            if MATCH in kept:
-                dropped += kept[kept.index(MATCH) :]
-                del kept[kept.index(MATCH) :]
+            if MATCH in live:
+                dropped += live[live.index(MATCH) :]
+                del live[live.index(MATCH) :]
             for members in automaton.classes:
                 if members & kind and members != LINE_FEED:
                     still_dropped = tuple(sorted(automaton.advanced(dropped, members)))
-                    if (following := (automaton.advanced(kept, members), still_dropped, kind)) not in seen:
+                    if (following := (automaton.advanced(live, members), still_dropped, kind)) not in seen:
                         seen.add(following)
-                        waiting.append(following)
+                        stack.append(following)
     return False

@@ -1,6 +1,6 @@
-"""Runs tasks in threads, and yields their results in the order of the tasks, as soon as that order allows.
+"""Runs tasks in threads, and yields their results in task order, as early as that order allows.
 
-Threads take the tasks in order, so the first unfinished one is always running, and the others wait only for it. No
+Threads start the tasks in order, so the first unfinished task is always running, and the others wait only for it. No
 thread outlives the iteration.
 """
 
@@ -17,15 +17,15 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator
 
-TASKS_AHEAD = 16  # for each thread, so that one long task does not leave the others idle
+TASKS_AHEAD = 16  # the tasks queued per thread, so that one long task does not leave the other threads idle
 
 
 class Result(Protocol):
-    """What a task yields."""
+    """A value that a task yields."""
 
     @property
     def memory_bytes(self) -> int:
-        """What it takes while it waits."""
+        """The memory that the result uses while it is queued."""
 
 
 R = TypeVar("R", bound=Result)
@@ -33,32 +33,32 @@ R_co = TypeVar("R_co", bound=Result, covariant=True)
 
 
 class Turn(Protocol):
-    """What a running task may ask. Both methods raise an exception of this module if nobody wants its results."""
+    """A running task's handle on the output order. Both methods raise ``_Cancelled`` once the consumer has stopped."""
 
     def check(self) -> None:
-        """Returns at once."""
+        """Checks for cancellation without blocking."""
 
     def wait(self) -> None:
-        """Returns when all results of earlier tasks have been taken."""
+        """Blocks until all results of earlier tasks have been consumed."""
 
 
 class Task(Protocol[R_co]):
-    """A piece of work."""
+    """A unit of work that yields results."""
 
     @property
     def is_inline(self) -> bool:
-        """Whether it runs in its turn in the calling thread, as it must if only a signal may end its waiting."""
+        """Whether the task runs in the calling thread, as it must if it may block until a signal interrupts it."""
 
     def run(self, turn: Turn) -> Generator[R_co]:
-        """Yields its results."""
+        """Runs the task and yields its results."""
 
 
 class _Cancelled(BaseException):
-    """Ends a task whose results nobody wants."""
+    """Unwinds a task after the consumer has stopped iterating."""
 
 
 class _Slot(Generic[R]):
-    """A task, and its results that wait. It is the task's :class:`Turn`."""
+    """A task and its queued results. It also implements the task's :class:`Turn`."""
 
     def __init__(self, task: Task[R], owner: OrderedTasks[R]) -> None:
         self.task = task
@@ -76,25 +76,28 @@ class _Slot(Generic[R]):
 
 
 class OrderedTasks(Generic[R]):
-    """Runs tasks once.
+    """A single-use thread pool that returns results in task order, with backpressure.
 
     Args:
-        threads: with fewer than 2, the calling thread runs all tasks.
-        waiting_bytes_max: of the results that wait. Each thread may exceed it by one result.
+        threads: the maximum number of threads. If it is below 2, the calling thread runs all tasks.
+        waiting_bytes_max: the memory limit for queued results. Each thread may exceed it by one result.
     """
 
     def __init__(self, threads: int, waiting_bytes_max: int) -> None:
         self._threads_max = threads if threads > 1 else 0
         self._waiting_bytes_max = waiting_bytes_max
         self._threads: list[threading.Thread] = []
-        self._changed = threading.Condition(threading.Lock())  # guards all that follows
+        self._changed = threading.Condition(threading.Lock())  # guards the attributes below
         self._slots = collections.deque[_Slot[R]]()
         self._unstarted = collections.deque[_Slot[R]]()
         self._waiting_bytes = 0
         self._is_closed = False
 
     def results(self, tasks: Iterator[Task[R]]) -> Generator[list[R]]:
-        """Yields the results in order: each time all that are ready. An error of a task is raised in its turn."""
+        """Yields the results in task order, as lists of those that are ready.
+
+        A task's error is raised after all results that precede it.
+        """
         try:
             while self._add_tasks(tasks):
                 slot = self._slots[0]
@@ -117,16 +120,16 @@ class OrderedTasks(Generic[R]):
                 thread.join()
 
     def check_wanted(self) -> None:
-        """Ends the calling task if the iteration has ended."""
+        """Raises ``_Cancelled`` if the consumer has stopped iterating."""
         if self._is_closed:
             raise _Cancelled
 
     def is_first(self, slot: _Slot[R]) -> bool:
-        """Whether it is the turn of a task."""
+        """Returns whether a task is at the head of the queue, so that its results are the next to be yielded."""
         return self._slots[0] is slot
 
     def wait_until(self, is_met: Callable[[], object]) -> None:
-        """Waits for a condition on the state that the lock guards, or ends the calling task."""
+        """Blocks until ``is_met``, which is called under the lock, is true. Raises ``_Cancelled`` on cancellation."""
         with self._changed:
             self._changed.wait_for(lambda: self._is_closed or is_met())
         self.check_wanted()
@@ -134,9 +137,10 @@ class OrderedTasks(Generic[R]):
     # ---- in the calling thread ----
 
     def _add_tasks(self, tasks: Iterator[Task[R]]) -> bool:
-        """Takes further tasks, and starts threads for them. Returns whether any task is left."""
+        """Fills the queue from ``tasks``, and starts threads as needed. Returns whether any task remains."""
         while len(self._slots) < max(1, TASKS_AHEAD * self._threads_max):
-            if self._slots and self._slots[0].results:  # finding tasks can be slow, and must not hold back the output
+            # Listing tasks can be slow, and must not delay output that is ready.
+            if self._slots and self._slots[0].results:
                 break
             if (task := next(tasks, None)) is None:
                 break
@@ -160,6 +164,7 @@ class OrderedTasks(Generic[R]):
             self._threads.append(thread)
 
     def _results_of(self, slot: _Slot[R]) -> Iterator[list[R]]:
+        """Yields a task's results as another thread produces them, and then raises the task's error, if any."""
         is_finished = False
         while not is_finished:
             with self._changed:
@@ -180,7 +185,9 @@ class OrderedTasks(Generic[R]):
     # ---- in the other threads ----
 
     def _work(self) -> None:
-        stop_checks[threading.get_ident()] = self.check_wanted  # for a store that does not answer
+        """The loop of a pool thread: runs queued tasks until the pool is closed."""
+        # Allows cancelling a wait for an unresponsive object store.
+        stop_checks[threading.get_ident()] = self.check_wanted
         try:
             while True:
                 with self._changed:
@@ -193,7 +200,10 @@ class OrderedTasks(Generic[R]):
             del stop_checks[threading.get_ident()]
 
     def _run(self, slot: _Slot[R]) -> None:
+        """Runs a task in a pool thread and queues its results, pausing while the queue is over its memory limit."""
+
         def has_room() -> bool:
+            # The first task continues once its own results are consumed, even if later tasks fill the queue.
             return self._waiting_bytes < self._waiting_bytes_max or (self.is_first(slot) and not slot.result_bytes)
 
         try:

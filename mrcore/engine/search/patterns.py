@@ -1,8 +1,8 @@
 """Decides how patterns are matched.
 
-Literals, and patterns that stand for a few sequences of byte sets, need only a literal search. For other patterns, such
-a search finds the lines with a part that every match has. These go to a DFA if that is small, and else to RE2.
-Patterns of characters go to RE2, unless they have the same matches as bytes.
+Literals, and patterns that expand to a few sequences of byte sets, need only a literal search. For other patterns, a
+literal search is the prefilter: it finds the lines that contain a part required by every match. A DFA confirms these
+lines if it is small, and otherwise RE2 does. Unicode patterns use RE2, unless matching them as bytes is equivalent.
 """
 
 from __future__ import annotations
@@ -35,18 +35,18 @@ if TYPE_CHECKING:
     from mrcore.engine.search.line_regex import LineRegex
     from mrcore.engine.search.tree import Node
 
-PREFILTERS_MAX = 4  # that are tried on the text
-_TRIE_FROM = 9  # literals, from which a trie can be faster than the eight groups of a SequenceFinder
+PREFILTERS_MAX = 4  # the maximum number of required parts that are tried as prefilters
+_TRIE_FROM = 9  # with this many literals or more, a trie can be faster than the eight groups of a SequenceFinder
 
 
 class Query(NamedTuple):
-    """What to look for.
+    """The patterns of a search, and how to interpret them.
 
     Attributes:
-        patterns: each without LF. A line matches if one of them does.
-        extent: what a match must be: any ``part`` of a line, whole ``words``, or the whole ``line``.
-        wants_matches: the matches are needed, and not only the lines.
-        is_unicode: patterns match the characters of UTF-8, not bytes.
+        patterns: a line matches if any of them does. They must not contain LF.
+        extent: whether a match is any ``part`` of a line, whole ``words``, or the whole ``line``.
+        wants_matches: whether the matches are needed, and not only the lines.
+        is_unicode: whether patterns match UTF-8 characters rather than bytes.
     """
 
     patterns: Sequence[bytes]
@@ -61,10 +61,10 @@ class Matcher(NamedTuple):
     """A compiled query, which threads share.
 
     Attributes:
-        finders: each returns a finder for the calling thread. Any one of them will do; the text decides which is best.
-        exact: returns a finder that must confirm the lines that they find, or can search alone.
-        regex: must confirm them instead. If both are None, they find exactly the matches.
-        memory_bytes: of the tables that all threads share.
+        finders: factories of interchangeable per-thread finders. Which one is fastest depends on the text.
+        exact: a factory of the finder that confirms their candidate lines. It can also search alone.
+        regex: confirms the candidates instead of ``exact``. If both are None, the finders need no confirmation.
+        memory_bytes: the size of the tables that all threads share.
     """
 
     finders: list[Callable[[], Finder]]
@@ -74,7 +74,7 @@ class Matcher(NamedTuple):
 
 
 def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], None]) -> Matcher:
-    """Returns the matcher of a query. ``warn`` hears of valid syntax that is probably a mistake.
+    """Compiles a query into the cheapest matcher. ``warn`` is called for valid syntax that is probably a mistake.
 
     Raises:
         UsageError: a pattern is invalid or not supported, or needs a library that is missing.
@@ -83,13 +83,15 @@ def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], Non
     finders = _Finders(query.ignores_case, memory_bytes_max)
     is_extended = query.syntax == "extended"
     patterns = list(dict.fromkeys(query.patterns))
-    literals = [one if query.syntax == "fixed" else literal_of(one, is_extended=is_extended) for one in patterns]
+    literals = [text if query.syntax == "fixed" else literal_of(text, is_extended=is_extended) for text in patterns]
+    # If all patterns are literals, they need no parsing.
     if None not in literals and not (query.is_unicode and (query.ignores_case or query.extent == "words")):
-        around = {"part": ALL, "words": NOT_WORD, "line": LINE_FEED}[query.extent]
-        finders.add_literals([literal for literal in literals if literal is not None], around, around)
+        neighbor_bytes = {"part": ALL, "words": NOT_WORD, "line": LINE_FEED}[query.extent]
+        finders.add_literals([literal for literal in literals if literal is not None], neighbor_bytes, neighbor_bytes)
         return Matcher(finders.makers, finders.memory_bytes)
 
-    if query.is_unicode:  # RE2 merges the common prefixes only of adjacent alternatives; a long list depends on that
+    # Sort, because RE2 only merges the common prefixes of adjacent alternatives, which a long list depends on.
+    if query.is_unicode:
         patterns.sort(key=lambda pattern: pattern.decode(errors="replace").lower())
     if query.syntax == "fixed":
         patterns = [re.sub(rb"[.[*^$\\]", rb"\\\g<0>", pattern) for pattern in patterns]
@@ -106,18 +108,21 @@ def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], Non
     matches = _any_of(trees) if query.wants_matches else None
     if query.is_unicode and (matcher := _character_matcher(patterns, for_lines, matches, memory_bytes_max)):
         return matcher
-    # These limits admit any list of literals, but no product of several lists.
-    bars = sum([pattern.count(b"|") + 1 for pattern in patterns])
-    expander = Expander(max(SEQUENCES_MAX, bars), max(POSITIONS_MAX, max(map(len, patterns)) + 2))
+    # Try to expand the patterns into sequences of byte sets. The limits admit any list of literals, but not the product
+    # of several lists.
+    alternative_count = sum([pattern.count(b"|") + 1 for pattern in patterns])
+    expander = Expander(max(SEQUENCES_MAX, alternative_count), max(POSITIONS_MAX, max(map(len, patterns)) + 2))
     sequences = expander.exact(any_line if matches is None else matches)
     if sequences is not None and finders.add_exact(sequences):
         if len(finders.makers) > 1 or not 1 < len(sequences) <= SEQUENCES_MAX:
             return Matcher(finders.makers, finders.memory_bytes)
-        exact = finders.makers.pop()  # which is slow if the rare bytes are at another position in each sequence
+        # This finder is slow if each sequence has its rare bytes at a different position, so add prefilters.
+        exact = finders.makers.pop()
         for required in Expander(1, POSITIONS_MAX).required(any_line)[:PREFILTERS_MAX]:
             finders.add_prefilter(required)
         return Matcher(finders.makers, finders.memory_bytes, exact)
 
+    # Otherwise prefilter on the required parts, and confirm with a DFA, or with RE2 if the DFA is too large.
     prefilters = [sequences] if sequences else required_parts(any_line, SEQUENCES_MAX, POSITIONS_MAX)
     for required in prefilters[:PREFILTERS_MAX]:
         finders.add_prefilter(required)
@@ -133,30 +138,32 @@ def compile_query(query: Query, memory_bytes_max: int, warn: Callable[[str], Non
     without_dots = (literal_of(pattern.replace(b".", b"x"), is_extended=is_extended) for pattern in patterns)
     if len(patterns) > SEQUENCES_MAX and None not in without_dots:
         warn("each dot in the patterns matches any character, which is slow for so many: add -F if they are plain text")
-    shown = show_pattern(patterns[literals.index(None)]) + (" and others" if len(patterns) > 1 else "")
-    return matcher._replace(regex=LineRegex(for_lines, matches, shown, is_unicode=False))
+    pattern_label = show_pattern(patterns[literals.index(None)]) + (" and others" if len(patterns) > 1 else "")
+    return matcher._replace(regex=LineRegex(for_lines, matches, pattern_label, is_unicode=False))
 
 
 def _character_matcher(
     patterns: list[bytes], for_lines: list[Node], matches: Node | None, memory_bytes_max: int
 ) -> Matcher | None:
-    """Returns the matcher of trees of characters; None if they can be taken for trees of bytes."""
+    """Returns an RE2 matcher for Unicode patterns, or None if matching them as bytes is equivalent."""
     from mrcore.engine.search import characters
     from mrcore.engine.search.line_regex import LineRegex
 
     any_line = _any_of(for_lines)
     if characters.is_ascii(any_line if matches is None else matches):
         return None
-    finders = _Finders(False, memory_bytes_max)  # the sets have all cases
+    finders = _Finders(False, memory_bytes_max)  # the sets already contain all case variants
     for required in required_parts(characters.prefilter_of(any_line), SEQUENCES_MAX, POSITIONS_MAX)[:PREFILTERS_MAX]:
         finders.add_prefilter(required)
-    shown = show_pattern(patterns[0]) + (" and others" if len(patterns) > 1 else "")
-    return Matcher(finders.makers, finders.memory_bytes, regex=LineRegex(for_lines, matches, shown, is_unicode=True))
+    pattern_label = show_pattern(patterns[0]) + (" and others" if len(patterns) > 1 else "")
+    return Matcher(
+        finders.makers, finders.memory_bytes, regex=LineRegex(for_lines, matches, pattern_label, is_unicode=True)
+    )
 
 
 def differing_as_unicode(query: Query) -> bytes | None:
-    """Returns a pattern that is not ASCII and may have other matches with ``is_unicode``, if there is one."""
-    # These are a set, a class or a border of words, and a repetition that gets only the last byte of a character.
+    """Returns the first non-ASCII pattern that may match differently with ``is_unicode``, or None."""
+    # Matches a set, a class, a word boundary, or a quantifier that would apply only to a character's last byte.
     needs_characters = rb"[.[]|\\[wWsSbB<>]|[\x80-\xff]\\?[*+?{]"
     for pattern in query.patterns:
         if pattern.isascii() or not is_utf8(pattern):
@@ -175,7 +182,7 @@ def _any_of(patterns: list[Node]) -> Node:
 
 
 class _Finders:
-    """Collects the finders that can search for some sequences."""
+    """Collects factories of the literal-search finders that are suitable for given literals or sequences."""
 
     def __init__(self, ignores_case: bool, memory_bytes_max: int) -> None:
         self._ignores_case = ignores_case
@@ -184,31 +191,32 @@ class _Finders:
         self.makers: list[Callable[[], Finder]] = []
         self.memory_bytes = 0
 
-    def add_literals(self, literals: list[bytes], before: int, behind: int) -> None:
-        """Adds finders for literals between bytes of two sets."""
+    def add_literals(self, literals: list[bytes], before: int, after: int) -> None:
+        """Adds finders for literals that are preceded by a byte in ``before`` and followed by a byte in ``after``."""
         are_few = 0 < len(literals) <= SEQUENCES_MAX and max(map(len, literals)) + 2 <= POSITIONS_MAX
-        is_single = len(literals) == 1 and literals != [b""] and before == behind == ALL and not self._ignores_case
+        is_single = len(literals) == 1 and literals != [b""] and before == after == ALL and not self._ignores_case
         if is_single:
             self.makers.append(functools.partial(LiteralFinder, literals[0]))
         if are_few:
-            self._add_sequences([(before, *self._spelling.sets_of(literal), behind) for literal in literals])
+            self._add_sequences([(before, *self._spelling.sets_of(literal), after) for literal in literals])
         if len(literals) >= _TRIE_FROM or not (are_few or is_single):
-            self._add_trie(b"\n".join([*literals, b""]), before, behind)
+            self._add_trie(b"\n".join([*literals, b""]), before, after)
 
     def add_exact(self, sequences: list[ByteSets]) -> bool:
-        """Adds finders with the matches of some sequences. Returns whether there are any."""
+        """Adds finders that match exactly the given sequences. Returns False if no finder supports them."""
         literals = list(map(self._spelling.longest_literal, sequences))
-        before, *_, behind = sequences[0] if sequences else (ALL, ALL)
+        before, *_, after = sequences[0] if sequences else (ALL, ALL)
         pairs = zip(sequences, literals, strict=True)
-        if all((sets[0], sets[-1], len(sets)) == (before, behind, len(literal) + 2) for sets, literal in pairs):
-            self.add_literals(literals, before, behind)
+        # Sequences that are plain literals with a common context can use the literal finders.
+        if all((sets[0], sets[-1], len(sets)) == (before, after, len(literal) + 2) for sets, literal in pairs):
+            self.add_literals(literals, before, after)
             return True
         if fits := len(sequences) <= SEQUENCES_MAX and max(map(len, sequences)) <= POSITIONS_MAX:
             self._add_sequences(sequences)
         return fits
 
     def add_prefilter(self, sequences: list[ByteSets]) -> None:
-        """Adds finders that find at least the lines with one of some sequences."""
+        """Adds finders that find every line with one of the sequences, and possibly other lines."""
         if self.add_exact(sequences):
             return
         self._add_sequences(merged(sequences, POSITIONS_MAX))
@@ -218,12 +226,13 @@ class _Finders:
     def _add_sequences(self, sequences: list[ByteSets]) -> None:
         self.makers.append(functools.partial(SequenceFinder, sorted(sequences)))
 
-    def _add_trie(self, literals: bytes, before: int, behind: int) -> None:
+    def _add_trie(self, literals: bytes, before: int, after: int) -> None:
+        """Adds a trie of LF-terminated literals, which threads share. Raises BudgetError if it is too large."""
         self.memory_bytes += trie_bytes(literals)
         if len(literals) > TRIE_BYTES_MAX or self.memory_bytes > self._memory_bytes_max:
             from mrcore.base.config import show_size
 
-            what = f"not enough memory: the tables for the patterns take {show_size(self.memory_bytes)}"
-            raise BudgetError(f"{what}: raise --memory to twice that, or search for fewer patterns at a time")
-        trie = TrieFinder(literals, before, behind, self._ignores_case)
+            problem = f"not enough memory: the tables for the patterns take {show_size(self.memory_bytes)}"
+            raise BudgetError(f"{problem}: raise --memory to twice that, or search for fewer patterns at a time")
+        trie = TrieFinder(literals, before, after, self._ignores_case)
         self.makers.append(lambda: trie)
