@@ -84,10 +84,14 @@ def _bytes_of(leaf: int | Anchor) -> Node:
         for point in range(first, last + 1):
             encoded = chr(point).encode()
             by_length.setdefault(len(encoded), []).append(encoded)
-    branches = [
-        Concat(tuple([sum([1 << byte for byte in sorted({*position})]) for position in zip(*characters, strict=True)]))
-        for characters in by_length.values()
-    ]
+    # Each encoded length becomes one branch, which allows at each position the bytes that any character has there.
+    branches: list[Concat] = []
+    for characters in by_length.values():
+        byte_sets: list[int] = []
+        for position in zip(*characters, strict=True):
+            distinct_bytes = sorted({*position})
+            byte_sets.append(sum([1 << byte for byte in distinct_bytes]))
+        branches.append(Concat(tuple(byte_sets)))
     return branches[0] if len(branches) == 1 else Choice(tuple(branches))
 
 

@@ -80,11 +80,12 @@ def _cannot_overtake(node: Node) -> bool:
         return True
     if (sequences := Expander(_ALTERNATIVES_MAX, _ALTERNATIVE_BYTES_MAX).exact(node)) is None:
         return False
-    return not any(
-        all(map(operator.and_, inner[1:-1], outer[1 + offset :]))
-        for inner, outer in itertools.product(sequences, repeat=2)
-        for offset in range(len(outer) - len(inner))
-    )
+    for inner, outer in itertools.product(sequences, repeat=2):
+        for offset in range(len(outer) - len(inner)):
+            # The first and the last set of a sequence are only its context.
+            if all(map(operator.and_, inner[1:-1], outer[1 + offset :])):
+                return False
+    return True
 
 
 def _longest(node: Node) -> float:
@@ -125,21 +126,15 @@ class _EmptyRemover:
         if isinstance(node, Choice):
             return Choice(tuple(map(self.nonempty, node.branches)))
         if isinstance(node, Concat):  # one branch for each item that can be the first to consume a byte
-            return Choice(
-                tuple(
-                    [
-                        Concat(
-                            (
-                                *map(self._empty, node.items[:index]),
-                                self.nonempty(item),
-                                *map(self._whole, node.items[index + 1 :]),
-                            )
-                        )
-                        for index, item in enumerate(node.items)
-                        if not isinstance(item, Anchor)
-                    ]
-                )
-            )
+            branches: list[Node] = []
+            for index, item in enumerate(node.items):
+                if isinstance(item, Anchor):
+                    continue
+                empty_prefix = list(map(self._empty, node.items[:index]))
+                first_nonempty = self.nonempty(item)
+                suffix = list(map(self._whole, node.items[index + 1 :]))
+                branches.append(Concat((*empty_prefix, first_nonempty, *suffix)))
+            return Choice(tuple(branches))
         if not isinstance(node, Repeat) or node.most == 0:
             return Choice(())
         if self._needs_empty_copies(node):
