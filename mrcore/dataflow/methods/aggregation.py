@@ -1,4 +1,4 @@
-"""Plans expressions with aggregates in them: columns to aggregate, a grouping, and expressions of its results."""
+"""Plans expressions that contain aggregates in three steps: compute their inputs, group, and combine the results."""
 
 from __future__ import annotations
 
@@ -48,12 +48,12 @@ if TYPE_CHECKING:
 
     Rows = Dataset[Any]
 
-_OF_ROWS_REMEDY = "use it in with_columns(), or aggregate it, as implode() does to a list"
+_OF_ROWS_REMEDY = "use it in with_columns(), or aggregate it, for example into a list with implode()"
 
 
 def aggregates_in(expression: Any) -> list[Aggregated]:
-    """Returns the aggregates of an expression; a UDF has none."""
-    return [one for one in placeholders_in(expression) if isinstance(one, Aggregated)]
+    """Returns the outermost aggregates in an expression. A UDF has none."""
+    return [leaf for leaf in placeholders_in(expression) if isinstance(leaf, Aggregated)]
 
 
 def aggregate(
@@ -64,49 +64,60 @@ def aggregate(
     *,
     is_whole: bool = True,
 ) -> Rows:
-    """Returns a row for each group, with its keys and a column for each result.
+    """Plans ``agg()``. Returns one row per group, with its keys and a column for each result.
 
     Args:
-        results: expressions of aggregates and keys.
-        group: groups rows, given objects such as ``mr.sum("v")`` by name.
-        is_whole: the keys alone make the groups, without windows.
+        results: the output expressions by name, built from aggregates and keys.
+        group: a function that groups rows, given aggregate objects such as ``mr.sum("v")`` by output name.
+        is_whole: true if the groups are defined by the keys alone, and false if they are also split into time windows.
     """
     results = with_lists(results, implodes=bool(keys) and is_whole)
     for name, result in results.items():
         if callable(result) or not (placeholders_in(result) or columns_in(result)):
-            given = result if callable(result) else result.object if isinstance(result, Lit) else Expr(result)
-            raise UsageError(f"{name}={given!r} is not a column aggregate, such as mr.len() or mr.col('v').sum()")
-        if loose := [one for one in columns_in(result) if one not in keys or not aggregates_in(result)]:
-            raise UsageError(f"{name}: column {loose[0]!r} needs an aggregate, as in mr.col({loose[0]!r}).sum()")
-        for one in [one for one in placeholders_in(result) if not isinstance(one, Aggregated)]:
-            raise misplaced(one)
-        for one in [one for one in aggregates_in(result) if one.is_window]:
-            raise UsageError(f"{name}: {one.name} has a value for each row: {_OF_ROWS_REMEDY}")
+            offender = result if callable(result) else result.object if isinstance(result, Lit) else Expr(result)
+            raise UsageError(f"{name}={offender!r} is not a column aggregate, such as mr.len() or mr.col('v').sum()")
+        if unaggregated := [
+            column_name for column_name in columns_in(result) if column_name not in keys or not aggregates_in(result)
+        ]:
+            raise UsageError(
+                f"{name}: column {unaggregated[0]!r} needs an aggregate, as in mr.col({unaggregated[0]!r}).sum()"
+            )
+        for leaf in [leaf for leaf in placeholders_in(result) if not isinstance(leaf, Aggregated)]:
+            raise misplaced(leaf)
+        for leaf in [leaf for leaf in aggregates_in(result) if leaf.is_window]:
+            raise UsageError(f"{name}: {leaf.name} has a value for each row: {_OF_ROWS_REMEDY}")
     rows, results = _with_inner(rows, keys, results, is_whole=is_whole)
-    parts = _Parts(rows, [*keys, *results])
-    made = {name: parts.result_of(name, result) for name, result in results.items()}
-    groups = group(rows.with_columns(**parts.inputs) if parts.inputs else rows, parts.aggregates)
-    if list(parts.aggregates) == list(made) and all(one == Col(name) for name, one in made.items()):
+    builder = _Parts(rows, [*keys, *results])
+    outputs = {name: builder.result_of(name, result) for name, result in results.items()}
+    groups = group(rows.with_columns(**builder.inputs) if builder.inputs else rows, builder.aggregates)
+    if list(builder.aggregates) == list(outputs) and all(output == Col(name) for name, output in outputs.items()):
         return groups
-    shown = [one.name for one in columns_of(groups.plan) or () if one.name not in parts.aggregates] or keys
-    return groups.select(*[Expr(Col(name)) for name in shown], **{name: Expr(one) for name, one in made.items()})
+    key_columns = [
+        field.name for field in columns_of(groups.plan) or () if field.name not in builder.aggregates
+    ] or keys
+    return groups.select(
+        *[Expr(Col(name)) for name in key_columns], **{name: Expr(output) for name, output in outputs.items()}
+    )
 
 
 def with_lists(results: Mapping[str, Any], *, implodes: bool) -> dict[str, Any]:
-    """Returns the results of ``agg()`` with an aggregate in place of each one that stands for a list."""
+    """Converts ``top_k()`` results of ``agg()`` to list aggregates. With ``implodes``, per-row results too."""
     return {name: top_k_list(result) or (_listed(result) if implodes else result) for name, result in results.items()}
 
 
 def _listed(result: Any) -> Any:
-    """Returns a result of ``agg()``. One that has a value for each row stands for the list of these."""
-    is_of_rows = isinstance(result, Filtered) or (not placeholders_in(result) and columns_in(result))
-    return aggregated("implode", result) if is_of_rows else result
+    """Wraps a per-row expression in ``implode()``, which lists its values. Other expressions are unchanged."""
+    is_per_row = isinstance(result, Filtered) or (not placeholders_in(result) and columns_in(result))
+    return aggregated("implode", result) if is_per_row else result
 
 
 def _with_inner(
     rows: Rows, keys: Sequence[str], results: Mapping[str, Any], *, is_whole: bool
 ) -> tuple[Rows, dict[str, Any]]:
-    """Makes columns of the arguments of aggregates that have aggregates themselves, as ``v.diff().mean()`` has."""
+    """Computes the aggregates nested in other aggregates, as in ``v.diff().mean()``, as temporary columns.
+
+    Returns the rows with those columns, and the results rewritten to read them.
+    """
     columns = dict[str, Expr]()
 
     def argument(inner: Expression) -> Expression:
@@ -123,27 +134,32 @@ def _with_inner(
             return leaf
         return msgspec.structs.replace(leaf, arguments=tuple(map(argument, leaf.arguments)))
 
-    made = {name: with_leaves(one, change) for name, one in results.items()}
-    return rows.with_columns(**columns) if columns else rows, made
+    rewritten = {name: with_leaves(result, change) for name, result in results.items()}
+    return rows.with_columns(**columns) if columns else rows, rewritten
 
 
 def before_keys(
     rows: Rows, keys: Mapping[str, Any], results: Mapping[str, Any], released: Collection[str] | None = None
 ) -> tuple[Rows | None, dict[str, Any]]:
-    """Lets aggregates read the columns that computed keys replace. A name that is no column means the key.
+    """Makes aggregates read the original column when a computed group key has the same name.
+
+    A name that is not an input column still refers to the key.
 
     Args:
-        released: plans as mrcore 0.11.0 did, where objects such as ``mr.max("v")`` read these keys.
+        released: if given, plan as mrcore 0.11.0 did: aggregate objects such as ``mr.max("v")`` read these keys instead
+            of the original columns.
 
     Returns:
-        The rows with the keys and with copies of such columns, or None if none is read; and results of these rows.
+        The rows with the keys and with copies of the shadowed columns, or None if no aggregate reads such a column; and
+        the results, rewritten to read the copies.
     """
     schema = schema_of(rows.plan)
     key_inputs = {name for key in keys.values() if not callable(key) for name in columns_in(key.unresolved)}
     copies = dict[str, Expr]()
-    optional = dict[str, str]()  # the copies of columns that rows without a schema may lack
+    optional = dict[str, str]()  # the source of each copy, for columns that rows without a schema may lack
 
     def inside(leaf: Col | Lit, *, is_object: bool) -> Expression:
+        """Redirects a column inside an aggregate to a copy of the original, if a key shadows it."""
         if type(leaf) is not Col or leaf.name not in keys or (schema is not None and leaf.name not in schema):
             return leaf
         if is_object and leaf.name in (released or ()):
@@ -168,43 +184,51 @@ def before_keys(
 
 
 def _with_optional_copies(sources: Mapping[str, str], row: dict[str, Any]) -> dict[str, Any]:
+    # Adds a copy of each source column, and a flag "has NAME" for whether the row had that column.
     copies = {name: row.get(source) for name, source in sources.items()}
     return {**row, **copies, **{f"has {name}": source in row for name, source in sources.items()}}
 
 
 def select_aggregated(rows: Rows, columns: Mapping[str, Any], *, keeps: bool) -> Rows:
     """Implements ``select()`` and ``with_columns()`` for expressions with aggregates."""
-    (name, only), *others = columns.items()
-    if not keeps and not others and isinstance(only, Reshaped):
-        found: Rows = getattr(rows.select(**{name: Expr(only.arguments[0])}), only.method)(**dict(only.option))
-        return found
-    if not keeps and not others and isinstance(only, Filtered):
-        both = rows.select(value=Expr(only.arguments[0]), kept=Expr(only.arguments[1]))
-        return both.filter(column("kept")).select(column("value").alias(name))
-    for one in [one for each in columns.values() for one in placeholders_in(each) if not isinstance(one, Aggregated)]:
-        raise misplaced(one)
+    (name, first), *others = columns.items()
+    if not keeps and not others and isinstance(first, Reshaped):
+        reshaped: Rows = getattr(rows.select(**{name: Expr(first.arguments[0])}), first.method)(**dict(first.option))
+        return reshaped
+    if not keeps and not others and isinstance(first, Filtered):
+        flagged = rows.select(value=Expr(first.arguments[0]), kept=Expr(first.arguments[1]))
+        return flagged.filter(column("kept")).select(column("value").alias(name))
+    for leaf in [
+        leaf
+        for expression in columns.values()
+        for leaf in placeholders_in(expression)
+        if not isinstance(leaf, Aggregated)
+    ]:
+        raise misplaced(leaf)
+    # If all columns are aggregates or constants, the result is a single row.
     if not keeps and all(map(_is_of_all_rows, columns.values())):
-        results = {name: Expr(one) for name, one in columns.items() if placeholders_in(one)}
-        constants = {name: Expr(one) for name, one in columns.items() if name not in results}
+        results = {name: Expr(expression) for name, expression in columns.items() if placeholders_in(expression)}
+        constants = {name: Expr(expression) for name, expression in columns.items() if name not in results}
         row = rows.agg(**results)
         return restored(row.with_columns(**constants), [*columns]) if constants else row
-    rows, expressions, before = _with_windows(rows, columns)
+    # Otherwise each aggregate becomes a window column, which has a value in every row.
+    rows, expressions, original_names = _with_windows(rows, columns)
     if not keeps:
         return rows.select(**expressions)
-    return restored(rows.with_columns(**expressions), [*dict.fromkeys(before) | expressions])
+    return restored(rows.with_columns(**expressions), [*dict.fromkeys(original_names) | expressions])
 
 
 def where_aggregated(rows: Rows, condition: Expr) -> Rows:
-    """Implements ``filter()`` for a condition with aggregates, or of several columns."""
+    """Implements ``filter()`` for a condition that contains aggregates or column selectors."""
     parts = expressions_of("filter", rows.plan, [condition]) or _conjuncts(rows, condition._calls)
     if not any(map(aggregates_in, parts)):
-        return rows.filter([Expr(Expr(one).made) for one in parts])  # which refuses other placeholders
-    rows, expressions, before = _with_windows(rows, {str(at): one for at, one in enumerate(parts)})
-    return restored(rows.filter([*expressions.values()]), before)
+        return rows.filter([Expr(Expr(part).made) for part in parts])  # .made raises for other placeholders
+    rows, expressions, original_names = _with_windows(rows, {str(index): part for index, part in enumerate(parts)})
+    return restored(rows.filter([*expressions.values()]), original_names)
 
 
 def _conjuncts(rows: Rows, condition: Expression) -> list[Expression]:
-    """Expands each operand of ``&`` alone, so that a set without columns does not remove the other conditions."""
+    """Expands each operand of ``&`` separately, so that an empty selector does not remove the other conditions."""
     if isinstance(condition, Call) and condition.operation == "and":
         return [part for operand in condition.arguments for part in _conjuncts(rows, operand)]
     return expressions_of("filter", rows.plan, [Expr(condition, EACH)])
@@ -212,22 +236,23 @@ def _conjuncts(rows: Rows, condition: Expression) -> list[Expression]:
 
 def _is_of_all_rows(expression: Any) -> bool:
     """Whether an expression has the same value for all rows."""
-    is_of_row = any(one.is_window for one in aggregates_in(expression))
-    return not (callable(expression) or columns_in(expression) or is_of_row)
+    has_window = any(leaf.is_window for leaf in aggregates_in(expression))
+    return not (callable(expression) or columns_in(expression) or has_window)
 
 
 def _with_windows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict[str, Any], list[str]]:
-    from mrcore.dataflow.methods.window_columns import with_windows  # which plain aggregations do not load
+    """Imports and calls :func:`mrcore.dataflow.methods.window_columns.with_windows`."""
+    from mrcore.dataflow.methods.window_columns import with_windows  # plain aggregations do not need it
 
     return with_windows(rows, expressions)
 
 
 class _Parts:
-    """Collects what a grouping needs for some results.
+    """Collects the input columns and primitive aggregates that a ``group_by`` needs to compute some expressions.
 
     Attributes:
-        inputs: the columns to compute before it.
-        aggregates: objects such as ``mr.sum("v")``, by the name of their column.
+        inputs: the columns to compute before grouping.
+        aggregates: aggregate objects such as ``mr.sum("v")``, by output column.
     """
 
     def __init__(self, rows: Rows, taken: Sequence[str]) -> None:
@@ -236,36 +261,40 @@ class _Parts:
         self._taken = (*taken, *(self._schema or ()))
         self.inputs: dict[str, Expr] = {}
         self.aggregates: dict[str, Any] = {}
-        self._names: dict[Any, str] = {}  # of the inputs and the aggregates so far
-        self._free = ""  # the name of the current result, until an aggregate has it
+        self._names: dict[Any, str] = {}  # the column of each input and aggregate added so far, for reuse
+        self._free = ""  # the current result's name, until its first aggregate claims it
 
     def result_of(self, name: str, result: Expression) -> Expression:
-        """Returns a result as an expression of the grouping's columns."""
+        """Registers the aggregates of ``result``, and returns it as an expression over their output columns."""
         self._free = name
         return with_leaves(result, lambda leaf: self._lowered(leaf).made if isinstance(leaf, Aggregated) else leaf)
 
-    def _lowered(self, found: Aggregated) -> Expr:
-        """Returns what Polars computes, of aggregates that ignore nulls."""
-        if found.method == "of":
-            return self._given(found)
-        method = found.method
-        values = as_read(self._plan, found.arguments[0])
+    def _lowered(self, placeholder: Aggregated) -> Expr:
+        """Lowers an aggregate with Polars semantics to an expression over primitive aggregates that ignore nulls."""
+        if placeholder.method == "of":
+            return self._given(placeholder)
+        method = placeholder.method
+        values = as_read(self._plan, placeholder.arguments[0])
         unfiltered = values
         is_null = values.is_null()
-        for condition in map(Expr, found.arguments[1:]):
+        # Implement filter() by turning the rejected rows into nulls.
+        for condition in map(Expr, placeholder.arguments[1:]):
             values = when(condition).then(values)
             is_null = when(condition).then(is_null)
         kind = self._type_of(values)
         if method == "implode" and kind is None:
-            raise UsageError(f"{found.name} needs a column of a known type: write mr.collect(), which leaves out nulls")
+            raise UsageError(
+                f"{placeholder.name} needs a column of a known type: write mr.collect(), which leaves out nulls"
+            )
         if method in ("sum", "mean", "median", "quantile", "std", "var") and is_bool(self._plan, values.made):
             values = (values & True).cast(int)
         match method:
             case "len":
-                return self._of("count", is_null.cast(int) if found.arguments[1:] else None)
+                return self._of("count", is_null.cast(int) if placeholder.arguments[1:] else None)
             case "sum":
                 return self._of("sum", values).fill_null(0)
-            case "max" if kind == "float":  # NaN exceeds all numbers, but is the result only if there are no others
+            # NaN compares above all numbers, but must be the result only if all values are NaN.
+            case "max" if kind == "float":
                 return -self._of("min", -values)
             case "first" | "last":
                 has_value = when(self._of(method, is_null.cast(int)) == 0)
@@ -273,20 +302,21 @@ class _Parts:
                     return has_value.then(self._of(method, values))
                 if not self._plan.is_bounded:
                     remedy = f"mr.{method}(COLUMN) takes values of JSON, and skips nulls"
-                    raise UsageError(f"{found.name} is not defined for lists and objects in a stream: {remedy}")
+                    raise UsageError(f"{placeholder.name} is not defined for lists and objects in a stream: {remedy}")
                 return call("list.if_present", self._of(method, values), has_value.then(0))
             case "implode":
+                # collect skips nulls, so collect the filled values and the null flags, and recombine them.
                 flags, filled = apart_from_nulls(unfiltered, kind or "")
                 if kind == "json" and not self._is_valid(filled):  # no nested value can stand in for a null
                     filled = unfiltered
-                for condition in map(Expr, found.arguments[1:]):
+                for condition in map(Expr, placeholder.arguments[1:]):
                     flags = when(condition).then(flags)
                     filled = when(condition).then(filled)
                 return call("list.with_nulls", self._of("collect", filled), self._of("collect", flags))
             case "top_k":
-                count = self._of("count", is_null.cast(int) if found.arguments[1:] else None)
-                largest = self._of("top", values, str(max(found.option, 1)))
-                return call("list.padded_slice", largest, 0, count.clip(upper_bound=found.option), "")
+                count = self._of("count", is_null.cast(int) if placeholder.arguments[1:] else None)
+                largest = self._of("top", values, str(max(placeholder.option, 1)))
+                return call("list.padded_slice", largest, 0, count.clip(upper_bound=placeholder.option), "")
             case "null_count":
                 return self._of("sum", is_null.cast(int)).fill_null(0)
             case "n_unique" | "approx_n_unique":
@@ -297,44 +327,48 @@ class _Parts:
             case "all":
                 return self._of("min", (values & True).cast(int)).fill_null(1) == 1
             case "quantile":
-                return self._of(found.option[0], values, found.option[1])
-            case "std" | "var" if found.option != 1:
+                return self._of(placeholder.option[0], values, placeholder.option[1])
+            case "std" | "var" if placeholder.option != 1:
+                # The primitive divides by n - 1. Rescale it to n - ddof.
                 count = self._of("count", values)
-                share = when(count > found.option).then((count - 1) / (count - found.option))
-                return self._of(method, values).fill_null(0.0) * (share if method == "var" else share.sqrt())
+                correction = when(count > placeholder.option).then((count - 1) / (count - placeholder.option))
+                return self._of(method, values).fill_null(0.0) * (correction if method == "var" else correction.sqrt())
         return self._of(method, values)
 
-    def _given(self, found: Aggregated) -> Expr:
-        """Returns the column of an object such as ``mr.sum("v")``, which may have expressions for its columns."""
+    def _given(self, placeholder: Aggregated) -> Expr:
+        """Registers an object such as ``mr.sum("v")``, whose inputs may be expressions. Returns its output column."""
         import copy
 
-        made = copy.copy(found.option)
-        function = identify(made)
+        aggregator = copy.copy(placeholder.option)
+        function = identify(aggregator)
         takes_numbers = function is not None and AGGREGATES[function[0]].takes == "numbers"
-        for attribute, argument in zip(("column", "other"), found.arguments, strict=False):
+        for attribute, argument in zip(("column", "other"), placeholder.arguments, strict=False):
             values = Expr(argument)
             if takes_numbers and self._has_truth_values(values):
                 values = (values & True).cast(int)
-            setattr(made, attribute, self._column_of(values))
-        return Expr(Col(self._add(made)))
+            setattr(aggregator, attribute, self._column_of(values))
+        return Expr(Col(self._add(aggregator)))
 
     def _of(self, function: str, values: Expr | None, argument: str = "") -> Expr:
+        """Returns the output column of the primitive aggregate ``function`` over ``values``, adding it if it is new."""
         key = function, None if values is None else self._column_of(values), argument
         if key not in self._names:
             self._names[key] = self._add(AGGREGATES[function].build(key[1], argument))
         return Expr(Col(self._names[key]))
 
-    def _add(self, made: Any) -> str:
+    def _add(self, aggregator: Any) -> str:
+        """Registers an aggregate object, and returns the name of its output column."""
         name = self._free or unused_name(f"aggregate {len(self.aggregates) + 1}", self._taken)
         self._free = ""
-        self.aggregates[name] = made
+        self.aggregates[name] = aggregator
         return name
 
     def _column_of(self, values: Expr) -> str:
-        made = values.made
-        if isinstance(made, Col):
-            return made.name
-        key = repr(made)  # in which 1, 1.0 and True differ
+        """Returns the name of the input column that holds ``values``, adding a temporary column if necessary."""
+        expression = values.made
+        if isinstance(expression, Col):
+            return expression.name
+        key = repr(expression)  # unlike ==, repr() distinguishes 1, 1.0 and True
         if key not in self._names:
             name = unused_name(f"value {len(self.inputs) + 1}", self._taken)
             self._names[key] = name
@@ -342,6 +376,7 @@ class _Parts:
         return self._names[key]
 
     def _has_truth_values(self, values: Expr) -> bool:
+        """Whether an expression is bool, or is a text column of ``true`` and ``false``."""
         expression = values.made
         return (
             has_truth_values(self._plan, expression.name)
@@ -350,6 +385,7 @@ class _Parts:
         )
 
     def _is_valid(self, values: Expr) -> bool:
+        """Whether an expression passes type checking. It is false if the schema is unknown."""
         try:
             return self._type_of(values) is not None
         except UsageError:

@@ -1,7 +1,7 @@
-"""Hands the rows of a dataset to other libraries through the Arrow PyCapsule interface.
+"""Exports the rows of a dataset to other libraries through the Arrow PyCapsule interface.
 
-Consumers such as DuckDB open several streams, and read only the schema of most. So a stream runs its job when the first
-batch is asked for. The job leaves Arrow files, and the stream holds one batch of them at a time.
+Consumers such as DuckDB open several Arrow streams, and read only the schema from most of them. The job therefore runs
+only when the first batch is requested. It writes Arrow files, which the stream then reads one batch at a time.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 def reader_of(dataset: Dataset[Any]) -> Any:
     """Returns a ``pyarrow.RecordBatchReader`` of the rows.
 
-    If only their values tell the types of the columns, the job runs now, and its rows are held in memory.
+    If the column types can only be inferred from the values, the job runs now, and its rows are held in memory.
 
     Raises:
         UsageError: pyarrow is missing, or the dataset is a stream.
@@ -51,6 +51,7 @@ def reader_of(dataset: Dataset[Any]) -> Any:
 
 
 def _batches(end: Write) -> Iterator[Any]:
+    """Runs the job on the first iteration, and yields its output as Arrow record batches."""
     sink = BatchSink(end.columns)
     options = options_of(None, None)
     run_now((job_graph(end, options), options, [sink]))

@@ -38,21 +38,23 @@ if TYPE_CHECKING:
     Sides = Sequence[OperandColumns]
 
 METHOD = "join_asof"
-DISTANCE_MAX = (1 << 64) - 1  # between two ints
+DISTANCE_MAX = (1 << 64) - 1  # the largest difference between two int64 values
 
 
 def key_names(both: Any, left: Any, right: Any, argument: str) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Returns the names of the left and the right columns, which are given for both sides or for each.
+    """Returns the left and the right key columns, given either names for ``both`` sides, or ``left`` and ``right``.
 
     Args:
-        argument: ``on`` or ``by``.
+        argument: the argument being resolved, ``on`` or ``by``, which selects the checks.
     """
-    common, of_left, of_right = [plain_names(METHOD, [given]) for given in (both, left, right)]
-    names = (common or of_left, common or of_right)
-    if argument == "on" and ((common and of_left + of_right) or list(map(len, names)) != [1, 1]):
+    common, left_names, right_names = [plain_names(METHOD, [value]) for value in (both, left, right)]
+    names = (common or left_names, common or right_names)
+    if argument == "on" and ((common and left_names + right_names) or list(map(len, names)) != [1, 1]):
         raise UsageError("join_asof() needs one column to search by: pass on='column', or left_on and right_on")
-    if (common and of_left + of_right) or len(names[0]) != len(names[1]):
-        raise UsageError("join_asof() got different keys for its sides: pass by, or by_left and by_right of one length")
+    if (common and left_names + right_names) or len(names[0]) != len(names[1]):
+        raise UsageError(
+            "join_asof() got different keys for its sides: pass by, or by_left and by_right of equal length"
+        )
     return names
 
 
@@ -70,7 +72,7 @@ def join_asof(
     grace: Any = None,
     delete: Any = None,
 ) -> Rows:
-    """Returns the join. The first three arguments have an item for the left side, and one for the right side."""
+    """Plans an as-of join. ``inputs``, ``on`` and ``by`` are each a pair of the left and the right side."""
     if strategy not in STRATEGIES:
         raise UsageError(f"join_asof(strategy={strategy!r}): use 'backward', 'forward' or 'nearest'")
     if strategy != "backward" and not all(rows.plan.is_bounded for rows in inputs):
@@ -81,53 +83,65 @@ def join_asof(
     if strategy != "backward" and delete is not None:
         raise UsageError(f"join_asof(strategy={strategy!r}) cannot take delete=, which ends a version: use 'backward'")
     grace_us = TIME_MAX if grace is None else parse_duration(grace, "grace")
-    keys = [(*own_by, *own_on) for own_by, own_on in zip(by, on, strict=True)]
-    names = [OperandColumns(METHOD, rows).names for rows in inputs]  # which refuses rows of unknown columns
-    for rows, own_keys in zip(inputs, keys, strict=True):
-        check_keys_of(rows.plan, own_keys)
-    versions, flag = with_delete_flag(METHOD, inputs[1], delete, keys[1])
-    if flag:
-        names[1] = [old for old in names[1] if old != flag]
+    keys = [(*side_by, *side_on) for side_by, side_on in zip(by, on, strict=True)]
+    names = [OperandColumns(METHOD, rows).names for rows in inputs]  # raises if the columns are unknown
+    for rows, side_keys in zip(inputs, keys, strict=True):
+        check_keys_of(rows.plan, side_keys)
+    versions, delete_flag = with_delete_flag(METHOD, inputs[1], delete, keys[1])
+    if delete_flag:
+        names[1] = [old for old in names[1] if old != delete_flag]
     dropped = {*by[1], *(on[1] if coalesce and on[0] == on[1] else ())}
-    taken = [(old + suffix if old in names[0] else old, old) for old in names[1] if old not in dropped]
-    _check_names([*names[0], *[new for new, _ in taken]])
-    dataset = type(inputs[0])
-    fitted = fit_join_keys([inputs[0].plan, versions.plan], keys)
+    right_outputs = [(old + suffix if old in names[0] else old, old) for old in names[1] if old not in dropped]
+    _check_names([*names[0], *[new for new, _ in right_outputs]])
+    dataset_class = type(inputs[0])
+    coerced = fit_join_keys([inputs[0].plan, versions.plan], keys)
     times = (on[0][0], on[1][0])
-    if strategy == "backward" and is_by_event_time(fitted, times):
-        sides = [dataset(side) for side in fitted]
-        if flag:
-            sides[1] = dataset(nodes.Select(fitted[1], (*[(old, Col(old)) for old in names[1]], (DELETED, Col(flag)))))
-        return dataset(
+    # Streams, and batch jobs that search by event time, use the keyed streaming operator.
+    if strategy == "backward" and is_by_event_time(coerced, times):
+        sides = [dataset_class(side) for side in coerced]
+        if delete_flag:
+            sides[1] = dataset_class(
+                nodes.Select(coerced[1], (*[(old, Col(old)) for old in names[1]], (DELETED, Col(delete_flag))))
+            )
+        return dataset_class(
             asof_join(
-                sides, times, by, dict(taken), tolerance=tolerance, grace=grace_us, allows_equal=allows_equal, name=name
+                sides,
+                times,
+                by,
+                dict(right_outputs),
+                tolerance=tolerance,
+                grace=grace_us,
+                allows_equal=allows_equal,
+                name=name,
             )
         )
-    left, right = [OperandColumns(METHOD, dataset(side)) for side in fitted]
+    # Otherwise use the batch operator, with keys converted to comparable temporary columns.
+    left, right = [OperandColumns(METHOD, dataset_class(side)) for side in coerced]
     by_columns = [_equal_keys((left, right), pair) for pair in zip(*by, strict=True)]
     left_on, right_on = _times((left, right), times)
     if left.field(left_on).column.type in ("string", "binary") and (strategy == "nearest" or tolerance is not None):
         raise UsageError(f"join_asof(): {times[0]!r} is text, which has no distances: convert it with timestamp()")
     distance = None if tolerance is None else _distance(tolerance, left, left_on, times[0])
     right_by = tuple([name for _, name in by_columns])
-    # The operator takes null for a key like any other, so these rows must not be there.
+    # The operator treats null as an ordinary key, so remove the right rows that have a null key or time.
     matchable = right.projected().filter([column(name).is_not_null() for name in (*right_by, right_on)])
     step = SingleJoin(
         tuple(names[0]),
         tuple([name for name, _ in by_columns]),
         right_by,
-        tuple(taken),
+        tuple(right_outputs),
         Asof(left_on, right_on, strategy, bool(allows_equal), distance),
     )
-    if flag:
-        return _join_live_versions(left.projected(), matchable, step, flag)
-    return dataset(nodes.Over((left.projected().plan, matchable.plan), step))
+    if delete_flag:
+        return _join_live_versions(left.projected(), matchable, step, delete_flag)
+    return dataset_class(nodes.Over((left.projected().plan, matchable.plan), step))
 
 
 def _join_live_versions(left: Rows, right: Rows, step: SingleJoin, flag: str) -> Rows:
     """Returns a join in which a row whose match is a deletion gets nulls.
 
-    No expression sets nested values to null. So a first join fetches the flag, and a second one has it in its key.
+    No expression can set nested values to null, so this takes two joins. The first fetches the delete flag of each
+    row's match. The second has that flag in its key and joins only non-deletions, so flagged rows match nothing.
     """
     names = tuple(OperandColumns(METHOD, left).names)
     fetched = unused_name(flag, [*names, *dict(step.taken)])
@@ -137,13 +151,14 @@ def _join_live_versions(left: Rows, right: Rows, step: SingleJoin, flag: str) ->
 
 
 def _check_names(names: Sequence[str]) -> None:
+    """Raises ``UsageError`` if the output of the join has a duplicate column name."""
     if len(set(names)) < len(names):
-        twice = next(name for name in names if names.count(name) > 1)
-        raise UsageError(f"duplicate column name in a join: {twice!r}: rename one with select(), or write suffix=")
+        duplicate = next(name for name in names if names.count(name) > 1)
+        raise UsageError(f"duplicate column name in a join: {duplicate!r}: rename one with select(), or write suffix=")
 
 
 def _equal_keys(sides: Sides, names: Sequence[str]) -> list[str]:
-    """Returns a column of each side, in which the values of these are compared for equality."""
+    """Converts a pair of ``by`` columns so that they can be compared for equality. Returns the new column names."""
     columns = [side.of(column(name)) for side, name in zip(sides, names, strict=True)]
     if any(side.field(name).column.type == "json" for side, name in zip(sides, columns, strict=True)):
         operation = "dt.to_microseconds" if sides[0].field(columns[0]).logical.unit == TIMEDELTA else "json_key"
@@ -152,7 +167,7 @@ def _equal_keys(sides: Sides, names: Sequence[str]) -> list[str]:
 
 
 def _times(sides: Sides, names: Sequence[str]) -> list[str]:
-    """Returns a column of each side, in which the values of these are searched."""
+    """Converts the pair of ``on`` columns to one sortable type. Returns the new column names."""
     columns = [side.sort_key(parsed_times(side, name)) for side, name in zip(sides, names, strict=True)]
     types = {side.field(name).column.type for side, name in zip(sides, columns, strict=True)}
     if wide := types.intersection(WIDE_TYPES):
@@ -162,32 +177,34 @@ def _times(sides: Sides, names: Sequence[str]) -> list[str]:
     return _of_one_type(sides, columns, names)
 
 
-def _of_one_type(sides: Sides, columns: list[str], shown: Sequence[str]) -> list[str]:
-    """Returns a column of each side; ints that meet floats are compared as floats, as in other joins."""
+def _of_one_type(sides: Sides, columns: list[str], names: Sequence[str]) -> list[str]:
+    """Returns a pair of key columns with the same type. Ints compared with floats become floats, as in other joins."""
     kinds = [side.field(name).column.type for side, name in zip(sides, columns, strict=True)]
     if kinds[0] == kinds[1]:
         return columns
     if all(kind in NUMBERS for kind in kinds):
         return [side.of(column(name).cast(float)) for side, name in zip(sides, columns, strict=True)]
     raise UsageError(
-        f"join keys differ in type: {shown[0]!r} is {kinds[0]}, and {shown[1]!r} is {kinds[1]}: convert one with cast()"
+        f"join keys differ in type: {names[0]!r} is {kinds[0]}, and {names[1]!r} is {kinds[1]}: convert one with cast()"
     )
 
 
-def _distance(tolerance: Any, left: OperandColumns, name: str, shown: str) -> int | float:
-    """Returns a tolerance in the units of the column that is searched."""
+def _distance(tolerance: Any, left: OperandColumns, name: str, display_name: str) -> int | float:
+    """Converts the ``tolerance`` argument to the units of the search column ``name``."""
     kind = left.field(name).column.type
-    unit = left.field(left.of(column(shown))).logical.unit
-    lengths = {"timestamp": 1, "date": DAY, TIMEDELTA: 1, DAYS: DAY, SECONDS: UNITS["s"]}  # in microseconds
-    length = lengths.get(unit or kind)
+    unit = left.field(left.of(column(display_name))).logical.unit
+    unit_lengths = {"timestamp": 1, "date": DAY, TIMEDELTA: 1, DAYS: DAY, SECONDS: UNITS["s"]}  # in microseconds
+    unit_us = unit_lengths.get(unit or kind)
     if isinstance(tolerance, str | datetime.timedelta):
-        if length is None:
-            raise UsageError(f"join_asof(tolerance={tolerance!r}): {shown!r} is of type {kind}: write a number")
-        distance = Decimal(parse_duration(tolerance, "tolerance")) / length
-    elif length == 1:
-        raise UsageError(f'join_asof(tolerance={tolerance!r}): {shown!r} has times: write a duration, such as "5s"')
+        if unit_us is None:
+            raise UsageError(f"join_asof(tolerance={tolerance!r}): {display_name!r} is of type {kind}: write a number")
+        distance = Decimal(parse_duration(tolerance, "tolerance")) / unit_us
+    elif unit_us == 1:
+        raise UsageError(
+            f'join_asof(tolerance={tolerance!r}): {display_name!r} has times: write a duration, such as "5s"'
+        )
     elif isinstance(tolerance, int | float | Decimal) and not math.isnan(tolerance) and tolerance >= 0:
-        distance = Decimal(str(tolerance + 0))  # as it was written, and a bool as a number
+        distance = Decimal(str(tolerance + 0))  # str() keeps the digits as written, and + 0 converts a bool
     else:
         raise UsageError(f"join_asof(tolerance={tolerance!r}): write a number that is not negative, or a duration")
     return float(distance) if kind == "float" else int(min(distance.scaleb(scale_of(kind)), Decimal(DISTANCE_MAX)))

@@ -16,20 +16,28 @@ if TYPE_CHECKING:
     from mrcore.formats.row_form import Column
     from mrcore.plan.nodes import Node
 
+# The pseudo-type of a column in which schema inference saw no value.
 UNSEEN = "unseen"
 
 
 def types_of(columns: Iterable[Column]) -> dict[str, str]:
     """Returns the types of columns by name; :data:`UNSEEN` where schema inference saw no value."""
-    return {one.name: UNSEEN if one.unseen else one.type for one in columns if not one.name.startswith(HIDDEN)}
+    return {
+        column.name: UNSEEN if column.unseen else column.type
+        for column in columns
+        if not column.name.startswith(HIDDEN)
+    }
 
 
 def key_types(plan: Node) -> dict[str, str] | None:
-    """Returns :func:`types_of` the columns as groups, joins and sorts take them: timedeltas count microseconds."""
+    """Returns the column types as grouping, joining and sorting see them, or None if they are unknown.
+
+    They are the same as from :func:`types_of`, except that timedeltas are ints (microseconds).
+    """
     columns = fields_of(plan)
     if columns is None:
         return None
-    timedeltas = [one.name for one in columns if one.type == "json" and is_timedelta(plan, one.name)]
+    timedeltas = [column.name for column in columns if column.type == "json" and is_timedelta(plan, column.name)]
     return types_of(columns) | dict.fromkeys(timedeltas, "int")
 
 
@@ -50,7 +58,7 @@ def has_truth_values(plan: Node, name: str) -> bool:
 
 
 def check_scored(plan: Node, expression: Expression) -> None:
-    """Checks the columns of an expression on rows that have no schema only because of ``score()``."""
+    """Checks that an expression's columns exist, for rows whose schema is unknown only because of ``score()``."""
     from mrcore.engine.expr.expressions import columns_in
     from mrcore.plan.untyped_scores import scored_columns
 
@@ -58,39 +66,41 @@ def check_scored(plan: Node, expression: Expression) -> None:
     if names is None:
         return
     for name in columns_in(expression):
-        if name.partition(".")[0] not in names:  # only the job knows the members of a score
+        if name.partition(".")[0] not in names:  # the fields of a score are known only at run time
             check_column(name, dict.fromkeys(names, UNSEEN))
 
 
 def check_column(name: str, types: dict[str, str] | None, *, is_counted: bool = False, is_key: bool = False) -> None:
-    """Checks that a column exists and has values of one type, as far as columns are known.
+    """Checks that a column exists and is scalar. If ``types`` is None, it checks only that the name is a str.
 
     Args:
-        is_counted: the values of the column are only counted, or passed on.
-        is_key: they are only compared for equality, so they may have several types.
+        is_counted: the values are only counted or passed through, so they need not be scalar.
+        is_key: the values are only compared for equality, so they may have mixed types.
 
     Raises:
-        UsageError: it does not. The error names the columns that there are.
+        UsageError: the column is not scalar, or is missing. In that case the error suggests existing columns.
     """
     if not isinstance(name, str):
         raise UsageError(f"a column name must be a str, got {name!r}")
     if types is None:
         return
     if name not in types:
-        known = f"the columns are {', '.join(types)}" if types else "the input has no rows: declare the column types"
-        raise UsageError(f"no column {name!r}{did_you_mean(name, types, known)}")
+        hint = f"the columns are {', '.join(types)}" if types else "the input has no rows: declare the column types"
+        raise UsageError(f"no column {name!r}{did_you_mean(name, types, hint)}")
     if types[name] == "json" and not is_counted:
-        inner = next((f"use a field, such as {one!r}, or " for one in types if one.startswith(f"{name}.")), "")
-        if is_key and not inner:
+        field_hint = next(
+            (f"use a field, such as {field!r}, or " for field in types if field.startswith(f"{name}.")), ""
+        )
+        if is_key and not field_hint:
             return
-        raise _not_scalar(name, f"{inner}declare a type, such as string, if it is JSON")
+        raise _not_scalar(name, f"{field_hint}declare a type, such as string, if it is JSON")
 
 
 def check_keys_of(plan: Node, names: Sequence[str]) -> None:
-    """Checks that rows can be grouped or joined by columns. Values of JSON may have several types.
+    """Checks that the named columns can be group or join keys. JSON columns may have mixed types.
 
     Raises:
-        UsageError: they cannot.
+        UsageError: a column does not exist, or cannot be a key.
     """
     types = key_types(plan)
     for name in names:
@@ -98,17 +108,20 @@ def check_keys_of(plan: Node, names: Sequence[str]) -> None:
         check_column(name, types, is_key=True)
 
 
-_KEYS = ("", "list of string", "list of int", "list of float", "list of bool")  # Column.arrow of values that JSON has
+# The values of Column.arrow that JSON can represent.
+_KEYS = ("", "list of string", "list of int", "list of float", "list of bool")
 
 
 def refuse_arrow_value(plan: Node, name: str) -> None:
-    """Refuses a column of Parquet or Arrow that has lists, maps, times of day or the like."""
+    """Raises if a Parquet or Arrow column holds values that cannot be keys, such as lists, maps or times of day."""
     schema = schema_of(plan) or NO_COLUMNS
     column = schema.get(name) if isinstance(name, str) else None
     if column is not None and column.type == "json" and column.arrow not in _KEYS and not is_timedelta(plan, name):
-        inner = next((f"use a field, such as {one!r}, or " for one in schema if one.startswith(f"{name}.")), "")
+        field_hint = next(
+            (f"use a field, such as {field!r}, or " for field in schema if field.startswith(f"{name}.")), ""
+        )
         example = f"with_columns(key=key) after: def key(row) -> str: return str(row[{name!r}])"
-        raise _not_scalar(name, f"{inner}convert it with a function, as in {example}")
+        raise _not_scalar(name, f"{field_hint}convert it with a function, as in {example}")
 
 
 def _not_scalar(name: str, remedy: str) -> UsageError:
@@ -118,7 +131,7 @@ def _not_scalar(name: str, remedy: str) -> UsageError:
 def order_of(
     name: str, plan: Node, columns: Sequence[str], descending: bool | Sequence[bool]
 ) -> tuple[tuple[str, bool], ...]:
-    """Returns a sort key: pairs of a column and whether it is descending.
+    """Validates the sort columns of the method ``name``, and returns a ``(column, is descending)`` pair for each.
 
     Raises:
         UsageError: a column does not exist, or ``descending`` has the wrong length.
@@ -128,7 +141,7 @@ def order_of(
         raise UsageError(f"{name}() needs at least one column, and one descending flag for all or for each")
     types = key_types(plan)
     if types is not None:
-        types |= {one.name: one.numbers for one in fields_of(plan) or () if one.numbers}
+        types |= {field.name: field.numbers for field in fields_of(plan) or () if field.numbers}
     for column in columns:
         refuse_arrow_value(plan, column)
         check_column(column, types)

@@ -28,7 +28,9 @@ if TYPE_CHECKING:
 
 @explains_methods
 class CorpusMethods:
-    """A document is a row whose text is in the column ``field``, or a line of text.
+    """The dataset methods that curate a corpus of documents.
+
+    A document is a row whose text is in the column ``field``, or a line of text.
 
     The column may hold a chat. ``field`` may also name several columns, whose texts are joined by line feeds.
     """
@@ -58,29 +60,33 @@ class CorpusMethods:
     ) -> Self:
         """Removes each document that equals or resembles a kept one, and preserves the order of the others.
 
-        Equal texts are found by their XXH3-128, which is not a cryptographic hash. With ``normalize`` and ``near``,
-        words are those of the ``unicode`` tokenizer in lower case, except that each character of a script without
-        spaces (Han, Kana, Thai, Lao, Khmer, Myanmar, the Tai scripts, Javanese, Balinese, Yi and some rarer ones) is a
-        word. Digits and accents count. Texts without words are compared exactly, and a text shorter than ``ngram`` is
-        one shingle. Each bucket of a band holds its first 64 kept documents, which bounds the work on template pages.
+        Equal texts are found by their XXH3-128, which is not a cryptographic hash. With ``normalize`` and ``near``, the
+        text is split by the ``unicode`` tokenizer and lowercased. In scripts without spaces (Han, Kana, Thai, Lao,
+        Khmer, Myanmar, the Tai scripts, Javanese, Balinese, Yi and some rarer ones), each character is a word. Digits
+        and accents are significant. Texts without words are compared exactly, and a text shorter than ``ngram`` is one
+        shingle. Each bucket of a MinHash band holds only its first 64 kept documents, which bounds the work on template
+        pages.
 
         Args:
-            field: the column of the text, such as ``page.body``. Exact duplicates may also be found by integers; an
+            field: the column with the text, such as ``page.body``. For exact duplicates it may also hold integers; an
                 integer equals the string of its digits.
-            of: ``documents``; or ``paragraphs`` or ``lines``, which are removed from their texts. Paragraphs stand
-                between blank lines, which stay. A document that becomes empty is removed.
-            near: the Jaccard similarity of word shingles from which documents are duplicates; None: equal texts.
-            normalize: compare words, without case, punctuation and spacing, as ``near`` does.
-            keep: ``first``, ``longest``, ``max:COLUMN`` or ``min:COLUMN``. ``longest`` counts characters. Numbers rank
-                before strings, null and NaN last, and ties by position.
+            of: the unit to de-duplicate: ``documents``, ``paragraphs`` or ``lines``. Duplicate paragraphs and lines are
+                removed from their texts. Paragraphs are separated by blank lines, which are kept. A document that
+                becomes empty is removed.
+            near: the Jaccard similarity of word shingles at or above which documents are duplicates. With None, only
+                equal texts are duplicates.
+            normalize: compare words, ignoring case, punctuation and spacing, as ``near`` does.
+            keep: which duplicate to keep: ``first``, ``longest``, ``max:COLUMN`` or ``min:COLUMN``. ``longest`` counts
+                characters. Numbers rank before strings, null and NaN rank last, and ties are broken by position.
             within: compare only documents with the same value in this column.
-            against: documents that rank first and count as kept, but are not in the result.
-            against_field: their text column, by default ``field``; or several, which are used as in
-                :meth:`decontaminate`.
-            ngram, bands, rows, seed: of MinHash; by default 5, 14, 8 and 0 for ``near=0.8``. For another similarity,
-                the default is the most rows with which 112 hashes find nine in ten pairs at that similarity.
-            clusters: ``checked``, the default; or ``components``, which keeps one of each connected component.
-            unicode_form: compare texts in ``NFC``, ``NFD``, ``NFKC`` or ``NFKD``. The result keeps them as they are.
+            against: reference documents, which rank first and count as kept, but are not in the result.
+            against_field: the text column of the reference documents, by default ``field``. Several columns are used as
+                in :meth:`decontaminate`.
+            ngram, bands, rows, seed: the MinHash parameters; by default 5, 14, 8 and 0 for ``near=0.8``. For another
+                similarity, the default is the largest number of rows with which 112 hashes find 90% of the pairs at
+                that similarity.
+            clusters: ``checked``, the default; or ``components``, which keeps one document of each connected component.
+            unicode_form: compare texts in ``NFC``, ``NFD``, ``NFKC`` or ``NFKD``. The output texts are unchanged.
 
         Example:
             The document ``p4`` is ``p1`` with one more word.
@@ -112,10 +118,11 @@ class CorpusMethods:
         """Removes the documents that fail a quality rule. The presets are for English prose.
 
         Args:
-            rules: ``gopher``, ``c4`` or ``fineweb``, or several. The last two also remove lines.
-            limits: the limit of a rule by its name, or ``"off"``.
-            stop_words: the words for the rule of that name, or its limit.
-            words: ``blanks``; or ``punctuation``, where each mark is a word. By default as the preset has it.
+            rules: the preset ``gopher``, ``c4`` or ``fineweb``, or several. ``c4`` and ``fineweb`` also remove lines.
+            limits: a new limit, or ``"off"``, for each rule that you name.
+            stop_words: the word list for the ``stop_words`` rule, or that rule's limit.
+            words: how text is split into words: ``blanks``; or ``punctuation``, where each punctuation mark is a word.
+                The default comes from the preset.
 
         Example:
             The document ``p5`` has a single word, and ``p3`` has fewer than 61.
@@ -131,12 +138,12 @@ class CorpusMethods:
 
         for name in sorted({"mark", "by"} & {*limits}):
             raise UsageError(f"{name}= belongs to the output: write quality().write_like(path, {name}=...)")
-        given: Any = stop_words
-        if isinstance(given, int) or (isinstance(given, str) and given == "off"):
-            limits["stop_words"] = given
-            given = None
+        word_list: Any = stop_words
+        if isinstance(word_list, int) or (isinstance(word_list, str) and word_list == "off"):
+            limits["stop_words"] = word_list
+            word_list = None
         presets = [*filter(None, rules.split(","))] if isinstance(rules, str) else list(rules)
-        return self._curate(Quality(quality_rules(presets, limits, given, words), field_of(field)))
+        return self._curate(Quality(quality_rules(presets, limits, word_list, words), field_of(field)))
 
     def decontaminate(
         self,
@@ -153,16 +160,16 @@ class CorpusMethods:
         is searched in several passes.
 
         Args:
-            against: the examples. One of fewer than ``n`` words must match whole, and is unchecked below 8 words. In
-                scripts without spaces, one word is 1.6 characters of Han, 1.7 of Yi or syllables of Tibetan, 3.3 of
-                Kana, 5 of Thai, Lao, Khmer and others, or 6 of Myanmar. An example that ends in such a script is
-                checked from the equivalent of 6 words.
-            against_field: their text column, by default ``field``. Of several columns, each is an example, and so is
-                every selection of them, joined by spaces in the given order; of more than 8, only adjacent ones are
-                joined. Missing columns are left out. A column may hold numbers, lists or chat messages, whose items are
-                joined and do not count alone.
-            ignore_common: ignore the n-grams that more than so many documents have. It costs another pass, and is off
-                by default, because a much-copied test is common too.
+            against: the test examples. An example with fewer than ``n`` words must match in full, and one with fewer
+                than 8 words is not checked. In scripts without spaces, one word equals 1.6 Han characters, 1.7 Yi
+                characters or Tibetan syllables, 3.3 Kana, 5 characters of Thai, Lao, Khmer and others, or 6 of Myanmar.
+                An example that ends in such a script is checked if it has the equivalent of at least 6 words.
+            against_field: the text column of the examples, by default ``field``. With several columns, each column is
+                an example, and so is every subset of them, joined by spaces in the given order. With more than 8
+                columns, only adjacent ones are joined. Missing columns are left out. A column may hold numbers, lists
+                or chat messages, whose items are joined and are not examples on their own.
+            ignore_common: ignore n-grams that occur in more than this many documents. It costs another pass, and is off
+                by default, because a widely copied test is common too.
 
         Example:
             The document ``p2`` contains a question of the quiz.
@@ -190,22 +197,22 @@ class CorpusMethods:
     ) -> Self:
         """Labels each document with a fastText model, such as one for languages, and removes the unwanted ones.
 
-        Labels equal those of fastText except for near ties, and probabilities agree within 0.0001. Line ends count as
-        spaces, and as in fastText, the word ``</s>`` ends a text. A text of which the model knows nothing has the label
+        Labels match fastText's except for near ties, and probabilities agree within 0.0001. Line ends count as spaces,
+        and as in fastText, the word ``</s>`` ends a text. A text in which the model recognizes nothing has the label
         None.
 
         Args:
             model: a ``.bin`` or ``.ftz`` file; or ``OWNER/NAME`` or ``OWNER/NAME/FILE`` on the Hugging Face Hub, where
                 ``NAME@REVISION`` pins a revision. It may be any supervised model, with any loss. The workers of a
-                machine map one copy, and a cluster gets it from the driver.
+                machine share one memory-mapped copy, and a cluster gets it from the driver.
             keep: the labels to keep, without ``__label__``.
-            min: the least probability of the label.
-            label: take the probability of this label, instead of the best one's.
-            column: add the label under this name, and its probability as ``NAME_score``. It is ``label`` if nothing
-                is to be removed.
+            min: the minimum probability of the label.
+            label: use the probability of this label instead of the most likely label.
+            column: add the label under this name, and its probability as ``NAME_score``. If the step has no criterion
+                for removing documents, the default is ``label``.
 
         Example:
-            This needs fastText's language model ``lid.176.ftz`` in the current folder.
+            This needs fastText's language model ``lid.176.ftz`` in the current directory.
 
             >>> pages = mr.read_warc("wet/").classify(  # doctest: +SKIP
             ...     "lid.176.ftz",
@@ -235,21 +242,22 @@ class CorpusMethods:
         """Scores documents with any Python model, and removes those outside the limits.
 
         Scores may also be bools, and may come in a list, an array or a tensor. In Parquet, numbers become floats and
-        dicts structs, in which lists of numbers stay lists and other nested values become JSON text. The driver makes
-        no object of the class, unless it runs the tasks itself. An exception in the model fails the job, and names the
-        batch. :meth:`write_like` may follow, as after the other corpus steps.
+        dicts become structs, in which lists of numbers stay lists and other nested values become JSON text. The driver
+        does not instantiate the model class, unless it runs the tasks itself. An exception in the model fails the job,
+        and the error names the batch. :meth:`write_like` may follow, as after the other corpus steps.
 
         Args:
-            model: a class, of which each worker makes one object; or a function. It is called with a list of texts,
-                and returns a number, a dict or None for each. It must be deterministic. If it is annotated with
-                ``-> list[float]``, the new column has that type for later steps.
-            args: for the class, or for the function behind the texts. Files that they name count for the job's
-                identity.
-            column: add the score under this name. It is ``score`` if nothing is to be removed.
-            min, max: the limits of a number, or of the member ``score`` of a dict. None is outside them.
-            batch_size: the most texts in a call. A batch also ends at each MiB of input or each row group, so the
-                batches, and the floats that padding gives, are the same for any workers.
-            memory: what the model takes in each worker, which is set aside from the budget.
+            model: a function, or a class that each worker instantiates once. It is called with a list of texts, and
+                returns a number, a dict or None for each text. It must be deterministic. If it is annotated with ``->
+                list[float]``, the new column has that type for later steps.
+            args: the arguments of the class, or the function's extra arguments after the texts. Files that they name
+                are part of the job's identity.
+            column: add the score under this name. Without ``min`` and ``max``, the default is ``score``.
+            min, max: the limits for a numeric score, or for the ``score`` entry of a dict. A score of None is outside
+                the limits.
+            batch_size: the maximum number of texts per call. A batch also ends at each MiB of input or each row group,
+                so the batches, and any effect of padding on floats, do not depend on the workers.
+            memory: the memory that the model needs in each worker, which is reserved from the budget.
             version: change it when the model changes in a way that its code and ``args`` do not show.
 
         Example:
@@ -274,19 +282,20 @@ class CorpusMethods:
         memory: int | str | None = None,
         version: str | int | None = None,
     ) -> Self:
-        """Replaces each text by what a Python function returns, and removes the documents for which that is None.
+        """Replaces each text with the result of a Python function, and removes the document if the result is None.
 
         Unlike :meth:`map`, it is a corpus step: the rest of each record is copied, and the reports and the map of
         token shards name the input's files and rows. The function sees each document once, unless an earlier step has
         removed it. An exception in it fails the job, and names the document. Later steps must use the same ``field``.
 
         Args:
-            function: is called with one ``str``, as ``ftfy.fix_text`` is; or a class, of which each worker makes one
-                object to call. It must be deterministic. For a line of a text file, it must not return a line feed.
-            args: for the class, or for the function after the text and the columns. Files that they name count for
-                the job's identity.
-            columns: the function gets their values after the text, as JSON has them; None where one is absent.
-            memory: what the function takes in each worker, which is set aside from the budget.
+            function: a function that takes one ``str``, such as ``ftfy.fix_text``; or a class that each worker
+                instantiates once and then calls. It must be deterministic. For a line of a text file, it must not
+                return a line feed.
+            args: the arguments of the class, or the function's extra arguments after the text and the columns. Files
+                that they name are part of the job's identity.
+            columns: columns whose values are passed after the text, as JSON values. A missing column gives None.
+            memory: the memory that the function needs in each worker, which is reserved from the budget.
             version: change it when the function changes in a way that its code and ``args`` do not show.
 
         Example:
@@ -307,11 +316,12 @@ class CorpusMethods:
         *,
         url_field: str = "url",
     ) -> Self:
-        """Removes the documents whose URL is on a list, or whose host or one of its parent domains is.
+        """Removes the documents whose URL, host or parent domain is on a blocklist.
 
-        A domain matches a host and all hosts below it, in any case, and also in Punycode. A URL matches whole, ignoring
-        scheme, user, port, ``www.``, fragment and last slash. A document without a URL stays. Files may be compressed
-        or have comments, and hosts files work. The workers share 8 bytes for each entry.
+        A domain matches that host and all its subdomains, ignoring case, and also in Punycode. A URL must match in
+        full, ignoring scheme, user, port, ``www.``, fragment and trailing slash. A document without a URL is kept.
+        Files may be compressed or have comments, and hosts files work. The list takes 8 bytes per entry, shared by the
+        workers.
 
         Args:
             domains, urls: a file with an entry in each line; or a list of entries, in which ``Path`` objects are files.
@@ -330,10 +340,10 @@ class CorpusMethods:
     def mask(
         self, field: str = "text", *, email: str | None = "email@example.com", ip: str | None = "192.0.2.1"
     ) -> Self:
-        """Replaces e-mail addresses and public IPv4 addresses in the texts. That is no anonymization.
+        """Replaces e-mail addresses and public IPv4 addresses in the texts. This does not anonymize the texts.
 
         Args:
-            email, ip: what replaces them; None keeps them.
+            email, ip: the replacement text, or None to keep that kind of address.
 
         Example:
             >>> mr.from_dict({"text": ["Write to ann@mail.org."]}).mask(email="<email>").collect()
@@ -392,8 +402,8 @@ class CorpusMethods:
             plan = nodes.Apply(plan, "map", measured)
         end = ended(plan, stats_step(field, by, tokens, special_as_text))
         rows = self._execute(end, executor, run=True).elements
-        kind = cast("type[Dataset[Any]]", type(self))
-        return kind(nodes.Items(tuple(rows)))
+        dataset_class = cast("type[Dataset[Any]]", type(self))
+        return dataset_class(nodes.Items(tuple(rows)))
 
     def write_like(
         self,
@@ -415,7 +425,7 @@ class CorpusMethods:
         html: bool = False,
         tokenizer: Path | None = None,
     ) -> JobResult:
-        """Copies the kept records unchanged, into a file for each input file with its name and compression.
+        """Copies the kept records unchanged. Each input file gives an output file of the same name and compression.
 
         ``_removed.jsonl`` lists each removal with its reason, and ``_report.json`` has the totals. The dataset must
         come from JSON lines, text, Parquet, Arrow, :func:`read_warc` or :func:`read_documents`, through :meth:`where`,
@@ -436,15 +446,15 @@ class CorpusMethods:
             reducers: the number of files after :meth:`shuffle`.
             report: a directory or a URL for the reports, instead of ``path``. It is committed with the records.
                 ``overwrite`` and ``resume`` apply to both places, and ``_skipped.jsonl`` is written to both.
-            partition_by: write the files into a folder for each value of this column, such as ``lang=en/``. JSON lines
-                keep the column; Parquet and Arrow leave it to the folder's name. It cannot be combined with a shuffle
-                or ``mark``.
+            partition_by: write the files into a directory for each value of this column, such as ``lang=en/``. JSON
+                lines keep the column; in Parquet and Arrow it appears only in the directory name. It cannot be combined
+                with a shuffle or ``mark``.
             html: add ``_report.html``, which shows what each step removed, with examples. It groups by source (``by``,
-                else the column ``source``, else the first folder or the file's name) and by language (the label of the
-                first :meth:`classify`, else the column ``language`` or ``lang``). It costs a pass that applies the
+                else the column ``source``, else the first directory or the file's name) and by language (the label of
+                the first :meth:`classify`, else the column ``language`` or ``lang``). It costs a pass that applies the
                 rules again and tokenizes removed documents, but runs no model. The page has no scripts, and masks its
                 examples if the chain has :meth:`mask`.
-            tokenizer: makes that page count tokens instead of bytes; see :meth:`write_tokens`.
+            tokenizer: makes the HTML report count tokens instead of bytes; see :meth:`write_tokens`.
 
         Example:
             >>> import os
@@ -501,13 +511,16 @@ class CorpusMethods:
 
         Args:
             path: a directory; or one file of ids, such as ``train.bin`` for nanoGPT.
-            tokenizer: a ``tokenizer.json``, its folder, or a model on the Hugging Face Hub; by default that of a mix.
-            to: ``megatron``, the default for a directory; ``nanotron``; or ``npy`` for OLMo.
+            tokenizer: a ``tokenizer.json``, its directory, or a model on the Hugging Face Hub. After a mix, the default
+                is the mix's tokenizer.
+            to: the shard format: ``megatron``, the default for a directory; ``nanotron``; or ``npy`` for OLMo.
             seed: shuffle the documents, as :meth:`shuffle` does. By default they keep their order.
-            eos: the token or id behind each document; False: none. By default that of ``tokenizer_config.json``.
-            bos: the token or id before each document; True: that of ``tokenizer_config.json``.
-            dtype: of the ids; by default ``uint16`` if the vocabulary allows it.
-            shard_tokens: a shard ends with the document that reaches so many tokens, such as ``100M``; by default 2^30.
+            eos: the token or id to put after each document, or False for none. The default comes from
+                ``tokenizer_config.json``.
+            bos: the token or id to put before each document, or True to take it from ``tokenizer_config.json``.
+            dtype: the integer type of the ids; by default ``uint16`` if the vocabulary allows it.
+            shard_tokens: the shard size in tokens, such as ``100M``; by default 2^30. A shard ends with the document
+                that reaches this size.
 
         Example:
             This downloads the tokenizer from the Hugging Face Hub.
@@ -541,6 +554,7 @@ class CorpusMethods:
         *,
         overwrite: bool,
     ) -> JobResult:
+        """Runs the job that writes a corpus to ``target``, and its reports to ``report`` if that is given."""
         from mrcore.corpus.planning import ended
         from mrcore.corpus.sources import report_sink
         from mrcore.runtime.sinks.places import output_path
@@ -589,7 +603,11 @@ class CorpusMethods:
         from mrcore.bench.function import bench_function
         from mrcore.plan.explain import show_steps
 
-        inputs = [one for node in nodes.walk(_bounded(self._plan, "bench")) for one in getattr(node, "paths", ())]
+        inputs = [
+            input_path
+            for node in nodes.walk(_bounded(self._plan, "bench"))
+            for input_path in getattr(node, "paths", ())
+        ]
         return bench_function(
             functools.partial(_write, self),
             inputs,
@@ -605,14 +623,16 @@ class CorpusMethods:
         )
 
     def _curate(self, step: Verb, against: nodes.Node | None = None) -> Self:
+        """Returns this dataset with a corpus step appended. ``against`` is the plan of its reference documents."""
         from mrcore.corpus.planning import curated
 
         _bounded(self._plan, step.name)
-        made: Self = self._transform(curated, step, against)
-        return made
+        result: Self = self._transform(curated, step, against)
+        return result
 
 
 def _target(path: Path, single: bool, resume: bool, compression: str, *, is_partitioned: bool = False) -> Target:
+    """Resolves the output arguments of a corpus write to a target: a single file or a directory."""
     from mrcore.runtime.sinks.names import target_of
     from mrcore.runtime.sinks.places import output_path
     from mrcore.runtime.sinks.spelling import PYTHON
@@ -623,6 +643,7 @@ def _target(path: Path, single: bool, resume: bool, compression: str, *, is_part
 
 
 def _bounded(plan: nodes.Node, method: str) -> nodes.Node:
+    """Returns ``plan``, or raises a ``UsageError`` that names ``method`` if the plan is a stream."""
     if not plan.is_bounded:
         raise UsageError(
             f"{method}() needs all documents, which a stream never has: read the files without follow=True"
@@ -630,12 +651,16 @@ def _bounded(plan: nodes.Node, method: str) -> nodes.Node:
     return plan
 
 
-def _reference(given: Any, field: object) -> nodes.Node:
+def _reference(against: Any, field: object) -> nodes.Node:
+    """Returns the plan of the reference documents in an ``against=`` argument, which is a dataset or paths."""
     from mrcore.corpus.sources import documents_in
 
-    return _bounded(given.plan, "against=") if hasattr(given, "plan") else documents_in(paths_of(given), None, field)
+    return (
+        _bounded(against.plan, "against=") if hasattr(against, "plan") else documents_in(paths_of(against), None, field)
+    )
 
 
 def _write(dataset: Any, output: str, workers: int, memory: int | None) -> Any:
+    """Runs one timed job for ``bench()``: writes the dataset to ``output`` with the given resources."""
     write = dataset.write_like if isinstance(dataset.plan, nodes.Curate) else dataset.run
     return write(output, executor=Local(workers=workers, memory=memory))

@@ -1,4 +1,4 @@
-"""Checks the arguments with which ``words()`` and ``ngrams()`` take a column of rows."""
+"""Validates and plans ``words()`` and ``ngrams()`` on a text column of rows."""
 
 from __future__ import annotations
 
@@ -15,22 +15,22 @@ if TYPE_CHECKING:
 
 
 def words_of_rows(name: str, rows: Node, column: object, by: object, keys: KeyExtraction) -> Node:
-    """Returns the plan of the method ``name``.
+    """Returns the plan that tokenizes a column, for the method ``name`` (``words`` or ``ngrams``).
 
     Raises:
-        UsageError: the elements are no rows, a column does not exist, or ``column`` has no text.
+        UsageError: the elements are not rows, a column does not exist, or ``column`` is not text.
     """
     example = "words('text', by='id')" if name == "words" else "ngrams(2, column='text', by='id')"
     if (kind := element_type(rows)) is not None:
         remedy = "pass a tokenizer as tokenizer=, or call index(counts=True) for the counts by file"
         raise UsageError(f"{name}() takes a column and by= only for rows, got {kind}: {remedy}")
-    known = columns_of(rows)
-    if column is None and known is not None and len(known) == 1:
-        column = known[0].name
+    columns = columns_of(rows)
+    if column is None and columns is not None and len(columns) == 1:
+        column = columns[0].name
         if name == "ngrams" and column == WORD.name:
-            raise UsageError("ngrams() cannot follow a step on single words: drop words with stop_words=, before it")
+            raise UsageError("ngrams() cannot follow a step on single words: to drop words first, use stop_words=")
     names = (by,) if isinstance(by, str) else tuple(by) if isinstance(by, list | tuple) else (by,)
-    if not isinstance(column, str) or not all(isinstance(one, str) for one in names):
+    if not isinstance(column, str) or not all(isinstance(key, str) for key in names):
         raise UsageError(f"{name}() of rows needs the names of columns, as in {example}")
     if WORD.name in names or len(set(names)) < len(names):
         raise UsageError(f"{name}() got a duplicate column name in {(*names, WORD.name)}: rename it, or name it once")

@@ -21,8 +21,9 @@ if TYPE_CHECKING:
     from mrcore.dataflow.executors import Executor
     from mrcore.plan.nodes import Node
 
+# The remedy for calling each method of pairs on rows.
 _FOR_ROWS = {
-    "keys": "columns lists their names, and field('column') gives the values of one",
+    "keys": "columns lists their names, and field('column') gives the values of one column",
     "values": "write field('column') for one column, or map(lambda row: tuple(row.values()))",
     "map_values": "write with_columns(v=mr.col('v') + 1), or call key_by() first",
     "flat_map_values": "write explode('column'), or call key_by() first",
@@ -32,7 +33,7 @@ _FOR_ROWS = {
 
 
 def check_pairs(method: str, plan: Node) -> None:
-    """Refuses elements that are known to be no pairs."""
+    """Raises ``UsageError`` if the elements are known not to be ``(key, value)`` pairs."""
     if schema_of(plan) is not None:
         raise UsageError(f"{method}() needs (key, value) pairs, got rows: {_FOR_ROWS[method]}")
     if (kind := element_type(plan)) in ("bytes", "str"):
@@ -40,7 +41,7 @@ def check_pairs(method: str, plan: Node) -> None:
 
 
 def check_bounded(method: str, plan: Node, remedy: str) -> None:
-    """Refuses a stream."""
+    """Raises a ``UsageError`` that names ``method`` and suggests ``remedy`` if the plan is a stream."""
     if not plan.is_bounded:
         raise UsageError(f"{method}() needs all elements, which a stream never has: remove follow=True, or {remedy}")
 
@@ -58,7 +59,7 @@ def with_values_mapped(plan: Node, function: Any, flattens: bool) -> Node:
 
 
 def sorted_elements(plan: Node, method: str, key: Any, descending: object) -> Node:
-    """Returns the sort of a method."""
+    """Returns the plan node that sorts elements by an optional key function. Errors name ``method``."""
     check_bounded(method, plan, "rank the rows of each window() in a batch job")
     if key is not None and not callable(key):
         remedy = "for a column, write sort('column') or top_k(n, by='column')"
@@ -78,27 +79,29 @@ def cogrouped(plans: Sequence[Node], how: str = "") -> Node:
     return nodes.CoGroup(tuple(plans), how)
 
 
-def joined_elements(left: Node, right: Node, how: str, for_rows: Mapping[str, object]) -> Node | None:
+def joined_elements(left: Node, right: Node, how: str, row_only_options: Mapping[str, object]) -> Node | None:
     """Implements :meth:`mrcore.Dataset.join` without key columns; returns None if it is a join of rows.
 
     Args:
-        for_rows: the arguments that only such a join takes.
+        row_only_options: the arguments that only a join of rows accepts.
     """
     from mrcore.plan.text_rows import implied_columns
 
     have_columns = [schema_of(side) is not None or (how == "cross" and implied_columns(side)) for side in (left, right)]
     if all(have_columns):
         return None
-    if given := [name for name, value in for_rows.items() if value]:
-        raise UsageError(f"join() of pairs takes no {given[0]}=: remove it, or make rows with named() and pass on=")
+    if passed_options := [name for name, value in row_only_options.items() if value]:
+        raise UsageError(
+            f"join() of pairs takes no {passed_options[0]}=: remove it, or make rows with named() and pass on="
+        )
     return cogrouped([left, right], "outer" if how == "full" else how)
 
 
-# ---- actions that make one value of all elements
+# ---- actions that reduce all elements to one value
 
 
 def reduced(plan: Node, method: str, aggregate: Any) -> Node:
-    """Returns a plan whose only element is the aggregate of all elements. It has none if there are none."""
+    """Returns a plan whose only element is the aggregate of all elements. For empty input, its output is empty."""
     check_bounded(method, plan, "write key_by(lambda _: 0).reduce_by_key(f).changes() for a running result")
     return nodes.Reduce(plan, aggregate)
 
@@ -114,13 +117,14 @@ def aggregate_of(function: Any) -> Any:
 
 
 def only_value(method: str, results: Sequence[Any], default: Any) -> Any:
-    """Returns the element of :func:`reduced`. If there is none, it returns ``default``, unless that is ``...``."""
+    """Returns the single result of a :func:`reduced` plan, or else ``default``. Raises if that is ``...``."""
     if not results and default is ...:
         raise UsageError(f"{method}() of an empty dataset has no result: pass default=None, or another value for it")
     return results[0] if results else default
 
 
 def _run(dataset: Dataset[Any], method: str, aggregate: Any, default: Any, executor: Executor | None) -> Any:
+    """Runs a job that aggregates all elements, and returns the value, or ``default`` for an empty dataset."""
     return only_value(method, dataset._transform(reduced, method, aggregate).collect(executor), default)
 
 
@@ -146,19 +150,23 @@ def _extreme(
     default: Any = ...,
     executor: Executor | None = None,
 ) -> Any:
+    """Runs a job and returns the smallest or the largest element. ``method`` is ``min`` or ``max``."""
     from mrcore.engine.functions.folds import Fold
 
     if key is None:
         return _run(dataset, method, Min() if method == "min" else Max(), default, executor)
     if has_groups(dataset.plan):
         dataset = dataset.map(listed)
-    keyed = dataset.key_by(function_of(method, key))  # a step of its own, so that skip_bad covers its failures
+    keyed = dataset.key_by(function_of(method, key))  # a separate step, so that skip_bad covers its failures
     fold = Fold(method, operator.itemgetter(0))
     return only_value(method, keyed._transform(reduced, method, fold).values().collect(executor), default)
 
 
 def _spread(method: str, dataset: Dataset[Any], ddof: int | None = None, *, executor: Executor | None = None) -> Any:
-    """There is no default, because that of tables is 1, whereas Spark's RDDs and Dask's bags take 0."""
+    """Runs a job and returns the standard deviation (``method`` is ``std``) or the variance (``var``).
+
+    ``ddof`` is required, because data frames default to 1, whereas Spark RDDs and Dask bags default to 0.
+    """
     from mrcore.engine.aggregates.moments import Std, Var
     from mrcore.engine.functions.folds import PopulationStd, PopulationVar
 
@@ -176,4 +184,4 @@ STATISTICS: dict[str, Callable[..., Any]] = {
     **{name: functools.partial(_extreme, name) for name in ("min", "max")},
     **{name: functools.partial(_spread, name) for name in ("std", "var")},
 }
-"""What ``sum()`` and its siblings do on elements that have no columns: they run a job, and return a value."""
+"""The implementations of ``sum()`` and the other statistics for elements without columns. Each runs a job."""
