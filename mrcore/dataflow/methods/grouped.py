@@ -1,4 +1,4 @@
-"""Grouped rows, and the checks of aggregated columns."""
+"""The result of ``group_by()``, and the validation of its aggregates."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
 DatasetT = TypeVar("DatasetT")
 
-_CARRYING = ("first", "last", "collect")  # aggregates that pass values on without looking at them
+_CARRYING = ("first", "last", "collect")  # aggregates that pass values through without inspecting them
 _NUMERIC = (*NUMBERS, *DECIMALS, *WIDE_DECIMALS, "uint64")
 
 
@@ -65,26 +65,29 @@ class Grouped(Generic[DatasetT]):
         self._plan = plan
         self._by = by
         self._make = make
-        self._unkeyed: tuple[Node, dict[str, Any]] = plan, {}  # the rows before keys were computed, and these
-        self._replaced: dict[str, bool] = {}  # the columns that keys have replaced, and whether by a keyword
+        # The plan before computed keys were added, and the expressions of those keys.
+        self._unkeyed: tuple[Node, dict[str, Any]] = plan, {}
+        self._replaced: dict[str, bool] = {}  # the columns that keys shadow; true if the key was a keyword argument
 
     def _keyed(self, columns: Sequence[Any], computed: dict[str, Any]) -> Self:
-        """Takes the arguments of ``group_by()``."""
+        """Sets the group keys from the arguments of ``group_by()``, adds computed keys as columns, and returns self."""
         self._by = tuple(columns)
-        are_names = all(isinstance(one, str) for one in columns) and len(set(columns)) == len(columns)
+        are_names = all(isinstance(column, str) for column in columns) and len(set(columns)) == len(columns)
         if computed or not are_names or field_paths(self._plan, columns):
             from mrcore.dataflow.expr.expressions import Expr
             from mrcore.dataflow.expr.selection import named_columns
 
-            found = named_columns("group_by", self._plan, columns, computed)
-            known = schema_of(self._plan)
-            paths = field_paths(self._plan, found)
-            new = {name: key for name, key in found.items() if name in computed or name in paths or key != Col(name)}
-            made = {name: one if callable(one) else Expr(one) for name, one in new.items()}
-            self._by = tuple(found)
-            self._unkeyed = (self._plan, made)
-            self._replaced = {name: name in computed for name in made if known is None or name in known}
-            self._plan = self._make(self._plan).with_columns(**made).plan if made else self._plan
+            keys = named_columns("group_by", self._plan, columns, computed)
+            schema = schema_of(self._plan)
+            paths = field_paths(self._plan, keys)
+            computed_keys = {
+                name: key for name, key in keys.items() if name in computed or name in paths or key != Col(name)
+            }
+            key_expressions = {name: key if callable(key) else Expr(key) for name, key in computed_keys.items()}
+            self._by = tuple(keys)
+            self._unkeyed = (self._plan, key_expressions)
+            self._replaced = {name: name in computed for name in key_expressions if schema is None or name in schema}
+            self._plan = self._make(self._plan).with_columns(**key_expressions).plan if key_expressions else self._plan
         check_keys_of(self._plan, self._by)
         return self
 
@@ -108,9 +111,9 @@ class Grouped(Generic[DatasetT]):
     def agg(self, /, *aggregates: Any, **results: Any) -> Dataset[dict[str, Any]]:
         """Returns one row per group: the key columns, then one column for each aggregate.
 
-        Objects such as ``mr.sum("v")`` follow SQL instead of Polars: all of them ignore nulls, and the sum of no values
-        is null. A sum or mean of floats is the float nearest to the exact result. In both spellings, an aggregate
-        reads the column of the rows, even if a computed key has the same name.
+        Aggregate objects such as ``mr.sum("v")`` follow SQL instead of Polars: all of them ignore nulls, and the sum of
+        no values is null. A sum or mean of floats is the float nearest to the exact result. Both aggregate objects and
+        expressions read the original column, even if a computed key has the same name.
 
         Args:
             aggregates: expressions with aggregates, or lists of them.
@@ -139,11 +142,13 @@ class Grouped(Generic[DatasetT]):
         return self._grouped(self._plan, results) if is_plain else self._of_expressions(results)
 
     def _restate(self, error: UsageError, call: Any, frame: Any) -> None:
+        """Rewrites the message of a type error so that it quotes the expression as the user wrote it."""
         from mrcore.dataflow.expr.type_errors import restate
 
         restate(error, call, frame, self._make(self._unkeyed[0]), self._by)
 
     def _of_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+        """Plans ``agg()`` for general expressions, as opposed to plain aggregate objects such as ``mr.sum("v")``."""
         from mrcore.dataflow.methods.aggregation import aggregate, before_keys, with_lists
 
         def group(rows: Dataset[Any], objects: dict[str, Any]) -> Dataset[Any]:
@@ -159,21 +164,23 @@ class Grouped(Generic[DatasetT]):
         keyed, expressions = before_keys(unkeyed, keys, with_lists(results, implodes=is_whole))
         try:
             groups = planned(keyed, expressions)
-        except UsageError as error:  # which must name the user's column, not the copy that before_keys() has made
+        except UsageError as error:  # the error must name the user's column, not its temporary copy
             error.args = error.args if keyed is None else (str(error).replace(" of the row", ""),)
             raise
         if keyed is not None and not self._plan.is_bounded:
-            # Only the end of a stream names its state, which may need the old plan; see unbounded/begun_streams.py.
+            # A stream that mrcore 0.11.0 started needs that release's plan. Its state is not known until the sink is
+            # called, so attach the old plan now; see unbounded/begun_streams.py.
             keywords = [name for name, is_keyword in self._replaced.items() if is_keyword]
-            with contextlib.suppress(UsageError):  # then no release has run it
+            with contextlib.suppress(UsageError):  # if the old plan is invalid, no earlier release can have run it
                 vars(groups.plan)["reading_keys"] = planned(*before_keys(unkeyed, keys, results, keywords)).plan
         return groups
 
     def _grouped(self, plan: Node, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
-        """Returns the groups of a plan's rows, with a column for each of some objects such as ``mr.sum("v")``."""
+        """Groups the rows of ``plan``, and computes a column for each aggregate object, such as ``mr.sum("v")``."""
         return self._make(with_original_texts(self._group_node(plan, results)))
 
     def _group_node(self, plan: Node, results: dict[str, Any]) -> GroupBy:
+        """Builds the ``GroupBy`` node. Order-sensitive aggregates get the rows in event-time order, if there is one."""
         tell_of_keys(plan, self._by)
         rows, aggregates = aggregates_of(plan, results)
         if any(aggregate.definition.is_order_sensitive for aggregate in aggregates) and has_event_time(rows):
@@ -192,16 +199,16 @@ class Grouped(Generic[DatasetT]):
     ) -> Dataset[Any]:
         """Runs a function with state and event-time timers on the rows of each key, in the order of their times.
 
-        The results depend on the input alone, and a batch job gives the same ones. A stream calls the function when
-        the watermark has passed a row, so results come ``disorder`` later. A row behind the watermark of its own file
-        is late: it is counted, and goes to :meth:`late`. State that does not fit in memory spills to disk.
+        The results depend only on the input, and a batch job gives the same results. A stream calls the function once
+        the watermark has passed a row, so results are delayed by ``disorder``. A row behind the watermark of its own
+        file is late: it is counted, and goes to :meth:`late`. State that does not fit in memory spills to disk.
 
         Args:
             function: an instance of a subclass of :class:`mrcore.KeyedProcess`.
             schema: the columns of the dicts that it yields, as for :func:`mrcore.read_csv`. A missing key is null.
                 None: it may yield any objects, as :meth:`mrcore.Dataset.flat_map` does.
-            ttl: a key's state expires when it has had no row for so long, in event time.
-            name: names the operator in a stream's status. An upgrade finds its state by it.
+            ttl: a key's state expires after this much event time without a row for the key.
+            name: the name of the operator in a stream's status. An upgrade finds the operator's state by this name.
 
         Raises:
             UsageError: the rows have no event time (see :meth:`mrcore.Dataset.with_time`), or unknown columns.
@@ -265,7 +272,7 @@ class Grouped(Generic[DatasetT]):
         return self.len("count")
 
     def sum(self) -> Dataset[dict[str, Any]]:
-        """Returns the sum of each other column.
+        """Returns the sum of each non-key column.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -278,7 +285,7 @@ class Grouped(Generic[DatasetT]):
         return self._of_each("sum")
 
     def mean(self) -> Dataset[dict[str, Any]]:
-        """Returns the mean of each other column.
+        """Returns the mean of each non-key column.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -291,7 +298,7 @@ class Grouped(Generic[DatasetT]):
         return self._of_each("mean")
 
     def median(self) -> Dataset[dict[str, Any]]:
-        """Returns the median of each other column.
+        """Returns the median of each non-key column.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -304,7 +311,7 @@ class Grouped(Generic[DatasetT]):
         return self._of_each("median")
 
     def min(self) -> Dataset[dict[str, Any]]:
-        """Returns the minimum of each other column.
+        """Returns the minimum of each non-key column.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -317,7 +324,7 @@ class Grouped(Generic[DatasetT]):
         return self._of_each("min")
 
     def max(self) -> Dataset[dict[str, Any]]:
-        """Returns the maximum of each other column.
+        """Returns the maximum of each non-key column.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -356,7 +363,7 @@ class Grouped(Generic[DatasetT]):
         return self._of_each("last")
 
     def n_unique(self) -> Dataset[dict[str, Any]]:
-        """Returns the number of distinct values of each other column.
+        """Returns the number of distinct values in each non-key column.
 
         Example:
             >>> sales = mr.read_csv("sales.csv")
@@ -369,22 +376,24 @@ class Grouped(Generic[DatasetT]):
         return self._of_each("n_unique")
 
     def _of_each(self, method: str) -> Dataset[dict[str, Any]]:
+        """Applies the aggregate ``method``, such as ``sum``, to each non-key column."""
         from mrcore.dataflow.expr.expressions import all_columns
         from mrcore.dataflow.methods.summary import is_summable
 
-        others = [one for one in columns_of(self._plan) or () if one.name not in self._by]
-        needing_numbers = others if method in ("sum", "mean", "median") else []
-        if texts := [column.name for column in needing_numbers if not is_summable(self._plan, column)]:
+        value_columns = [column for column in columns_of(self._plan) or () if column.name not in self._by]
+        needing_numbers = value_columns if method in ("sum", "mean", "median") else []
+        if non_numeric := [column.name for column in needing_numbers if not is_summable(self._plan, column)]:
             remedy = f"write agg(mr.col(mr.Int64, mr.Float64).{method}())"
-            if why := why_text_in(self._plan, texts[0]):
-                remedy = f"{why}; or {remedy}"
-            raise UsageError(f"{method}() needs numbers, and column {texts[0]!r} is not numeric: {remedy}")
+            if reason := why_text_in(self._plan, non_numeric[0]):
+                remedy = f"{reason}; or {remedy}"
+            raise UsageError(f"{method}() needs numbers, and column {non_numeric[0]!r} is not numeric: {remedy}")
         rows = self._make(self._plan)
         is_ordered = type(self) is OrderedGroups
         is_one_row = (type(self) is Grouped and method in ("first", "last")) or (is_ordered and method == "first")
-        if is_one_row and self._plan.is_bounded and any(one.type == "json" for one in others):
-            kept = rows.unique(self._by, keep=method, maintain_order=is_ordered)  # which takes lists and objects
-            return kept.select(*self._by, all_columns().exclude(*self._by))
+        if is_one_row and self._plan.is_bounded and any(column.type == "json" for column in value_columns):
+            # unique() supports lists and objects.
+            selected_rows = rows.unique(self._by, keep=method, maintain_order=is_ordered)
+            return selected_rows.select(*self._by, all_columns().exclude(*self._by))
         return self.agg(getattr(all_columns(), method)())
 
     def head(self, n: int = 5) -> Dataset[dict[str, Any]]:
@@ -402,8 +411,8 @@ class Grouped(Generic[DatasetT]):
         from mrcore.dataflow.expr.selection import column_names
         from mrcore.dataflow.methods.row_methods import restored
 
-        others = [name for name in column_names("head", self._plan) if name not in self._by]
-        return restored(self.top(n, self._by[0]), [*self._by, *others])
+        non_keys = [name for name in column_names("head", self._plan) if name not in self._by]
+        return restored(self.top(n, self._by[0]), [*self._by, *non_keys])
 
     def top(self, count: int, *columns: str, descending: bool | Sequence[bool] = True) -> Dataset[dict[str, Any]]:
         """Returns the top-N rows of each group, largest first. Groups are sorted by key.
@@ -441,19 +450,20 @@ class OrderedGroups(Grouped[Any]):
     __slots__ = ()
 
     def _grouped(self, plan: Node, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+        """Groups the rows, and sorts the groups by the position of their first row."""
         from mrcore.dataflow.methods.row_methods import by_position, column, numbered
 
-        rows, number = numbered(self._make(plan))
-        groups = super()._grouped(rows.plan, {**results, number: Min(number)})
-        return by_position(groups, number).drop(column(number))
+        rows, position_column = numbered(self._make(plan))
+        groups = super()._grouped(rows.plan, {**results, position_column: Min(position_column)})
+        return by_position(groups, position_column).drop(column(position_column))
 
     def top(self, count: int, *columns: str, descending: bool | Sequence[bool] = True) -> NoReturn:
-        """Raises an error."""
+        """Raises an error: ``top()`` is not supported with ``maintain_order=True``."""
         raise UsageError("top() and head() sort the groups by key: remove maintain_order=True")
 
 
 def are_plain(plan: Node, results: dict[str, Any]) -> bool:
-    """Whether all results are objects such as ``mr.sum("v")``, of columns that need no expression."""
+    """Whether all results are aggregate objects, such as ``mr.sum("v")``, over columns that need no conversion."""
     for result in results.values():
         if (function := identify(result)) is None:
             return False
@@ -465,42 +475,53 @@ def are_plain(plan: Node, results: dict[str, Any]) -> bool:
 
 
 def aggregates_of(plan: Node, results: dict[str, Any]) -> tuple[Node, tuple[RowAggregate, ...]]:
-    """Returns the input node and the checked aggregates. Errors are those of :meth:`Grouped.agg`."""
-    checked = [_checked(name, aggregate) for name, aggregate in results.items()]
-    plan = with_field_columns(plan, [column for aggregate in checked for column in aggregate.columns])
-    plan, aggregates = fit_aggregates(plan, checked)
+    """Type-checks aggregate objects. Returns the plan with the input columns that they need, and their plan form.
+
+    It raises the errors of :meth:`Grouped.agg`.
+    """
+    row_aggregates = [_checked(name, aggregate) for name, aggregate in results.items()]
+    plan = with_field_columns(plan, [column for aggregate in row_aggregates for column in aggregate.columns])
+    plan, aggregates = fit_aggregates(plan, row_aggregates)
     types = key_types(plan)
-    for made, given in zip(aggregates, results.values(), strict=True):
-        for column in [name for name in made.columns if not name.startswith(PARSED)]:
-            is_key = made.definition.takes == "any"
-            is_carried = made.function == "count" or (made.function in _CARRYING and plan.is_bounded)
-            if not is_carried:
+    for row_aggregate, user_aggregate in zip(aggregates, results.values(), strict=True):
+        for column in [name for name in row_aggregate.columns if not name.startswith(PARSED)]:
+            is_key = row_aggregate.definition.takes == "any"
+            is_passed_through = row_aggregate.function == "count" or (
+                row_aggregate.function in _CARRYING and plan.is_bounded
+            )
+            if not is_passed_through:
                 refuse_arrow_value(plan, column)
-            if made.function in ("var", "corr") and is_timedelta(plan, column):
-                raise type_error(repr(given), "does not take timedeltas: apply dt.total_seconds() first", [column])
-            check_column(column, types, is_counted=is_carried, is_key=is_key)
+            if row_aggregate.function in ("var", "corr") and is_timedelta(plan, column):
+                raise type_error(
+                    repr(user_aggregate), "does not take timedeltas: apply dt.total_seconds() first", [column]
+                )
+            check_column(column, types, is_counted=is_passed_through, is_key=is_key)
             if types is not None and types[column] == UNSEEN and not is_key:
                 raise UsageError(f"no value of {column!r} in the first MiB: declare its type {_as_floats(column)}")
-            if types is not None and made.definition.takes == "numbers" and types[column] not in _NUMERIC:
+            if types is not None and row_aggregate.definition.takes == "numbers" and types[column] not in _NUMERIC:
                 remedy = why_text_in(plan, column) or "convert it with cast(float)"
                 if types[column] in ("date", "timestamp"):
-                    remedy = "dt.epoch() makes numbers of times"
-                raise type_error(repr(given), f"needs a numeric column, got {types[column]}: {remedy}", [column])
+                    remedy = "dt.epoch() converts times to numbers"
+                raise type_error(
+                    repr(user_aggregate), f"needs a numeric column, got {types[column]}: {remedy}", [column]
+                )
     return plan, aggregates
 
 
 def _checked(name: str, aggregate: Any) -> RowAggregate:
-    found = identify(aggregate)
-    if found is None:
+    """Validates an object such as ``mr.sum("v")``, and converts it to a ``RowAggregate`` with the output ``name``."""
+    identity = identify(aggregate)
+    if identity is None:
         raise UsageError(f"{name}={aggregate!r} is not a column aggregate, such as mr.len() or mr.col('v').sum()")
-    made = RowAggregate(name, found[0], aggregate.column or "", found[1])
-    if not made.column and made.function != "count":
-        remedy = made.definition.usage or f"mr.{made.function}('column')"
+    row_aggregate = RowAggregate(name, identity[0], aggregate.column or "", identity[1])
+    if not row_aggregate.column and row_aggregate.function != "count":
+        remedy = row_aggregate.definition.usage or f"mr.{row_aggregate.function}('column')"
         raise UsageError(f"{name}={aggregate!r} needs a column: use {remedy}")
-    for column in made.columns:
+    for column in row_aggregate.columns:
         check_column(column, None)
-    return made
+    return row_aggregate
 
 
 def _as_floats(column: str) -> str:
+    """Returns the part of an error message that shows how to declare a column as float."""
     return f"with types={{{column!r}: 'float'}}, or --type {column}=float"

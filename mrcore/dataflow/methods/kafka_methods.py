@@ -36,7 +36,7 @@ DELIVERIES = ("exactly_once", "at_least_once")
 
 @explains_methods
 class KafkaMethods:
-    """Writes a dataset to a topic."""
+    """The dataset method that writes to a Kafka topic."""
 
     __slots__ = ()
 
@@ -123,11 +123,11 @@ class KafkaMethods:
         """Writes each element as a message to an existing Kafka topic. It needs the ``kafka`` extra.
 
         A stream writes each row exactly once, in transactions, for consumers with ``isolation.level=read_committed``.
-        It waits for as long as the brokers are unavailable. A batch job sends its result when that is complete, from
-        the process that started it, and may repeat messages after an outage.
+        It waits for as long as the brokers are unavailable. A batch job sends its result from the driver once the
+        result is complete, and may duplicate messages after an outage.
 
-        Each update of a result is a message; replaced sessions get no tombstones. A stream commits a transaction for
-        each epoch, or for each 100,000 rows of a longer one. A row follows ``skip_bad`` if its message is too large,
+        Each update of a result is a message; replaced sessions get no tombstones. A stream commits one transaction per
+        epoch, or per 100,000 rows of a larger epoch. A row counts as bad for ``skip_bad`` if its message is too large,
         has no key in a compacted topic, has an invalid timestamp or invalid headers, or if ``encode`` fails on it.
 
         Args:
@@ -138,27 +138,27 @@ class KafkaMethods:
             delete: a bool column, which is not written, or a bool expression. Where it is true, the message is a
                 tombstone: its key without a value. Null is false. It needs ``key``.
             headers: a column with all headers, as ``read_kafka(headers=True)`` gives it; a list of columns, each of
-                which is a header; or a dict from names of headers to columns or expressions. The last two are written
-                like a key, and null gives no header. Columns that are named here are left out of the value, unless
-                they are in ``key``.
+                which is a header; or a dict from header names to columns or expressions. With a list or a dict, values
+                are encoded like a key, and null gives no header. Columns that are named here are left out of the value,
+                unless they are in ``key``.
             timestamp: a column or an expression with the message's time: a timestamp, a date, or an int of milliseconds
                 since 1970. The column stays in the value. By default, and for null, it is the time of sending.
-            format: ``jsonl``, the default: a JSON value, as :meth:`write_jsonl` writes a line. ``csv``: a row without a
-                header. ``text``: a line of text; of rows, the only column, or the only one that is not in ``key``.
-                It is written like a key, so null gives a tombstone.
+            format: the format of the value. ``jsonl``, the default: a JSON value, as :meth:`write_jsonl` writes a line.
+                ``csv``: a row without a header. ``text``: a line of text; for rows, the only column, or the only column
+                that is not in ``key``. That column is encoded like a key, so null gives a tombstone.
             encode: instead of ``format``, a function from an element to bytes, a str, or None for a tombstone. It may
                 be called more than once for an element.
             config: settings of librdkafka, such as ``security.protocol``, ``sasl.password`` or ``compression.type``.
                 They take precedence over those in the file that ``MRCORE_KAFKA_CONFIG`` names, and are never stored.
             delivery: ``exactly_once``, the default of streams; or ``at_least_once``, which uses no transactions, and is
                 the only mode of batch jobs.
-            name: identifies the sink in the state and in messages. By default it is made of the topic, ``key``,
-                ``format`` and ``delivery``, so two sinks that agree in these need names.
+            name: identifies the sink in the state and in error messages. By default it is derived from the topic,
+                ``key``, ``format`` and ``delivery``, so two sinks that share all of these need explicit names.
             split, executor, workers, memory, run, stream: as for :meth:`write_csv`.
 
         Raises:
             UsageError: an argument is invalid; the topic does not exist, or was deleted and created again; or it has
-                rows of which the state knows nothing.
+                rows that the stream's state does not account for.
             AuthenticationError: the cluster refuses the login or the access.
             Unavailable: no broker answers at the first start, after a stop, or for a minute in a batch job.
             MrcoreError: a row is refused, and ``skip_bad`` does not allow that.
@@ -189,13 +189,15 @@ class KafkaMethods:
         if delete is not None or headers is not None or timestamp is not None:
             dataset = _with_attributes(dataset, form, delete, headers, timestamp)
         dataset, form = _fitted(dataset, form)
+        # Fail now if the client library is missing.
         confluent()
-        kind = TransactionalKafkaSink if is_exact else KafkaSink
-        sink = kind(cluster, topic, form, label, _staged_format(dataset, form))
+        sink_class = TransactionalKafkaSink if is_exact else KafkaSink
+        sink = sink_class(cluster, topic, form, label, _staged_format(dataset, form))
         return write_to(sink, dataset.plan, executor, split, stream, run=run)
 
 
 def _is_exactly_once(delivery: str | None, *, is_batch: bool) -> bool:
+    """Validates the ``delivery`` argument, and returns whether the sink uses transactions."""
     if delivery not in (None, *DELIVERIES):
         raise UsageError(f"write_kafka(delivery={delivery!r}): write 'exactly_once' or 'at_least_once'")
     if is_batch and delivery == "exactly_once":
@@ -203,23 +205,28 @@ def _is_exactly_once(delivery: str | None, *, is_batch: bool) -> bool:
     return not is_batch and delivery != "at_least_once"
 
 
-def _checked_form(key: Names | None, wanted: str | None, encode: Encode | None) -> MessageForm:
-    """Returns the form that the arguments ask for, whatever the elements are."""
+def _checked_form(key: Names | None, format_name: str | None, encode: Encode | None) -> MessageForm:
+    """Validates ``key``, ``format`` and ``encode`` without regard to the dataset, and returns the message layout."""
     from mrcore.connectors.kafka.outgoing import FORMATS, MessageForm
 
-    if wanted not in (None, "json", *FORMATS):
-        raise UsageError(f"write_kafka(format={wanted!r}): write 'jsonl', 'csv' or 'text', or pass encode=")
-    if encode is not None and wanted is not None:
+    if format_name not in (None, "json", *FORMATS):
+        raise UsageError(f"write_kafka(format={format_name!r}): write 'jsonl', 'csv' or 'text', or pass encode=")
+    if encode is not None and format_name is not None:
         raise UsageError("write_kafka() has both format= and encode=: remove one")
     names = () if key is None else tuple(key) if isinstance(key, list | tuple) else (key,)
     if not all(isinstance(name, str) for name in names) or len(set(names)) < len(names):
         raise UsageError(f"write_kafka(key={key!r}): name distinct columns; add computed ones with with_columns()")
     function = None if encode is None else function_of("write_kafka", encode)
-    return MessageForm(wanted if wanted in FORMATS else "jsonl", cast("tuple[str, ...]", names), None, function)
+    return MessageForm(
+        format_name if format_name in FORMATS else "jsonl", cast("tuple[str, ...]", names), None, function
+    )
 
 
 def _default_name(topic: str, form: MessageForm, *, is_exact: bool) -> str:
-    """Returns a name without the brokers' addresses, which may change. The topic's ID tells clusters apart."""
+    """Returns the default name of a sink.
+
+    It omits the brokers' addresses, which may change. Clusters are distinguished by the topic's ID instead.
+    """
     arguments = [repr(topic)]
     if form.key:
         arguments.append(f"key={form.key[0] if len(form.key) == 1 else list(form.key)!r}")
@@ -233,7 +240,10 @@ def _default_name(topic: str, form: MessageForm, *, is_exact: bool) -> str:
 def _with_attributes(
     dataset: Dataset[Any], form: MessageForm, delete: object, headers: object, timestamp: object
 ) -> Dataset[Any]:
-    """Returns the rows with the attribute columns of :mod:`mrcore.connectors.kafka.outgoing`, or raises UsageError."""
+    """Returns the rows with trailing columns for each message's delete flag, timestamp and headers.
+
+    :mod:`mrcore.connectors.kafka.outgoing` defines these columns. Invalid arguments raise ``UsageError``.
+    """
     from mrcore.connectors.kafka.outgoing import DELETE, HEADER_PREFIX, HEADERS, TIMESTAMP
     from mrcore.dataflow.expr.deletions import with_delete_flag
     from mrcore.dataflow.expr.expressions import Expr, lit
@@ -245,21 +255,23 @@ def _with_attributes(
     rows = dataset if columns_of(dataset.plan) is not None else dataset._rows(needs_types=True)
     if columns_of(rows.plan) is None:
         raise no_columns("write_kafka", rows.plan)
-    rows, flag = with_delete_flag("write_kafka", rows, delete, form.key)
+    rows, delete_flag = with_delete_flag("write_kafka", rows, delete, form.key)
     names = column_names("write_kafka", rows.plan)
 
-    def resolve(argument: str, given: object) -> tuple[Expr, str]:
-        """Returns the expression for a column or an expression, and its type."""
-        if isinstance(given, str) and given not in names:
-            remedy = did_you_mean(given, names, f"choose {argument}= among {', '.join(names)}, or write mr.lit(...)")
-            raise UsageError(f"write_kafka() has no column {given!r}{remedy}")
-        value = column(given) if isinstance(given, str) else given
-        if not isinstance(value, Expr) or not (typed := columns_of(rows.select(value=value).plan)):
-            raise UsageError(f"write_kafka() needs a column name or an expression in {argument}=, got {given!r}")
-        return value, typed[0].type
+    def resolve(argument: str, source_value: object) -> tuple[Expr, str]:
+        """Converts a column name or an expression in ``argument`` to an expression. Returns it and its type."""
+        if isinstance(source_value, str) and source_value not in names:
+            remedy = did_you_mean(
+                source_value, names, f"choose {argument}= among {', '.join(names)}, or write mr.lit(...)"
+            )
+            raise UsageError(f"write_kafka() has no column {source_value!r}{remedy}")
+        value = column(source_value) if isinstance(source_value, str) else source_value
+        if not isinstance(value, Expr) or not (selected := columns_of(rows.select(value=value).plan)):
+            raise UsageError(f"write_kafka() needs a column name or an expression in {argument}=, got {source_value!r}")
+        return value, selected[0].type
 
-    attributes = {DELETE: column(flag) if flag else lit(False)}
-    left_out = {flag}
+    attributes = {DELETE: column(delete_flag) if delete_flag else lit(False)}
+    excluded = {delete_flag}
     if timestamp is not None:
         value, kind = resolve("timestamp", timestamp)
         if not kind.startswith(("int", "date", "timestamp")):
@@ -278,22 +290,22 @@ def _with_attributes(
             raise UsageError(f"write_kafka(headers={source!r}) has the type {kind}: for one header, put it in a list")
         attributes[name] = value
         if isinstance(source, str):
-            left_out.add(source)
-    kept = [name for name in names if name in form.key or name not in left_out]
-    if form.format == "text" and isinstance(timestamp, str) and len({*kept} - {*form.key}) > 1:
-        kept = [name for name in kept if name in form.key or name != timestamp]
-    if not kept:
+            excluded.add(source)
+    value_columns = [name for name in names if name in form.key or name not in excluded]
+    if form.format == "text" and isinstance(timestamp, str) and len({*value_columns} - {*form.key}) > 1:
+        value_columns = [name for name in value_columns if name in form.key or name != timestamp]
+    if not value_columns:
         raise UsageError("write_kafka() has no column left for the value: to keep one, write mr.col(...) in headers=")
-    return rows.select(*map(column, kept), *[value.alias(name) for name, value in attributes.items()])
+    return rows.select(*map(column, value_columns), *[value.alias(name) for name, value in attributes.items()])
 
 
 def _is_plain(name: str) -> bool:
-    """Whether msgspec can find a field of this name."""
+    """Whether a name has no quotes, backslashes or control characters, so that msgspec can use it as a field name."""
     return not any(character in '"\\' or character < " " for character in name)
 
 
 def _fitted(dataset: Dataset[Any], form: MessageForm) -> tuple[Dataset[Any], MessageForm]:
-    """Returns the dataset to stage, and the form of its messages.
+    """Adapts a dataset and a message layout to each other. Returns the dataset to stage, and the final layout.
 
     Raises:
         UsageError: the elements do not have the columns that the form needs.
@@ -303,7 +315,7 @@ def _fitted(dataset: Dataset[Any], form: MessageForm) -> tuple[Dataset[Any], Mes
 
     is_json = form.format == "jsonl" and form.encode is None
     if columns_of(dataset.plan) is None and (form.key or form.format == "csv"):
-        if form.encode is None:  # which must get the elements as they are
+        if form.encode is None:  # encode= must receive the elements unchanged
             dataset = dataset._rows(needs_types=True)
         may_be_dicts = is_json and element_type(dataset.plan) is None
         if columns_of(dataset.plan) is None and not may_be_dicts:
@@ -311,7 +323,7 @@ def _fitted(dataset: Dataset[Any], form: MessageForm) -> tuple[Dataset[Any], Mes
     names = [column.name for column in columns_of(dataset.plan) or ()]
     if DELETE in names:
         del names[names.index(DELETE) :]
-    if not names and not is_json and dataset.plan.is_bounded:  # a batch job stages no Python objects
+    if not names and not is_json and dataset.plan.is_bounded:  # a batch job cannot stage Python objects
         values = dataset.map(functools.partial(value_of, form.encode)).named(value=bytes)
         return values, MessageForm("text", (), "value")
     for name in form.key:
@@ -319,10 +331,10 @@ def _fitted(dataset: Dataset[Any], form: MessageForm) -> tuple[Dataset[Any], Mes
             remedy = did_you_mean(name, names, f"choose key= among {', '.join(names)}")
             raise UsageError(f"write_kafka() has no column {name!r}{remedy}")
     if names and form.format == "text":
-        values_in = names if len(names) == 1 else [name for name in names if name not in form.key]
-        if len(values_in) != 1:
+        value_columns = names if len(names) == 1 else [name for name in names if name not in form.key]
+        if len(value_columns) != 1:
             raise UsageError(f"write_kafka(format='text') needs one column besides the key, got {names}: select() it")
-        form = form._replace(text_column=values_in[0])
+        form = form._replace(text_column=value_columns[0])
     for name in (*form.key, form.text_column or ""):
         if not _is_plain(name):
             raise UsageError(f"write_kafka() cannot pick a column with a quote or an escape: {name!r}: rename() it")
@@ -330,7 +342,7 @@ def _fitted(dataset: Dataset[Any], form: MessageForm) -> tuple[Dataset[Any], Mes
 
 
 def _staged_format(dataset: Dataset[Any], form: MessageForm) -> SinkFormat:
-    """Returns the format from which the messages are made without a conversion."""
-    if form.encode is not None:  # CSV keeps NaN, but only JSON tells 1 from "1" in a column that may have both
+    """Returns the staging format from which messages can be built without another conversion."""
+    if form.encode is not None:  # CSV preserves NaN, but only JSON distinguishes 1 from "1" in a column of mixed types
         return "jsonl" if any(column.type == "json" for column in columns_of(dataset.plan) or ()) else "csv"
     return "jsonl" if form.format == "jsonl" or form.text_column is not None else "csv"

@@ -1,4 +1,4 @@
-"""Plans the methods that take each key's rows in the order of their times: ``process()`` and the joins by time."""
+"""Plans the methods that process each key's rows in event-time order: ``process()`` and the joins by time."""
 
 from __future__ import annotations
 
@@ -42,47 +42,50 @@ def process(rows: Node, by: Sequence[str], function: Any, schema: Any, ttl: Any,
         raise UsageError(f"process() needs an instance, got the class: write {function.__name__}()")
     if not isinstance(function, KeyedProcess):
         raise UsageError(f"process() needs an instance of a subclass of mr.KeyedProcess, got {function!r}")
-    shown = type(function).__name__
+    class_name = type(function).__name__
     if type(function).on_row is KeyedProcess.on_row:
-        raise UsageError(f"{shown} has no method on_row: define on_row(self, key, row, ctx)")
-    known = schema_of(rows) or NO_COLUMNS
+        raise UsageError(f"{class_name} has no method on_row: define on_row(self, key, row, ctx)")
+    input_schema = schema_of(rows) or NO_COLUMNS
     for column in by:
-        if column in known and known[column].type == "json":
+        if column in input_schema and input_schema[column].type == "json":
             raise UsageError(
                 f"process() needs a key of one plain type, but {column!r} has mixed or nested values: cast() it"
             )
     lifetime = None if ttl is None else parse_duration(ttl, "ttl", least=1)
-    make = functools.partial(Process, shown, _declared_columns(schema), lifetime)
-    return results_of(keyed_node("process", [(rows, by)], make, name=operator_name(name), code=function))
+    create_step = functools.partial(Process, class_name, _declared_columns(schema), lifetime)
+    return results_of(keyed_node("process", [(rows, by)], create_step, name=operator_name(name), code=function))
 
 
 def _declared_columns(schema: Any) -> tuple[Column, ...]:
+    """Parses the ``schema`` argument of ``process()`` into output columns. None gives no columns."""
     if schema is None:
         return ()
     from mrcore.dataflow.readers.reader_arguments import types_translated
     from mrcore.formats.schemas.schema import read_schema
 
-    given = schema if isinstance(schema, str | bytes) or hasattr(schema, "__fspath__") else types_translated(schema)
-    return tuple([Column(column.name, column.type) for column in read_schema(given, is_json=True)])
+    declaration = (
+        schema if isinstance(schema, str | bytes) or hasattr(schema, "__fspath__") else types_translated(schema)
+    )
+    return tuple([Column(column.name, column.type) for column in read_schema(declaration, is_json=True)])
 
 
 # ---- joins
 
 
 def interval_join(join: nodes.Join, before: Any, after: Any, name: Any, *, keeps_keys: bool) -> Node:
-    """Returns the rows of a join whose pairs are also close in time.
+    """Plans an interval join: an equi-join that pairs only rows whose event times are within the given bounds.
 
     Args:
         keeps_keys: the result has the key columns of both sides.
     """
-    earlier = _signed_duration(before, "before")
-    later = _signed_duration(after, "after")
-    if earlier + later < 0:
+    before_us = _signed_duration(before, "before")
+    after_us = _signed_duration(after, "after")
+    if before_us + after_us < 0:
         raise UsageError(f"join(before={before!r}, after={after!r}): the interval is empty: make one of them larger")
     _check_same_kind("join", join.left, join.right)
     sides = _with_common_keys((join.left, join.right), (join.left_on, join.right_on))
     keyed = keyed_node(
-        "join", sides, functools.partial(IntervalJoin, join.how, earlier, later), name=operator_name(name)
+        "join", sides, functools.partial(IntervalJoin, join.how, before_us, after_us), name=operator_name(name)
     )
     left, right = [columns_of(rows) or () for rows in join.inputs]
     if keeps_keys:
@@ -90,14 +93,15 @@ def interval_join(join: nodes.Join, before: Any, after: Any, name: Any, *, keeps
     columns = joined_columns(join, left, right)
     values: dict[str, Expression] = {column.name: Col(column.name) for column in columns}
     if join.how not in ("semi", "anti"):
-        taken = renamed(join, [column.name for column in left], [column.name for column in right])
-        values |= {new: Col(right_name(old)) for new, old in taken}
+        right_outputs = renamed(join, [column.name for column in left], [column.name for column in right])
+        values |= {new: Col(right_name(old)) for new, old in right_outputs}
     for left_key, right_key in zip(join.left_on, join.right_on, strict=True) if join.how in ("right", "outer") else ():
         values[left_key] = _either(keyed, left_key, right_name(right_key))
     return nodes.InnerSelect(keyed, tuple(values.items()))
 
 
 def _either(rows: Node, first: str, second: str) -> Expression:
+    """Returns the expression ``coalesce(first, second)`` over two columns of ``rows``."""
     from mrcore.dataflow.expr.expressions import Expr, coalesce
     from mrcore.plan.coercion import fit_expression
 
@@ -105,6 +109,7 @@ def _either(rows: Node, first: str, second: str) -> Expression:
 
 
 def _signed_duration(duration: Any, name: str) -> int:
+    """Parses a duration that may be negative, and returns microseconds. None gives 0."""
     if duration is None:
         return 0
     if isinstance(duration, str) and duration.startswith("-"):
@@ -115,15 +120,19 @@ def _signed_duration(duration: Any, name: str) -> int:
 
 
 def _check_same_kind(method: str, left: Node, right: Node) -> None:
+    """Raises ``UsageError`` if one side of a join is a stream and the other side is bounded."""
     if left.is_bounded != right.is_bounded:
-        remedy = "read both with follow=True, and give one that rarely grows with_time(..., exclude_idle='1s')"
+        remedy = "read both with follow=True, and call with_time(..., exclude_idle='1s') on a side that rarely grows"
         if method == "join":
             remedy += "; to join with a table, remove before= and after="
         raise UsageError(f"{method}() by time needs two streams, or two bounded datasets: {remedy}")
 
 
 def _with_common_keys(sides: Sequence[Node], keys: Keys) -> list[tuple[Node, Sequence[str]]]:
-    """Returns each side with a key whose columns have the same types in both, so that equal values have equal bytes."""
+    """Converts the join keys of both sides to the same types, so that equal values have equal bytes.
+
+    Returns the plan and the key columns of each side.
+    """
     schemas = [schema_of(rows) or NO_COLUMNS for rows in sides]
     names = [list(key) for key in keys]
     added: list[dict[str, Expression]] = [{} for _ in sides]
@@ -148,7 +157,7 @@ def _with_common_keys(sides: Sequence[Node], keys: Keys) -> list[tuple[Node, Seq
 
 
 def check_stream_join(left: Node, right: Node, how: str, *, is_refreshed: bool, name: Any) -> None:
-    """Refuses a join without a bound in time that a stream cannot run."""
+    """Checks a stream join that has no time bounds. Only a stream on the left with a table on the right can run."""
     if is_refreshed and not right.is_bounded:
         raise UsageError("join(refresh=) reads a table again, but the right side is a stream: remove its follow=True")
     if not left.is_bounded and not right.is_bounded:
@@ -157,7 +166,7 @@ def check_stream_join(left: Node, right: Node, how: str, *, is_refreshed: bool, 
             "join(other, on='id', before='0s', after='10m'), or use join_asof()"
         )
     if left.is_bounded:
-        raise UsageError("join() of a table with a stream: write stream.join(table), with the stream on the left")
+        raise UsageError("cannot join a table with a stream: write stream.join(table), with the stream on the left")
     if how not in ("inner", "left", "semi", "anti"):
         raise UsageError(
             f"how={how!r} needs all rows of the stream, which has no end: join a table with 'inner', 'left', "
@@ -168,7 +177,7 @@ def check_stream_join(left: Node, right: Node, how: str, *, is_refreshed: bool, 
 
 
 def is_by_event_time(sides: Sequence[Node], on: Sequence[str]) -> bool:
-    """Whether an as-of join has a stream as a side, or searches by times in the way that streams would."""
+    """Whether an as-of join runs by event time: a side is a stream, or both ``on`` columns serve as event times."""
     if not all(rows.is_bounded for rows in sides):
         return True
     return all(
@@ -178,6 +187,7 @@ def is_by_event_time(sides: Sequence[Node], on: Sequence[str]) -> bool:
 
 
 def _is_of_operators(rows: Node) -> bool:
+    """Whether all event times of the rows come from stream operators, such as windows, and not ``with_time()``."""
     return all(map(is_operator, timed_origins(rows)))
 
 
@@ -196,30 +206,32 @@ def asof_join(
     allows_equal: bool,
     name: Any,
 ) -> Node:
-    """Returns the rows of an as-of join by event time.
+    """Plans an as-of join by event time.
 
     Args:
-        taken: the names of the right columns, by those that they get.
+        taken: maps each output name to the column of the right side that it comes from.
     """
     _check_same_kind("join_asof", inputs[0].plan, inputs[1].plan)
     timed = [_timed_by(rows, column) for rows, column in zip(inputs, on, strict=True)]
-    make = functools.partial(AsofJoin, None if tolerance is None else parse_duration(tolerance, "tolerance"), grace)
-    keyed = keyed_node(
-        "join_asof", _with_common_keys(timed, by), make, name=operator_name(name), right_first=allows_equal
+    create_step = functools.partial(
+        AsofJoin, None if tolerance is None else parse_duration(tolerance, "tolerance"), grace
     )
-    kept = [(column.name, Col(column.name)) for column in columns_of(inputs[0].plan) or ()]
-    return nodes.InnerSelect(keyed, (*kept, *[(new, Col(right_name(old))) for new, old in taken.items()]))
+    keyed = keyed_node(
+        "join_asof", _with_common_keys(timed, by), create_step, name=operator_name(name), right_first=allows_equal
+    )
+    left_outputs = [(column.name, Col(column.name)) for column in columns_of(inputs[0].plan) or ()]
+    return nodes.InnerSelect(keyed, (*left_outputs, *[(new, Col(right_name(old))) for new, old in taken.items()]))
 
 
 def _timed_by(rows: Dataset[Any], column: str) -> Node:
-    """Returns rows whose event time is a column."""
+    """Returns a plan whose event time is ``column``. Raises if ``with_time()`` has chosen a different time."""
     if is_event_time(rows.plan, column):
         return rows.plan
     for origin in timed_origins(rows.plan):
         if isinstance(origin, nodes.EventTime):
             raise UsageError(
-                f"join_asof(on={column!r}) of a stream needs its event time, but that is what "
-                f"with_time({origin.clock.time!r}) has got: compute {column!r} first, and call with_time({column!r})"
+                f"join_asof(on={column!r}) of a stream needs its event time, but that was set by "
+                f"with_time({origin.clock.time!r}): compute {column!r} first, and call with_time({column!r})"
             )
     if _is_number(rows.plan, column):
         raise UsageError(
@@ -233,9 +245,9 @@ def _timed_by(rows: Dataset[Any], column: str) -> Node:
 
 def late_rows(rows: Dataset[Any]) -> Dataset[Any]:
     """Implements :meth:`mrcore.Dataset.late`."""
-    dataset = type(rows)
+    dataset_class = type(rows)
     origins = timed_origins(rows.plan)
     if len(origins) == 1 and isinstance(origins[0], nodes.Keyed):
-        sides = [dataset(side) for side in late_sides(origins[0])]
+        sides = [dataset_class(side) for side in late_sides(origins[0])]
         return sides[0] if len(sides) == 1 else concatenated(sides, "diagonal")
-    return dataset(late_for(clocked(rows.plan, "late"), rows.plan))
+    return dataset_class(late_for(clocked(rows.plan, "late"), rows.plan))

@@ -24,15 +24,15 @@ _ZEROS = {"string": Lit(""), "binary": Lit("", "binary"), "bool": Lit(False), "u
 def null_safe_join(join: nodes.Join, *, keeps_keys: bool) -> nodes.Node:
     """Returns a join in which null keys match and sort first; with ``keeps_keys``, it has the keys of both sides."""
     left, right = [schema_of(side) or NO_COLUMNS for side in join.inputs]
-    of_left: dict[str, Expression] = {}
-    of_right: dict[str, Expression] = {}
-    merged: dict[str, Expression] = {}  # the keys of both sides, made from the temporary columns
+    left_temporaries: dict[str, Expression] = {}
+    right_temporaries: dict[str, Expression] = {}
+    merged: dict[str, Expression] = {}  # the output keys, rebuilt from the temporary columns
     for number, (left_key, right_key) in enumerate(zip(join.left_on, join.right_on, strict=True), 1):
         flag = unused_name(f"has key {number}", (*left, *right))
         filled = unused_name(f"key {number}", (*left, *right))
         is_object = "json" in (left[left_key].type, right[right_key].type)
         encode, decode, encoded_type = _TIMEDELTAS if left.logical_type(left_key).unit == TIMEDELTA else _JSON_VALUES
-        for columns, key in ((of_left, left[left_key]), (of_right, right[right_key])):
+        for columns, key in ((left_temporaries, left[left_key]), (right_temporaries, right[right_key])):
             value = Call(encode, (Col(key.name),)) if is_object else Col(key.name)
             kind = encoded_type if is_object else key.type
             zero = Lit(0, kind) if kind in ("date", "timestamp") else _ZEROS.get(kind, Lit(0))
@@ -41,20 +41,22 @@ def null_safe_join(join: nodes.Join, *, keeps_keys: bool) -> nodes.Node:
         value = Call("choose", (Call("equal", (Col(flag), Lit(1))), Col(filled), Lit(None)))
         merged[left_key] = Call(decode, (value,)) if is_object else value
 
-    left_rows = nodes.Select(join.left, tuple(of_left.items()), keeps=True)
-    right_rows = nodes.Select(join.right, tuple(of_right.items()), keeps=True)
-    taken = () if join.how in ("semi", "anti") else right.columns
-    right_names = [column.name for column in taken if keeps_keys or column.name not in join.right_on]
-    right_rows = _projected(right_rows, [*right_names, *of_right])
-    rows = replace(join, left=left_rows, right=right_rows, left_on=tuple(of_left), right_on=tuple(of_left))
-    names = [column.name for column in columns_of(rows) or () if column.name not in of_left]
+    left_rows = nodes.Select(join.left, tuple(left_temporaries.items()), keeps=True)
+    right_rows = nodes.Select(join.right, tuple(right_temporaries.items()), keeps=True)
+    right_columns = () if join.how in ("semi", "anti") else right.columns
+    right_names = [column.name for column in right_columns if keeps_keys or column.name not in join.right_on]
+    right_rows = _projected(right_rows, [*right_names, *right_temporaries])
+    rows = replace(
+        join, left=left_rows, right=right_rows, left_on=tuple(left_temporaries), right_on=tuple(left_temporaries)
+    )
+    names = [column.name for column in columns_of(rows) or () if column.name not in left_temporaries]
     if join.how in ("right", "outer") and not keeps_keys:
         return _projected(nodes.Select(rows, tuple(merged.items()), keeps=True), names)
     return _projected(rows, names)
 
 
 def _projected(rows: nodes.Node, names: list[str]) -> nodes.Select:
-    """Keeps some columns. Keys of JSON outside the schema are left out with a note, as by ``drop()``."""
-    is_timed = not rows.is_bounded or has_event_time(rows)  # the step that prints the note would lose the times
-    known = rows if is_timed else without_others(rows, columns_of(rows) or ())
-    return nodes.SelectRemaining(known, tuple([(name, Col(name)) for name in names]))
+    """Projects rows to the named columns. JSON keys outside the schema are dropped with a note, as by ``drop()``."""
+    is_timed = not rows.is_bounded or has_event_time(rows)  # the step that prints the note would lose the event times
+    source = rows if is_timed else without_others(rows, columns_of(rows) or ())
+    return nodes.SelectRemaining(source, tuple([(name, Col(name)) for name in names]))

@@ -1,4 +1,4 @@
-"""Gives the keys and arguments of window functions and as-of joins the columns that an ``Over`` node needs."""
+"""Computes the keys and arguments of window functions and as-of joins as columns, which an ``Over`` node needs."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ if TYPE_CHECKING:
 
 
 class OperandColumns:
-    """Rows that get a temporary column for each expression, once.
+    """Adds a temporary column to a dataset for each distinct expression that is requested.
 
     Args:
-        method: of the API, for messages.
+        method: the name of the API method, for error messages.
         reserved: names that no temporary column may have.
 
     Attributes:
-        names: of the columns that the rows had at first.
+        names: the names of the original columns.
     """
 
     def __init__(self, method: str, rows: Dataset[Any], reserved: Iterable[str] = ()) -> None:
@@ -43,25 +43,25 @@ class OperandColumns:
         self._temporary: dict[str, str] = {}
 
     def new_name(self, name: str) -> str:
-        """Reserves a name."""
+        """Reserves and returns an unused column name that is based on ``name``."""
         name = unused_name(name, self._taken)
         self._taken.add(name)
         return name
 
     def field(self, name: str) -> Field:
-        """Returns what is known of a column."""
+        """Returns the schema entry of a column."""
         return (schema_of(self.rows.plan) or NO_COLUMNS).field(name)
 
     def of(self, values: Expr, *, is_planned: bool = False) -> str:
-        """Returns the column that has some values.
+        """Returns the name of a column that holds ``values``, adding a temporary column if there is none yet.
 
         Args:
-            is_planned: the planner has made the expression, so its text columns must not be converted once more.
+            is_planned: the planner built the expression, so its text columns must not be coerced again.
         """
         expression = values.unresolved
         if type(expression) is Col and expression.name in self._columns:
             return expression.name
-        identity = repr(expression)  # in which 1, 1.0 and True differ
+        identity = repr(expression)  # unlike ==, repr() distinguishes 1, 1.0 and True
         if identity not in self._temporary:
             name = self.new_name(f"value {len(self._temporary) + 1}")
             if is_planned:
@@ -73,27 +73,27 @@ class OperandColumns:
         return self._temporary[identity]
 
     def sort_key(self, values: Expr) -> str:
-        """Returns the column by which values are sorted, as :meth:`mrcore.Dataset.sort` would.
+        """Returns the name of a column that orders ``values`` as :meth:`mrcore.Dataset.sort` would.
 
         Raises:
-            UsageError: they have no order.
+            UsageError: the values cannot be sorted.
         """
         name = self.of(values)
         order_of(self._method, self.rows.plan, [name], False)
         return self.of(Expr(sort_key_of(self.rows.plan, name)), is_planned=True)
 
     def projected(self) -> Dataset[Any]:
-        """Returns the rows with exactly these columns. Keys of JSON that no column has are left out, with a note."""
+        """Returns the rows with only the original and temporary columns. Other JSON keys are dropped with a note."""
         return with_only(self._method, self.rows, {name: name for name in (*self.names, *self._temporary.values())})
 
 
 def as_timestamps(operands: OperandColumns, name: str) -> str:
-    """Returns the column of a sort key, with timestamps in place of dates."""
+    """Converts a date column to timestamps and returns the new column's name. Other columns keep their name."""
     return operands.of(column(name).timestamp()) if operands.field(name).column.type == "date" else name
 
 
 def parsed_times(operands: OperandColumns, name: str) -> Expr:
-    """Returns a column, with timestamps in place of times in text. Texts may sort rightly, but have no distances."""
+    """Returns a column, parsed as timestamps if it holds times as text, because text cannot be subtracted."""
     stored = operands.field(name).column
     has_times = stored.type == "string" and not stored.numbers and begins_with_time(operands.rows.plan, name)
     return column(name).timestamp() if has_times else column(name)

@@ -31,17 +31,19 @@ def piped(plan: Node, command: object, env: object, timeout: object, check: obje
         raise UsageError(f"timeout of pipe_through() needs a number of seconds or None, got {timeout!r}")
     if not isinstance(check, bool):
         raise UsageError(f"check of pipe_through() needs True or False, got {check!r}")
-    states = [(status.st_size, status.st_mtime_ns) for status in map(os.stat, filter(os.path.isfile, words))]
-    return Apply(plan, MAP_PARTITIONS, PipeThrough(words, dict(env), float(timeout), check, tuple(states)))
+    file_versions = [(status.st_size, status.st_mtime_ns) for status in map(os.stat, filter(os.path.isfile, words))]
+    return Apply(plan, MAP_PARTITIONS, PipeThrough(words, dict(env), float(timeout), check, tuple(file_versions)))
 
 
 def _is_variable(name: object, value: object) -> bool:
+    """Whether a name and a value form a valid environment variable."""
     return (
         isinstance(name, str) and isinstance(value, str) and bool(name) and "=" not in name and "\0" not in name + value
     )
 
 
 def _words_of(command: object) -> tuple[str, ...]:
+    """Validates the command of ``pipe_through()``, and returns it as a tuple of program and arguments."""
     if isinstance(command, str):
         words = _split(command)
     elif isinstance(command, list | tuple) and all(isinstance(word, str | bytes | os.PathLike) for word in command):
@@ -57,6 +59,7 @@ def _words_of(command: object) -> tuple[str, ...]:
 
 
 def _split(command: str) -> list[str]:
+    """Splits a command as a shell would. Raises ``UsageError`` for bad quoting or an unquoted shell operator."""
     try:
         words = shlex.split(command)
     except ValueError as error:

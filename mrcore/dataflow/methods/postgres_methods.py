@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 @explains_methods
 class PostgresMethods:
-    """Writes rows to PostgreSQL."""
+    """The dataset method that writes to a PostgreSQL table."""
 
     __slots__ = ()
     _rows: Any
@@ -93,18 +93,19 @@ class PostgresMethods:
     ) -> JobResult | Sink | StreamResult:
         """Appends the rows to a PostgreSQL table, or upserts them by a key, exactly once. Needs the extra ``postgres``.
 
-        A stream commits one transaction per epoch, and a batch job one in all. Each also stores a cursor in the table
-        ``mrcore_cursors``, which is created in the same schema. A stream waits out an outage, and a batch job waits for
-        a minute. The table is checked before any input is read: columns are matched by name, and further ones get
-        their defaults. Each epoch uses the table's current definition. A row that the server refuses follows
-        ``skip_bad``. Timestamps are in UTC.
+        A stream commits one transaction per epoch, and a batch job commits a single transaction. Each transaction also
+        stores a cursor in the table ``mrcore_cursors``, which is created in the same schema. A stream waits out an
+        outage, and a batch job waits for a minute. The table is checked before any input is read: columns are matched
+        by name, and the table's other columns get their defaults. Each epoch uses the table's current definition. A row
+        that the server rejects counts as bad for ``skip_bad``. Timestamps are in UTC.
 
         Args:
             dsn: a libpq connection string, as a URL or as ``key=value`` pairs. ``PGPASSWORD``, ``~/.pgpass`` and
                 libpq's other defaults apply. A stream may resume with another host, user, password or ``sslmode``.
             table: ``"table"``, ``"schema.table"`` or ``("schema", "table")``. Names are quoted, so case matters.
-            key: the columns of a unique index. The last row of each key then replaces the table's, and sessions that
-                have merged are deleted. Required for results that are updated: ``changes()``, ``early=``, ``grace=``.
+            key: the columns of a unique index. The last row of each key then replaces the existing row, and sessions
+                that have merged are deleted. Required for results that are updated: ``changes()``, ``early=``,
+                ``grace=``.
             delete: the name of a bool column, which is then not written, or a bool expression. A row for which it is
                 true deletes its ``key``, in order with the upserts, and its other columns are ignored. Null is false.
             create: create the table if it is missing, with a unique index on ``key``.
@@ -113,7 +114,8 @@ class PostgresMethods:
             split, executor, workers, memory, run, stream: as for :meth:`write_csv`.
 
         Raises:
-            UsageError: the table does not fit the rows, the server refuses a row, or its cursor does not fit the state.
+            UsageError: the table does not match the rows, the server rejects a row, or the stored cursor does not match
+                the state.
             AuthenticationError: the server refuses the login.
             Unavailable: the server cannot be reached.
 

@@ -18,34 +18,38 @@ if TYPE_CHECKING:
 
     Rows = Dataset[Any]
 
-COLUMNS_MAX = 1000  # that pivot() makes; each is computed for every row
+COLUMNS_MAX = 1000  # the most columns that pivot() may create; each is computed for every row
 FUNCTIONS = ("sum", "mean", "median", "min", "max", "first", "last", "len")
 
 
 def pivoted(rows: Rows, on: Any, index: Any, values: Any, function: str | None) -> Rows:
     """Implements :meth:`mrcore.Dataset.pivot`."""
-    by, keys, cells = [existing_names("pivot", rows.plan, [] if one is None else [one]) for one in (on, index, values)]
-    others = [name for name in rows.columns if name not in (*by, *keys, *cells)]
-    keys = others if index is None else keys
-    cells = others if values is None else cells
-    if len(by) != 1 or keys is cells or not keys or not cells or function not in (None, *FUNCTIONS):
+    by, keys, value_columns = [
+        existing_names("pivot", rows.plan, [] if argument is None else [argument]) for argument in (on, index, values)
+    ]
+    remaining = [name for name in rows.columns if name not in (*by, *keys, *value_columns)]
+    keys = remaining if index is None else keys
+    value_columns = remaining if values is None else value_columns
+    if len(by) != 1 or keys is value_columns or not keys or not value_columns or function not in (None, *FUNCTIONS):
         functions = f"aggregate_function may be one of {', '.join(FUNCTIONS)}"
         raise UsageError(f"pivot() needs one column to spread, and index= or values=; {functions}")
-    if function in ("sum", "mean", "median"):  # so that an error names the user's column, and comes before the jobs
-        rows.select([getattr(column(cell), function)() for cell in cells])
+    # type-check first, so that an error names the user's column and is raised before any job runs.
+    if function in ("sum", "mean", "median"):
+        rows.select([getattr(column(value_column), function)() for value_column in value_columns])
     count = new_name(rows, "rows")
-    found = [row[by[0]] for row in rows.group_by(by, maintain_order=True).len(count).take(COLUMNS_MAX + 1)]
-    if len(found) * len(cells) > COLUMNS_MAX:
+    # Run a job to find the distinct values. Each becomes a filtered aggregate of every value column.
+    pivot_values = [row[by[0]] for row in rows.group_by(by, maintain_order=True).len(count).take(COLUMNS_MAX + 1)]
+    if len(pivot_values) * len(value_columns) > COLUMNS_MAX:
         raise UsageError(f"pivot() of {by[0]!r} would make more than {COLUMNS_MAX:,} columns: use group_by() instead")
     if function is None and rows.group_by(*keys, *by).len(count).filter(column(count) > 1).take(1):
         raise UsageError("pivot() has several values for one cell: pass aggregate_function, such as 'sum' or 'first'")
-    made = []
-    for cell, value in [(cell, value) for cell in cells for value in found]:
-        is_its = as_key(rows.plan, by[0]).is_null() if value is None else all_of("pivot", (), {by[0]: value})
+    aggregates = []
+    for value_column, value in [(value_column, value) for value_column in value_columns for value in pivot_values]:
+        matches_value = as_key(rows.plan, by[0]).is_null() if value is None else all_of("pivot", (), {by[0]: value})
         name = {None: "null", True: "true", False: "false"}[value] if isinstance(value, bool | None) else str(value)
-        result = getattr(column(cell).filter(is_its), function or "first")()
-        made.append(result.alias(f"{cell}_{name}" if len(cells) > 1 else name))
-    return rows.group_by(keys, maintain_order=True).agg(made)
+        result = getattr(column(value_column).filter(matches_value), function or "first")()
+        aggregates.append(result.alias(f"{value_column}_{name}" if len(value_columns) > 1 else name))
+    return rows.group_by(keys, maintain_order=True).agg(aggregates)
 
 
 def unpivoted(rows: Rows, on: Any, index: Any, names: tuple[str, str]) -> Rows:
@@ -53,18 +57,18 @@ def unpivoted(rows: Rows, on: Any, index: Any, names: tuple[str, str]) -> Rows:
     if not rows.plan.is_bounded:
         raise UsageError("unpivot() is not available in streams: use flat_map(), or remove follow=True")
     keys = existing_names("unpivot", rows.plan, [] if index is None else [index])
-    others = [name for name in rows.columns if name not in keys]
-    cells = others if on is None else existing_names("unpivot", rows.plan, [on])
-    if not cells:
+    non_keys = [name for name in rows.columns if name not in keys]
+    value_columns = non_keys if on is None else existing_names("unpivot", rows.plan, [on])
+    if not value_columns:
         raise UsageError("unpivot() needs at least one column that is not in index")
-    types = {rows.schema[name] for name in cells}
-    values = [column(name) for name in cells]
+    types = {rows.schema[name] for name in value_columns}
+    values = [column(name) for name in value_columns]
     if len(types) > 1:
-        common = float if all(kind.startswith(NUMBERS) for kind in sorted(types)) else str
-        values = [one.cast(common) for one in values]
+        common_type = float if all(kind.startswith(NUMBERS) for kind in sorted(types)) else str
+        values = [value.cast(common_type) for value in values]
     first, *more = [
         rows.select(*map(column, keys), lit(name).alias(names[0]), value.alias(names[1]))
-        for name, value in zip(cells, values, strict=True)
+        for name, value in zip(value_columns, values, strict=True)
     ]
     return first.union(*more)
 
@@ -75,8 +79,8 @@ def unnested(rows: Rows, columns: Any) -> Rows:
     objects = existing_names("unnest", rows.plan, columns)
     if not columns:
         objects = [name for name in names if field_names(rows.plan, name)]
-    sources: dict[str, str] = {}  # by output column
-    fields: dict[str, Expr] = {}  # by temporary column
+    sources: dict[str, str] = {}  # the source of each output column
+    fields: dict[str, Expr] = {}  # the expression of each temporary column
     for name in names:
         for key, value in (_fields_of(rows, name) if name in objects else {name: column(name)}).items():
             if key in sources:
@@ -90,17 +94,22 @@ def unnested(rows: Rows, columns: Any) -> Rows:
 
 
 def _fields_of(rows: Rows, name: str) -> dict[str, Expr]:
-    """Returns the fields of a column's objects by key. They are found by path, since any name may have dots."""
+    """Returns an expression for each field of the object column ``name``, by key.
+
+    Fields are looked up by path, because any name may contain dots.
+    """
     schema = schema_of(rows.plan) or NO_COLUMNS
-    listed = [field for field in schema.inner if field.path[:-1] == (name,)]
-    dotted = {field.path[-1]: column(field.name) for field in listed if not is_ambiguous(rows.plan, field)}
-    keys = [field.path[-1] for field in listed]
-    # The schema lists no field behind a projection, nor one whose dotted name is taken, or was so in the input.
+    schema_fields = [field for field in schema.inner if field.path[:-1] == (name,)]
+    dotted = {field.path[-1]: column(field.name) for field in schema_fields if not is_ambiguous(rows.plan, field)}
+    keys = [field.path[-1] for field in schema_fields]
+    # The schema omits fields after a projection, and fields whose dotted name is, or was in the input, a column name.
     origin = schema.field(name).lineage.first
-    flat = [other.name for other in (*schema.columns, *getattr(origin.source, "columns", ())) if "." in other.name]
-    all_keys = field_names(rows.plan, name) if flat or not listed or origin.column.arrow else []
+    dotted_names = [
+        other.name for other in (*schema.columns, *getattr(origin.source, "columns", ())) if "." in other.name
+    ]
+    all_keys = field_names(rows.plan, name) if dotted_names or not schema_fields or origin.column.arrow else []
     unlisted = [key for key in all_keys if key not in keys]
-    if not keys or any(f"{name}.{key}" in schema or f"{origin.column.name}.{key}" in flat for key in unlisted):
+    if not keys or any(f"{name}.{key}" in schema or f"{origin.column.name}.{key}" in dotted_names for key in unlisted):
         keys = [*all_keys, *keys]
     if not keys:
         raise UsageError(f"unnest(): column {name!r} has no known fields: it must hold objects, as they were read")
