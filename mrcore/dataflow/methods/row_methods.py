@@ -1,4 +1,4 @@
-"""Builds the methods on rows that Polars has, such as ``sort()`` and ``unique()``, from the steps of a plan."""
+"""Implements Polars-style row methods, such as ``sort()`` and ``unique()``, by composing plan nodes."""
 
 from __future__ import annotations
 
@@ -25,25 +25,28 @@ if TYPE_CHECKING:
 
     Rows = Dataset[Any]
 
-NUMBERS = ("int", "uint", "float", "decimal")  # begin the names of types
+NUMBERS = ("int", "uint", "float", "decimal")  # the prefixes of numeric type names
 KEEPS = ("any", "first", "last", "none")
 _ZEROS: dict[str, Any] = {"string": "", "binary": b"", "bool": False, "date": "1970-01-01", "timestamp": "1970-01-01"}
 _ZEROS["uuid"] = "0" * 32
 
 
 def column(name: str) -> Expr:
-    """Returns the column of exactly this name."""
+    """Returns an expression for the column with exactly this name, which is never interpreted as a pattern."""
     return Expr(Col(name))
 
 
 def as_read(rows: nodes.Node, values: Any) -> Expr:
-    """Returns an expression; of a text column of numbers, such as ``9, NA``, its numbers, which copies would lose."""
-    found = (schema_of(rows) or NO_COLUMNS).get(values.name) if type(values) is Col else None
-    return Expr(values) * 1 if found and found.numbers and (found.markers or found.separators) else Expr(values)
+    """Wraps an expression as an ``Expr``, and parses it if it is a text column of numbers, such as ``9, NA``.
+
+    A plain copy of such a column would no longer be recognized as numeric.
+    """
+    source = (schema_of(rows) or NO_COLUMNS).get(values.name) if type(values) is Col else None
+    return Expr(values) * 1 if source and source.numbers and (source.markers or source.separators) else Expr(values)
 
 
 def as_key(rows: nodes.Node, name: str) -> Expr:
-    """Returns a column in which only null is null: as keys, ``NA`` and other markers are values of their own."""
+    """Returns a column for use as a key, in which markers such as ``NA`` are ordinary values instead of nulls."""
     source = (schema_of(rows) or NO_COLUMNS).get(name)
     if source is None or not (source.type == "string" or (source.type == "json" and source.markers)):
         return column(name)
@@ -51,33 +54,33 @@ def as_key(rows: nodes.Node, name: str) -> Expr:
 
 
 def null_of(like: Column) -> Expr:
-    """Returns a null of the type of a column."""
+    """Returns a null literal with the type of the column ``like``."""
     return Expr(Lit(None, like.type))
 
 
 def apart_from_nulls(values: Expr, kind: str) -> tuple[Expr, Expr]:
-    """Returns two expressions without nulls that together tell the same as values of a type."""
+    """Splits values of type ``kind`` into two non-null expressions: a null flag, and the value or a zero."""
     zero = Expr(Lit("", kind)) if kind == "json" else _ZEROS.get(kind, 0)
     return values.is_null().cast(int), values.fill_null(zero)
 
 
-def new_name(rows: Rows, name: str, *taken: str) -> str:
-    """Returns the name of a temporary column."""
-    return unused_name(name, (*(schema_of(rows.plan) or ()), *taken))
+def new_name(rows: Rows, name: str, *reserved: str) -> str:
+    """Returns a name for a temporary column that collides with neither the existing columns nor ``reserved``."""
+    return unused_name(name, (*(schema_of(rows.plan) or ()), *reserved))
 
 
 def with_only(method: str, rows: Rows, names: Mapping[str, str]) -> Rows:
-    """Returns rows of some columns, by their new names. A note tells of JSON keys that no column has."""
+    """Selects and renames columns; ``names`` maps new names to old ones. Unknown JSON keys are dropped with a note."""
     from mrcore.plan.json_keys import without_others
 
     if not names:
         raise UsageError(f"{method}() would leave no column: keep at least one")
-    known = without_others(rows.plan, columns_of(rows.plan) or ())
-    return type(rows)(nodes.SelectRemaining(known, tuple([(new, Col(old)) for new, old in names.items()])))
+    source = without_others(rows.plan, columns_of(rows.plan) or ())
+    return type(rows)(nodes.SelectRemaining(source, tuple([(new, Col(old)) for new, old in names.items()])))
 
 
 def restored(rows: Rows, names: Sequence[str]) -> Rows:
-    """Returns rows without their temporary columns."""
+    """Returns the rows with exactly the columns ``names``, in that order, which drops any temporary columns."""
     return rows if column_names("select", rows.plan) == [*names] else with_only("select", rows, {n: n for n in names})
 
 
@@ -88,47 +91,51 @@ def renamed(rows: Rows, mapping: Mapping[str, str] | Callable[[str], str], *, st
         if not hasattr(type(mapping), "keys") or (strict and not all(isinstance(old, str) for old in mapping)):
             raise UsageError(f"rename() needs a dict, as in rename({{'old': 'new'}}), or a function, got {mapping!r}")
         existing_names("rename", rows.plan, [column(name) for name in mapping], strict=strict)
-    made: dict[str, str] = {}
+    old_by_new: dict[str, str] = {}
     for old in names:
         new = mapping(old) if callable(mapping) else mapping.get(old, old)
-        if not isinstance(new, str) or new in made:
-            raise UsageError(f"rename() of {old!r} to {new!r}: each column needs a str that no other column has")
-        made[new] = old
-    return with_only("rename", rows, made)
+        if not isinstance(new, str) or new in old_by_new:
+            raise UsageError(f"cannot rename {old!r} to {new!r}: each column needs a str that no other column has")
+        old_by_new[new] = old
+    return with_only("rename", rows, old_by_new)
 
 
 def sorted_rows(rows: Rows, keys: Sequence[Any], descending: Any, nulls_last: Any) -> Rows:
     """Implements :meth:`mrcore.Dataset.sort` for rows."""
     names = column_names("sort", rows.plan)
-    found = expressions_of("sort", rows.plan, keys)
-    if not found:
+    sort_keys = expressions_of("sort", rows.plan, keys)
+    if not sort_keys:
         raise UsageError(f"sort() of rows needs columns, as in sort({''.join(names[:1])!r})")
     computed = dict[str, Expr]()
     order = dict[str, bool]()
-    flags = [flag_for_each(descending, len(found), "descending"), flag_for_each(nulls_last, len(found), "nulls_last")]
-    for at, (key, descends, is_last) in enumerate(zip(found, *flags, strict=True), 1):
-        if descends != is_last and not _is_never_null(rows.plan, key):  # sort_by() takes null for the smallest value
-            name = new_name(rows, f"null {at}")
+    flags = [
+        flag_for_each(descending, len(sort_keys), "descending"),
+        flag_for_each(nulls_last, len(sort_keys), "nulls_last"),
+    ]
+    for number, (key, descends, has_nulls_last) in enumerate(zip(sort_keys, *flags, strict=True), 1):
+        # sort_by() treats null as the smallest value, so any other placement needs an extra key.
+        if descends != has_nulls_last and not _is_never_null(rows.plan, key):
+            name = new_name(rows, f"null {number}")
             computed[name] = as_read(rows.plan, key).is_null().cast(int)
-            order[name] = not is_last
+            order[name] = not has_nulls_last
         if type(key) is not Col:
-            computed[name := new_name(rows, f"key {at}")] = Expr(key)
+            computed[name := new_name(rows, f"key {number}")] = Expr(key)
         order.setdefault(key.name if type(key) is Col else name, descends)
     rows = rows.with_columns(**computed) if computed else rows
     return restored(rows.sort_by(*order, descending=[*order.values()]), names)
 
 
 def _is_never_null(rows: nodes.Node, key: Any) -> bool:
-    """Whether a column is a count of groups."""
-    counts = rows.aggregates if isinstance(rows, nodes.GroupBy) else ()
-    return any(key == Col(one.name) and one.definition.returns == "int" for one in counts)
+    """Whether ``key`` is a counting aggregate of the ``group_by`` that produced the rows, and so cannot be null."""
+    aggregates = rows.aggregates if isinstance(rows, nodes.GroupBy) else ()
+    return any(key == Col(aggregate.name) and aggregate.definition.returns == "int" for aggregate in aggregates)
 
 
 def numbered(rows: Rows, *, shows_order: bool = False) -> tuple[Rows, str]:
-    """Returns rows with a temporary column of their positions, and its name.
+    """Adds a temporary column with each row's position. Returns the rows and the name of that column.
 
     Args:
-        shows_order: the result depends on the positions themselves. Otherwise they only serve to sort by them.
+        shows_order: true if the result depends on the position values, and false if they are used only for sorting.
     """
     name = new_name(rows, "row number")
     indexed = rows.with_row_index(name)
@@ -136,12 +143,12 @@ def numbered(rows: Rows, *, shows_order: bool = False) -> tuple[Rows, str]:
 
 
 def by_position(rows: Rows, name: str) -> Rows:
-    """Sorts rows by a column of :func:`numbered`, in which no value may repeat."""
+    """Sorts rows by a position column that :func:`numbered` added. Its values must be unique."""
     return type(rows)(nodes.PositionOrder(rows.plan, ((name, False),)))
 
 
 def per_partition(rows: Rows, keys: Iterable[str], purpose: object, change: Callable[[Rows], Rows]) -> Rows:
-    """Applies steps that treat each partition of rows alone; see :func:`mrcore.plan.partition_wise.partition_wise`."""
+    """Applies steps that process each partition separately; see :func:`mrcore.plan.partition_wise.partition_wise`."""
     dataset = type(rows)
     return dataset(partition_wise(rows.plan, keys, purpose, lambda begin: change(dataset(begin)).plan))
 
@@ -153,7 +160,7 @@ def unique_rows(rows: Rows, subset: Any, keep: str, *, maintain_order: bool) -> 
     names = column_names("unique", rows.plan)
     if subset is None and keep != "none" and not maintain_order and _are_scalars(rows):
         return rows.distinct()
-    if subset is None and may_have_more(rows.plan):  # so that a note says which keys are not compared
+    if subset is None and may_have_more(rows.plan):  # prints a note about JSON keys that are not compared
         rows = with_known_columns("unique", rows)
     keys = names if subset is None else existing_names("unique", rows.plan, [subset])
     if not keys:
@@ -161,40 +168,44 @@ def unique_rows(rows: Rows, subset: Any, keep: str, *, maintain_order: bool) -> 
     if not rows.plan.is_bounded:
         if keep == "none" or maintain_order:
             raise UsageError("unique() of a stream takes neither keep='none' nor maintain_order: remove that")
-        ends = [column(name).last() if keep == "last" else column(name).first() for name in names if name not in keys]
-        return restored(rows.group_by(*keys).agg(ends), names)
+        aggregates = [
+            column(name).last() if keep == "last" else column(name).first() for name in names if name not in keys
+        ]
+        return restored(rows.group_by(*keys).agg(aggregates), names)
     purpose = ("unique", tuple(keys), keep, maintain_order)
     return per_partition(rows, keys, purpose, lambda part: _one_per_key(part, keys, keep, maintain_order))
 
 
 def _one_per_key(rows: Rows, keys: Sequence[str], keep: str, maintain_order: bool) -> Rows:
+    """Keeps the first or the last row of each key, or with ``keep="none"`` the rows whose key occurs once."""
     names = column_names("unique", rows.plan)
-    order = keys[0]  # in which the rows of a group tie, so the first one is taken
+    order = keys[0]  # all rows of a group tie on this column, so the first row wins
     if keep == "last" or maintain_order:
         rows, order = numbered(rows)
-    groups = rows.group_by(*keys)  # which checks the keys
+    groups = rows.group_by(*keys)  # this call also validates the keys
     if keep == "none":
         count = new_name(rows, "rows")
-        once = groups.len(count).where(column(count) == 1)
-        kept = _with_keys_in(rows, once, keys)
+        unique_keys = groups.len(count).where(column(count) == 1)
+        result = _with_keys_in(rows, unique_keys, keys)
     else:
-        kept = type(rows)(nodes.Best(rows.plan, tuple(keys), ((order, keep == "last"),), 1))
-    return restored(by_position(kept, order) if maintain_order else kept, names)
+        result = type(rows)(nodes.Best(rows.plan, tuple(keys), ((order, keep == "last"),), 1))
+    return restored(by_position(result, order) if maintain_order else result, names)
 
 
 def _are_scalars(rows: Rows) -> bool:
-    return all(one.type != "json" for one in columns_of(rows.plan) or ())
+    """Whether no column holds JSON values, such as lists or objects."""
+    return all(field.type != "json" for field in columns_of(rows.plan) or ())
 
 
 def _with_keys_in(left: Rows, right: Rows, keys: Sequence[str]) -> Rows:
-    """Returns the left rows whose key a right row has. Null equals null."""
+    """Returns the left rows whose key also occurs on the right: a semi join in which null equals null."""
     schema = schema_of(right.plan) or NO_COLUMNS
     names = column_names("join", right.plan)
     parts: list[Expr] = []
     for key in keys:
         values = as_key(right.plan, key)
         parts += apart_from_nulls(values, schema[key].type if type(values.made) is Col else "string")
-    on = {new_name(left, f"join key {at}", *names): part for at, part in enumerate(parts, 1)}
+    on = {new_name(left, f"join key {number}", *names): part for number, part in enumerate(parts, 1)}
     right = right.select(*[column(name) for name in names if name not in keys], **on)
     return left.with_columns(**on).join(right, [*on], "semi").drop([column(name) for name in on])
 
@@ -202,13 +213,13 @@ def _with_keys_in(left: Rows, right: Rows, keys: Sequence[str]) -> Rows:
 def join_apart(left: Rows, right: Rows, keys: Sequence[Sequence[str]], suffix: str, maintain_order: str) -> Rows:
     """Returns an outer join that keeps the keys of both sides."""
     names = column_names("join", right.plan)
-    # A join of the keys alone reports any fault or note in the user's names, which the copies below do not have.
+    # First plan a join of the keys alone, so that errors and notes name the user's columns, not the copies below.
     left_keys = left.select(map(column, dict.fromkeys(keys[0])))
     left_keys.join(right.select(map(column, dict.fromkeys(keys[1]))), how="outer", left_on=keys[0], right_on=keys[1])
-    on = [new_name(left, f"join key {at + 1}", *names) for at in range(len(keys[0]))]
+    on = [new_name(left, f"join key {index + 1}", *names) for index in range(len(keys[0]))]
     left, right = [
-        rows.with_columns(**dict(zip(on, map(column, own), strict=True)))
-        for rows, own in zip((left, right), keys, strict=True)
+        rows.with_columns(**dict(zip(on, map(column, side_keys), strict=True)))
+        for rows, side_keys in zip((left, right), keys, strict=True)
     ]
     with rewritten_notes(lambda text: ""):
         joined = left.join(right, on, "outer", suffix=suffix, maintain_order=maintain_order or None)
@@ -216,22 +227,27 @@ def join_apart(left: Rows, right: Rows, keys: Sequence[Sequence[str]], suffix: s
 
 
 def cross_join(left: Rows, right: Rows, suffix: str, maintain_order: str) -> Rows:
-    """Returns each left row with each right one. Like ``drop()``, it has no keys of JSON outside the schema."""
+    """Returns the Cartesian product of two datasets. Like ``drop()``, it omits JSON keys outside the schema."""
     left, right = [rows if has_all_columns(rows.plan) else with_known_columns("join", rows) for rows in (left, right)]
     pairs = nodes.Join(left.plan, right.plan, (), (), "cross", suffix, maintain_order=maintain_order)
     return with_known_columns("join", type(left)(pairs))
 
 
 def with_known_columns(method: str, rows: Rows) -> Rows:
-    """Returns rows behind a projection that names all columns, so a scan of text checks the values of all."""
+    """Adds a projection that names all known columns, so that a text scan validates the values of each one."""
     return with_only(method, rows, {name: name for name in column_names(method, rows.plan)})
 
 
 def sampled(rows: Rows, count: int, seed: int) -> Rows:
-    """Returns so many rows in random order: those whose positions have the smallest hashes."""
+    """Returns ``count`` rows in random order: the rows whose positions have the smallest hashes."""
     column_names("sample", rows.plan)
-    rows, number = numbered(rows)
-    return rows.with_columns(column(number).hash(seed)).sort_by(number).limit(count).drop(column(number))
+    rows, position_column = numbered(rows)
+    return (
+        rows.with_columns(column(position_column).hash(seed))
+        .sort_by(position_column)
+        .limit(count)
+        .drop(column(position_column))
+    )
 
 
 def concatenated(parts: list[Rows], how: str) -> Rows:
@@ -240,21 +256,23 @@ def concatenated(parts: list[Rows], how: str) -> Rows:
         remedy = "use 'vertical' or 'diagonal'; to add columns, join on the column of with_row_index()"
         raise UsageError(f"concat(how={how!r}): {remedy}")
     if how.startswith("diagonal"):
-        wanted = {one.name: one for rows in parts for one in columns_of(rows.plan) or ()}
-        for at, rows in enumerate(parts):
+        all_columns = {field.name: field for rows in parts for field in columns_of(rows.plan) or ()}
+        for index, rows in enumerate(parts):
             names = column_names("concat", rows.plan)
-            missing = {name: null_of(one) for name, one in wanted.items() if name not in names}
-            parts[at] = restored(rows.with_columns(**missing) if missing else rows, [*wanted])
+            missing = {name: null_of(field) for name, field in all_columns.items() if name not in names}
+            parts[index] = restored(rows.with_columns(**missing) if missing else rows, [*all_columns])
     return parts[0].union(*parts[1:])
 
 
 def filled(rows: Rows, value: Any) -> Rows:
     """Implements :meth:`mrcore.Dataset.fill_null`."""
-    kinds = {bool: ("bool",), int: NUMBERS, float: NUMBERS, str: ("string",)}.get(type(value))
-    if kinds is None:
+    type_prefixes = {bool: ("bool",), int: NUMBERS, float: NUMBERS, str: ("string",)}.get(type(value))
+    if type_prefixes is None:
         remedy = "for anything else write with_columns(mr.col('a').fill_null(...))"
         raise UsageError(f"fill_null() of rows needs a number, a str or a bool, got {value!r}: {remedy}")
     column_names("fill_null", rows.plan)
-    names = [one.name for one in columns_of(rows.plan) or () if (one.numbers or one.type).startswith(kinds)]
-    made = [column(name).fill_null(value) for name in names]
-    return rows.with_columns(made) if made else rows
+    names = [
+        field.name for field in columns_of(rows.plan) or () if (field.numbers or field.type).startswith(type_prefixes)
+    ]
+    replacements = [column(name).fill_null(value) for name in names]
+    return rows.with_columns(replacements) if replacements else rows

@@ -32,13 +32,13 @@ def slice_of(method: str, rows: Rows, offset: int, length: int | None) -> Rows:
 
 
 def rows_between(method: str, rows: Rows, start: int, stop: int | None) -> Rows:
-    """Returns ``rows[start:stop]``, as of a list."""
+    """Returns ``rows[start:stop]``, with the semantics of a Python list slice."""
     stop = None if stop is None else _clamped(stop)
     return type(rows)(nodes.Slice(_checked(method, rows), _clamped(start), stop))
 
 
 def reversed_rows(rows: Rows) -> Rows:
-    """Returns rows from the last to the first."""
+    """Returns the rows in reverse order."""
     return type(rows)(nodes.Slice(_checked("reverse", rows._rows()), is_reversed=True))
 
 
@@ -53,7 +53,10 @@ def every_nth(rows: Rows, n: int, offset: int) -> Rows:
 
 
 def _checked(method: str, rows: Rows) -> nodes.Node:
-    """Returns rows that column files can carry: they have no keys of JSON outside the schema, as after ``drop()``."""
+    """Checks that the rows are bounded and have a schema, and returns a plan that columnar files can store.
+
+    JSON keys outside the schema are dropped, as by ``drop()``.
+    """
     if not rows.plan.is_bounded:
         raise UsageError(f"{method}() cannot number a stream, whose files have no order among them: remove follow=True")
     if schema_of(rows.plan) is None:
@@ -64,5 +67,5 @@ def _checked(method: str, rows: Rows) -> nodes.Node:
 
 
 def _clamped(position: int) -> int:
-    """No input has more rows, and plans and kernels have 64 bits for a position."""
+    """Clamps a row position to fit the 64 bits that plans and kernels use. No input has that many rows."""
     return max(-OFFSET_MAX, min(position, OFFSET_MAX))

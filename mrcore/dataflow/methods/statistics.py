@@ -24,7 +24,11 @@ if TYPE_CHECKING:
 
 
 def statistic_of(dataset: Rows, method: str, arguments: Mapping[str, Any]) -> Any:
-    """Returns the value for whole elements if they have no columns or a key function; else a dataset of one row."""
+    """Computes the statistic ``method``, such as ``sum``, of a dataset.
+
+    With a key function, or for elements without columns, it runs a job and returns the value. Otherwise it returns a
+    dataset of one row.
+    """
     if callable(arguments.get("key")) or (
         columns_of(dataset._rows().plan) is None and not scored_columns(dataset.plan)
     ):
@@ -42,12 +46,13 @@ def statistic_of(dataset: Rows, method: str, arguments: Mapping[str, Any]) -> An
 
 
 def _of_each(method: str, rows: Rows) -> Rows:
-    """Returns an aggregate of each column; null for those that it does not apply to."""
+    """Returns one row with the aggregate ``method`` of each column, or null where it does not apply to the type."""
     rows = rows._rows()
     nulls = {}
     for field in columns_of(rows.plan) or ():
         applies = (method in ("min", "max") and field.type != "json") or is_summable(rows.plan, field)
-        if not applies or (method == "var" and is_timedelta(rows.plan, field.name)):  # no type has squared durations
+        # There is no type for squared durations.
+        if not applies or (method == "var" and is_timedelta(rows.plan, field.name)):
             nulls[field.name] = null_of(field)
     aggregates = [getattr(column(name), "len" if name in nulls else method)() for name in rows.columns]
     summary = rows.select(aggregates)

@@ -1,4 +1,4 @@
-"""The statistics of ``describe()``."""
+"""Computes the summary statistics of ``describe()``."""
 
 from __future__ import annotations
 
@@ -30,57 +30,66 @@ def described(rows: Dataset[Any], percentiles: Any, executor: Executor | None) -
     if not rows.plan.is_bounded:
         raise UsageError("describe() needs all rows, and a stream has no end: remove follow=True")
     percentiles = list(flattened([percentiles]))
-    if not all(isinstance(one, int | float) for one in percentiles):
+    if not all(isinstance(fraction, int | float) for fraction in percentiles):
         raise UsageError(f"describe() needs percentiles from 0 to 1, got {percentiles!r}: select() the columns first")
     if durations := [column(name) for name in rows.columns if is_timedelta(rows.plan, name)]:
         rows = rows.with_columns([duration.dt.total_seconds(fractional=True) for duration in durations])
     columns = described_columns(rows)
-    parts = {f"{100 * one:g}%": one for one in sorted(percentiles)}
-    wanted = {(one.name, name): made for one in columns for name, made in _statistics(one, parts).items()}
-    (row,) = rows.agg(**{f"{name} of {of}": made for (of, name), made in wanted.items()}).collect(executor)
-    types = {one.name: float if is_number(one) or one.type in ("bool", "json") else str for one in columns}
+    quantiles = {f"{100 * fraction:g}%": fraction for fraction in sorted(percentiles)}
+    aggregates = {
+        (field.name, name): aggregate for field in columns for name, aggregate in _statistics(field, quantiles).items()
+    }
+    (row,) = rows.agg(
+        **{f"{name} of {column_name}": aggregate for (column_name, name), aggregate in aggregates.items()}
+    ).collect(executor)
+    types = {field.name: float if is_number(field) or field.type in ("bool", "json") else str for field in columns}
 
-    def cell(of: str, name: str) -> Any:
-        value = row.get(f"{name} of {of}")
-        if rows.schema[of] in TIMES and type(value) is float:
+    def cell(column_name: str, name: str) -> Any:
+        """Returns the statistic ``name`` of a column, converted to the column's output type."""
+        value = row.get(f"{name} of {column_name}")
+        if rows.schema[column_name] in TIMES and type(value) is float:
             value = datetime.datetime(1970, 1, 1) + datetime.timedelta(microseconds=int(value))
-            value = value.date() if rows.schema[of] == "date" and name != "mean" else value
-        return None if value is None else types[of](value)
+            value = value.date() if rows.schema[column_name] == "date" and name != "mean" else value
+        return None if value is None else types[column_name](value)
 
-    names = ("count", "null_count", "mean", "std", "min", *parts, "max")
-    lines = [(name, *[cell(of, name) for of in types]) for name in names]
+    names = ("count", "null_count", "mean", "std", "min", *quantiles, "max")
+    lines = [(name, *[cell(column_name, name) for column_name in types]) for name in names]
     return type(rows)(Items(tuple(lines))).named(**{new_name(rows, "statistic"): str}, **types)
 
 
 def described_columns(rows: Dataset[Any]) -> list[Column]:
-    """Returns the columns with their ``numbers``, even if these begin only after the sample."""
+    """Returns the columns, with ``numbers`` set even if their first numbers come after the inference sample."""
     columns = columns_of(rows.plan) or ()
     sparse = with_later_numbers(schema_of(rows.plan) or NO_COLUMNS, [field.name for field in columns])
     return [sparse.get(field.name, field) for field in columns]
 
 
-def is_number(of: Column) -> bool:
-    """Whether a column has numbers, also as text."""
-    return bool(of.numbers) or of.type.startswith(NUMBERS)
+def is_number(field: Column) -> bool:
+    """Whether a column is numeric, or is a text column of numbers."""
+    return bool(field.numbers) or field.type.startswith(NUMBERS)
 
 
-def is_summable(plan: Node, of: Column) -> bool:
-    """Whether a column has a sum, a mean and a median."""
-    return is_number(of) or is_timedelta(plan, of.name) or has_truth_values(plan, of.name)
+def is_summable(plan: Node, field: Column) -> bool:
+    """Whether sum, mean and median apply to a column: it holds numbers, durations or bools."""
+    return is_number(field) or is_timedelta(plan, field.name) or has_truth_values(plan, field.name)
 
 
-def _statistics(of: Column, parts: dict[str, float]) -> dict[str, Expr]:
-    values = column(of.name)
-    if is_number(of):
-        values = values * 1.0  # which also reads a text column of numbers
-    made = {"count": values.count(), "null_count": values.null_count()}
-    if of.type != "json" or of.numbers:
-        made |= {"min": values.min(), "max": values.max()}
-    if is_number(of) or of.type == "bool":
-        made["mean"] = values.mean()
-    if of.type in TIMES:
-        counts = values.dt.epoch("us")
-        made |= {"mean": counts.mean(), **{name: counts.quantile(part) for name, part in parts.items()}}
-    if is_number(of):
-        made |= {"std": values.std(), **{name: values.quantile(part) for name, part in parts.items()}}
-    return made
+def _statistics(field: Column, quantiles: dict[str, float]) -> dict[str, Expr]:
+    """Returns the aggregates of ``describe()`` that apply to a column's type, by statistic name."""
+    values = column(field.name)
+    if is_number(field):
+        values = values * 1.0  # this also parses a text column of numbers
+    aggregates = {"count": values.count(), "null_count": values.null_count()}
+    if field.type != "json" or field.numbers:
+        aggregates |= {"min": values.min(), "max": values.max()}
+    if is_number(field) or field.type == "bool":
+        aggregates["mean"] = values.mean()
+    if field.type in TIMES:
+        epoch_us = values.dt.epoch("us")
+        aggregates |= {
+            "mean": epoch_us.mean(),
+            **{name: epoch_us.quantile(fraction) for name, fraction in quantiles.items()},
+        }
+    if is_number(field):
+        aggregates |= {"std": values.std(), **{name: values.quantile(fraction) for name, fraction in quantiles.items()}}
+    return aggregates

@@ -1,4 +1,4 @@
-"""The methods of datasets whose code sees whole tasks: a function of partitions, and a class with ``map``."""
+"""Plans the dataset methods whose user code runs per task: ``map_partitions()`` and ``map_reduce()``."""
 
 from __future__ import annotations
 
@@ -32,11 +32,11 @@ def with_partition_function(plan: Node, function: Any) -> Node:
     return nodes.Apply(plan, MAP_PARTITIONS, function)
 
 
-def with_job(plan: Node, given: MapReduce | type[MapReduce], reducers: int | None) -> Node:
+def with_job(plan: Node, job_or_class: MapReduce | type[MapReduce], reducers: int | None) -> Node:
     """Implements :meth:`mrcore.Dataset.map_reduce`."""
     from mrcore.dataflow.mapreduce import check_job_reducers, object_of, steps_of
 
-    job = object_of(given)
+    job = object_of(job_or_class)
     name = type(job).__name__
     check_job_reducers(reducers)
     if _is_stream(plan):
@@ -50,13 +50,13 @@ def with_job(plan: Node, given: MapReduce | type[MapReduce], reducers: int | Non
 
 
 def _is_stream(plan: Node) -> bool:
-    """Whether it follows its input, or has the rows of a ``StreamDriver``."""
+    """Whether a plan is unbounded, or reads the rows of a ``StreamDriver``."""
     source = nodes.first_source(plan)
     return not plan.is_bounded or (isinstance(source, nodes.Table) and source.paths[:1] == (nodes.PLAYED,))
 
 
 def _decoded(records: Node, encoding: str | None) -> Node:
-    """Returns the records of a class: text that is known to be bytes is decoded as the class says."""
+    """Decodes records that are known to be bytes with a job's ``encoding``. Other records are unchanged."""
     if encoding is None or element_type(records) != "bytes":
         return records
     from mrcore.formats.text.encodings import check_encoding

@@ -1,7 +1,8 @@
-"""Plans the window functions and aggregates of expressions that have a value for each row.
+"""Plans the window functions and aggregates that occur in per-row expressions.
 
-Each becomes a temporary column. Functions with the same keys share one :class:`~mrcore.plan.nodes.Over` node. So do
-aggregates, whose node joins each row with its group, so that they have the very results of ``group_by().agg()``.
+Each becomes a temporary column. Window functions with the same keys share one :class:`~mrcore.plan.nodes.Over` node.
+Aggregates with the same keys share a node too, which joins each row with its group's result, so that they give exactly
+the results of ``group_by().agg()``.
 """
 
 from __future__ import annotations
@@ -45,15 +46,17 @@ if TYPE_CHECKING:
     Rows = Dataset[Any]
     Keys = tuple[str, ...]
 
-_ORDER_SENSITIVE = ("first", "last", "implode", "of")  # methods of aggregates; an object may be mr.first()
-NAME_CHARACTERS_MAX = 60  # of a temporary column, which explain() and errors show
+# Aggregate methods; "of" is any aggregate object, which may be mr.first().
+_ORDER_SENSITIVE = ("first", "last", "implode", "of")
+NAME_CHARACTERS_MAX = 60  # limits the names of temporary columns, which explain() and errors show
 
 
 def with_windows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict[str, Any], list[str]]:
-    """Adds a column for each window function and aggregate in some expressions, among which may be UDFs.
+    """Adds a column for each window function and aggregate in ``expressions``. UDFs among them are left unchanged.
 
     Returns:
-        The rows in their order, the same expressions of their columns, and the names that the columns had.
+        The extended rows in their original order, the expressions rewritten to read the new columns, and the original
+        column names.
     """
     leaves = [leaf for value in expressions.values() for leaf in placeholders_in(value)]
     first = next(leaf for leaf in leaves if isinstance(leaf, Aggregated))
@@ -64,7 +67,7 @@ def with_windows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict
     inner_fields = {field.name for field in (schema_of(rows.plan) or NO_COLUMNS).inner}
 
     def flattened(leaf: Col | Lit) -> Expression:
-        """The fields of objects do not survive a projection, so they get columns."""
+        """Copies a nested field to a temporary column, because fields do not survive a projection."""
         return Col(operands.of(Expr(leaf))) if type(leaf) is Col and leaf.name in inner_fields else leaf
 
     def computed(leaf: Col | Lit) -> Expression:
@@ -78,7 +81,7 @@ def with_windows(rows: Rows, expressions: Mapping[str, Any]) -> tuple[Rows, dict
 
 
 class _Windows:
-    """Collects the functions and the aggregates of each set of keys."""
+    """Collects window functions and aggregates by their partition keys, and builds their plan nodes."""
 
     def __init__(self, operands: OperandColumns) -> None:
         self._operands = operands
@@ -87,8 +90,8 @@ class _Windows:
         self._results: dict[str, Expr] = {}
 
     def result_of(self, window: Aggregated) -> Expr:
-        """Returns the value of a window function or an aggregate, in terms of the columns that will be added."""
-        identity = repr(window)  # in which 1, 1.0 and True differ
+        """Registers a window function or an aggregate, and returns an expression that reads its future column."""
+        identity = repr(window)  # unlike ==, repr() distinguishes 1, 1.0 and True
         if identity in self._results:
             return self._results[identity]
         keys = tuple(dict.fromkeys([self._partition_key(key) for key in window.keys]))
@@ -100,26 +103,27 @@ class _Windows:
         return result
 
     def added_to(self, rows: Rows) -> Rows:
-        """Returns the rows, which have all operands, with the results."""
+        """Adds the columns of all registered results to ``rows``, which must already have the operand columns."""
         plan = rows.plan
         for keys, functions in self._functions.items():
             plan = nodes.Over((plan,), Over(_names_of(plan), keys, tuple(functions)))
         for (keys, order), aggregates in self._aggregates.items():
-            # Only a scan can tell in which line a text is that is no number, so the groups get one of their own.
-            members = self._operands.rows if any(map(self._reads_numbers_of_text, aggregates.values())) else rows
+            # Only a scan can report the line of a text that is not a number, so such groups get their own scan.
+            group_input = self._operands.rows if any(map(self._reads_numbers_of_text, aggregates.values())) else rows
             if order:
-                members = members.sort(
+                group_input = group_input.sort(
                     [column(key.column) for key in order],
                     descending=[key.descends for key in order],
                     nulls_last=[key.nulls_last for key in order],
                 )
             results = [value.alias(name) for name, value in aggregates.items()]
-            groups = members.group_by(*map(column, keys)).agg(results) if keys else members.agg(results)
-            taken = tuple([(name, name) for name in aggregates])
-            plan = nodes.Over((plan, groups.plan), SingleJoin(_names_of(plan), keys, keys, taken))
+            groups = group_input.group_by(*map(column, keys)).agg(results) if keys else group_input.agg(results)
+            joined_columns = tuple([(name, name) for name in aggregates])
+            plan = nodes.Over((plan, groups.plan), SingleJoin(_names_of(plan), keys, keys, joined_columns))
         return type(rows)(plan)
 
     def _reads_numbers_of_text(self, aggregate: Expr) -> bool:
+        """Whether an argument of the aggregate is a text column of numbers."""
         window = aggregate.unresolved
         assert isinstance(window, Aggregated)
         schema = schema_of(self._operands.rows.plan) or NO_COLUMNS
@@ -129,6 +133,7 @@ class _Windows:
     # ---- keys
 
     def _partition_key(self, key: Expression) -> str:
+        """Returns the name of the column that holds a partition key, with timedeltas as microseconds."""
         return self._operands.of(self._as_number(self._operands.of(Expr(key))))
 
     def _sort_keys(self, order: Sequence[OrderKey]) -> tuple[SortKey, ...]:
@@ -136,7 +141,7 @@ class _Windows:
         return tuple([SortKey(sort_key(Expr(key.values)), key.descends, key.nulls_last) for key in order])
 
     def _as_number(self, name: str) -> Expr:
-        """Returns a column, with microseconds in place of timedeltas."""
+        """Returns a column, converted to microseconds if it holds timedeltas."""
         return call("dt.to_microseconds", column(name)) if self._is_timedelta(name) else column(name)
 
     def _is_timedelta(self, name: str) -> bool:
@@ -145,19 +150,21 @@ class _Windows:
     # ---- results
 
     def _aggregate(self, window: Aggregated, keys: Keys) -> Expr:
+        """Registers an aggregate over the partitions of ``keys``, and returns its result column."""
         order = self._sort_keys(window.order) if window.method in _ORDER_SENSITIVE else ()
         name = self._operands.new_name(window.name[:NAME_CHARACTERS_MAX])
         self._aggregates.setdefault((keys, order), {})[name] = Expr(replace(window, keys=(), order=()))
         return column(name)
 
     def _function(self, window: Ordered, keys: Keys) -> Expr:
+        """Registers an order-dependent window function over the partitions of ``keys``, and returns its result."""
         operands = self._operands
         options: WindowOptions = window.option
         method = window.method
         function = WindowFunction(
             window.name[:NAME_CHARACTERS_MAX], method, "", (), options.is_reversed, options.size, options.min_count
         )
-        if method in ("len", "row_number"):  # which count rows, whatever their values are
+        if method in ("len", "row_number"):  # these count rows, regardless of their values
             order = self._sort_keys(window.order) if method == "row_number" else ()
             return self._add(keys, replace(function, function="len" if method == "len" else "cum_count", order=order))
         argument = operands.of(as_read(operands.rows.plan, window.arguments[0]))
@@ -183,23 +190,26 @@ class _Windows:
         return call("dt.from_microseconds", result) if is_timedelta and method != "cum_count" else result
 
     def _rank(self, function: WindowFunction, argument: str, window: Ordered) -> WindowFunction:
+        """Returns the rank function, sorted by the ranked values, and for ordinal ranks then by ``order_by``."""
         descends = function.is_reversed
         key = self._operands.sort_key(column(argument))
         order = [SortKey(key, descends, nulls_last=descends)]
         if key != argument and self._operands.field(argument).column.type == "string":
-            order.append(SortKey(argument, descends, nulls_last=descends))  # a text that is no time has a rank, too
+            # Text that is not a valid time needs a rank too.
+            order.append(SortKey(argument, descends, nulls_last=descends))
         else:
             argument = key
         ties = self._sort_keys(window.order) if function.function == "rank_ordinal" else ()
         return replace(function, argument=argument, order=(*order, *ties), is_reversed=False)
 
     def _sum(self, keys: Keys, function: WindowFunction, argument: str) -> Expr:
+        """Registers a cumulative or rolling sum or mean of the column ``argument``, and returns its result."""
         operands = self._operands
         numbers = column(argument)
         if is_bool(operands.rows.plan, numbers.made):
             argument = operands.of((numbers & True).cast(int))
         elif operands.field(argument).column.type not in ("int", "float"):
-            argument = operands.of(numbers + 0)  # which refuses what is no number, and reads a text column of numbers
+            argument = operands.of(numbers + 0)  # + 0 rejects non-numbers, and parses a text column of numbers
         kind = operands.field(argument).column.type
         if kind in TIMES:
             raise type_error(function.name, f"needs numbers, got {kind}: subtract a time first, or use dt.epoch()")
@@ -210,14 +220,15 @@ class _Windows:
         return total.cast(float) / self._add(keys, replace(function, function="rolling_count"))
 
     def _with_time_frame(self, function: WindowFunction, window: Ordered) -> WindowFunction:
+        """Returns the function with the time frame of ``rolling_*_by()``: a fixed length, or a start time per row."""
         operands = self._operands
         period = window.option.period
         times = operands.of(Expr(window.arguments[1]))
         times = as_timestamps(operands, operands.sort_key(parsed_times(operands, times)))
         field = operands.field(times)
         function = replace(function, times=times, order=(SortKey(times),), closed=window.option.closed)
-        wanted = "int" if isinstance(period, int) else "timestamp"
-        if field.column.type != wanted:
+        expected_type = "int" if isinstance(period, int) else "timestamp"
+        if field.column.type != expected_type:
             remedy = "dates and timestamps take a duration such as '2h', and ints a size such as '3i'"
             raise type_error(window.name, f"cannot measure its window in values of type {field.column.type}: {remedy}")
         if isinstance(period, int):
@@ -226,10 +237,12 @@ class _Windows:
         has_zone = field.logical.zone and not field.logical.is_zone_ignored
         if not size.months and not (has_zone and size.days):
             return replace(function, size=size.length)
+        # Months, and days in a time zone, vary in length, so compute the start of each row's frame.
         starts = column(times).dt.offset_by(f"-{show_period(size)}")
         return replace(function, frame_starts=operands.of(starts))
 
     def _add(self, keys: Keys, function: WindowFunction) -> Expr:
+        """Registers a window function under an unused column name, and returns that column."""
         function = replace(function, name=self._operands.new_name(function.name))
         self._functions.setdefault(keys, []).append(function)
         return column(function.name)

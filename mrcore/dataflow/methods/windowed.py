@@ -1,4 +1,4 @@
-"""Rows in windows of event time, which wait for aggregates."""
+"""The result of ``window()``: rows in event-time windows, ready to be grouped and aggregated."""
 
 from __future__ import annotations
 
@@ -25,8 +25,9 @@ if TYPE_CHECKING:
 class Windowed:
     """A windowed dataset, returned by :meth:`mrcore.Dataset.window`.
 
-    Its aggregates make a row for each window and key that has rows: ``window_start`` and ``window_end``, which are
-    timestamps in UTC, the columns of the key, and the aggregates. Rows are sorted by the window's end, then by key.
+    Aggregating it produces one row for each window and key that has rows. The columns are ``window_start`` and
+    ``window_end`` (UTC timestamps), the key columns, and the aggregates. Rows are sorted by the window's end, then by
+    key.
 
     Example:
         >>> clicks = mr.read_csv("clicks/").with_time("ts")
@@ -49,6 +50,7 @@ class Windowed:
     ) -> None:
         self._plan = plan
         self._windows = windows
+        # The allowed lateness and the early-firing interval, in microseconds.
         self._when = when
         self._make = make
         self._name = name
@@ -65,15 +67,15 @@ class Windowed:
             from mrcore.dataflow.diagnostics.guesses import UnknownNameError
 
             remedy = "call group_by('user').agg(n=mr.count()), or agg(), to get a dataset"
-            kind = AttributeError if name.startswith("_") else UnknownNameError
-            raise kind(f"a windowed dataset has no {name!r}: {remedy}")
+            error_class = AttributeError if name.startswith("_") else UnknownNameError
+            raise error_class(f"a windowed dataset has no {name!r}: {remedy}")
 
     def group_by(self, *columns: Any, **computed: Any) -> WindowGroups:
-        """Groups the rows of each window by the values of columns; :meth:`Grouped.agg` then makes a row of each group.
+        """Groups the rows of each window by key columns. :meth:`Grouped.agg` then returns one row per group.
 
         Args:
-            columns: names of columns, expressions, or lists of them.
-            computed: expressions by the names of new columns; they follow the others.
+            columns: the keys: names, expressions, or lists of both.
+            computed: further keys as expressions, by the names of their new columns. They come after ``columns``.
 
         Raises:
             UsageError: there is no such column, or one is named twice.
@@ -95,9 +97,10 @@ class Windowed:
         return groups
 
     def late(self) -> Dataset[Any]:
-        """Returns the late rows: those that arrive after all their windows and the allowed lateness (``grace``).
+        """Returns the rows that arrive after all their windows have ended and the allowed lateness has passed.
 
-        They are as they were before :meth:`mrcore.Dataset.window`. So each row that has a time is in a window, or here.
+        The rows are the unchanged input of :meth:`mrcore.Dataset.window`, whose ``grace`` is the allowed lateness.
+        Every row that has a time is therefore either in a window or in this dataset.
 
         Raises:
             UsageError: the windows are sessions: use :meth:`WindowGroups.late`.
@@ -140,6 +143,7 @@ class Windowed:
         return self.group_by().len(name)
 
     def _restate(self, error: UsageError, call: Any, frame: Any) -> None:
+        """Rewrites the message of a type error so that it quotes the expression as the user wrote it."""
         self._make(self._plan)._restate(error, call, frame)
 
 
@@ -175,17 +179,18 @@ class WindowGroups(Grouped[Any]):
         self._name = name
 
     def _of_expressions(self, results: dict[str, Any]) -> Dataset[dict[str, Any]]:
+        """Plans ``agg()`` for general expressions, after checking that no result is named like a window bound."""
         _check_names(results)
         return super()._of_expressions(results)
 
     def _group_node(self, plan: Node, results: dict[str, Any]) -> GroupBy:
-        """Returns a row for each window and group; see :class:`Windowed` and :meth:`Grouped.agg`."""
+        """Builds the ``GroupBy`` node that yields a row per window and group; see :class:`Windowed`."""
         windows = self._windows
         _check_names(results)
         groups = super()._group_node(plan, results)
-        if of_bounds := [aggregate for aggregate in groups.aggregates if {*aggregate.columns} & {*BOUNDS}]:
-            raise UsageError(f"{of_bounds[0]}: window() adds a column of that name: rename yours first with select()")
-        if isinstance(windows, Sessions):  # those that end first come first, whenever they began
+        if conflicting := [aggregate for aggregate in groups.aggregates if {*aggregate.columns} & {*BOUNDS}]:
+            raise UsageError(f"{conflicting[0]}: window() adds a column of that name: rename yours first with select()")
+        if isinstance(windows, Sessions):  # sessions are sorted by their end, regardless of their start
             rows: Node = InSessions(groups.input, groups.by, windows.gap, *self._when, name=self._name)
             return GroupBy(rows, (*BOUNDS[::-1], *groups.by), groups.aggregates, shown=(*BOUNDS, *groups.by))
         rows = InWindows(groups.input, _step_of(windows, self._when), repr(windows), self._name)
@@ -216,14 +221,16 @@ class WindowGroups(Grouped[Any]):
 
 
 def _check_names(results: dict[str, Any]) -> None:
-    if taken := [name for name in BOUNDS if name in results]:
-        raise UsageError(f"duplicate column name: {taken[0]}: choose another name for the aggregate")
+    """Raises ``UsageError`` if an aggregate is named ``window_start`` or ``window_end``."""
+    if duplicates := [name for name in BOUNDS if name in results]:
+        raise UsageError(f"duplicate column name: {duplicates[0]}: choose another name for the aggregate")
 
 
-def _step_of(windows: Tumbling | Sliding, when: tuple[int, int]) -> WindowsStep:
-    distance, zone = (windows.every, "") if isinstance(windows, Sliding) else (windows.size, windows.zone or "")
-    (size, every, offset) = map(period_of, (windows.size, distance, windows.offset))
-    (grace, early) = when
+def _step_of(windows: Tumbling | Sliding, grace_and_early: tuple[int, int]) -> WindowsStep:
+    """Converts tumbling or sliding windows to the engine's window step, in months or in microseconds."""
+    slide, zone = (windows.every, "") if isinstance(windows, Sliding) else (windows.size, windows.zone or "")
+    (size, every, offset) = map(period_of, (windows.size, slide, windows.offset))
+    (grace, early) = grace_and_early
     if size.months:
         month = offset.months % every.months
         return MonthWindows(size.months, every.months, offset.length, grace, zone or "UTC", early, month)

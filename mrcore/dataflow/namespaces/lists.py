@@ -1,4 +1,4 @@
-"""The methods of ``.list``, and those of ``.str`` that split."""
+"""The ``.list`` methods, and the ``.str`` methods that split strings into lists."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ _ELEMENTS = {
 
 
 def _whole(name: str, value: Any) -> Any:
-    """Returns an argument that is an int, an expression, or the name of a column."""
+    """Validates an integer argument of ``list.NAME()``: an int, an expression, or a column name.
+
+    Returns the operand.
+    """
     if isinstance(value, str):
         return Col(value)
     if not isinstance(value, Operand) and (type(value) is not int or abs(value) > INT_MAX):
@@ -29,13 +32,14 @@ def _whole(name: str, value: Any) -> Any:
 
 
 def _text(name: str, value: Any) -> Any:
+    """Checks that the separator passed to the method ``name`` is a str or an expression, and returns it."""
     if not isinstance(value, str | Operand):
         raise UsageError(f"{name}({value!r}): the separator must be a str or an expression, as in {name}(',')")
     return value
 
 
 def cast_elements(lists: Operand, kind: Any) -> Expr:
-    """Does ``cast(list[int])``, or the same with a type of Polars."""
+    """Implements a cast to a list type, such as ``list[int]`` or its Polars equivalent, by converting each element."""
     inner = next(iter(get_args(kind)), getattr(kind, "inner", None))
     name = str(getattr(inner, "__name__", inner)).lower().rstrip("0123456789")
     if name not in _ELEMENTS:
@@ -62,7 +66,8 @@ class ListMethods(Namespace):
     __slots__ = ()
 
     def _of_elements(self, name: str, *arguments: Any) -> Expr:
-        return self._call(f"list.{name}", *arguments, "")  # the plan fills in the type of the elements
+        """Returns the expression that applies the operation ``list.NAME`` to these lists."""
+        return self._call(f"list.{name}", *arguments, "")  # the planner fills in the element type
 
     def len(self) -> Expr:
         """The number of elements, nulls included.
@@ -78,7 +83,7 @@ class ListMethods(Namespace):
         return self._of_elements("len")
 
     def get(self, index: int | str | Expr, *, null_on_oob: bool = False) -> Expr:
-        """The element at an index, counted from 0. One out of bounds is an error, or null with ``null_on_oob``.
+        """The element at a 0-based index. An index out of bounds is an error, or gives null with ``null_on_oob``.
 
         Example:
             >>> rows = mr.from_dict({"x": [[3, 1, 2], [5]]})
@@ -154,7 +159,7 @@ class ListMethods(Namespace):
         return self._of_elements("join", _text("list.join", separator), bool(ignore_nulls))
 
     def sum(self) -> Expr:
-        """The sum of the numbers, or how many truth values are true; 0 if there are none.
+        """The sum of the numbers, or the count of true values in a list of bools; 0 if there are none.
 
         A sum that overflows is an error.
 
@@ -182,7 +187,7 @@ class ListMethods(Namespace):
         return self._of_elements("mean")
 
     def min(self) -> Expr:
-        """The least element. Nulls do not count, and NaN only if there is nothing else.
+        """The smallest element. Nulls are ignored, and so is NaN unless there is no other value.
 
         Example:
             >>> rows = mr.from_dict({"x": [[3, None, 2]]})
@@ -194,7 +199,7 @@ class ListMethods(Namespace):
         return self._of_elements("min")
 
     def max(self) -> Expr:
-        """The largest element. Nulls do not count, and NaN only if there is nothing else.
+        """The largest element. Nulls are ignored, and so is NaN unless there is no other value.
 
         Example:
             >>> rows = mr.from_dict({"x": [[3, None, 2]]})
@@ -234,7 +239,7 @@ class ListMethods(Namespace):
         return self._of_elements("slice", offset, count)
 
     def slice(self, offset: int | str | Expr, length: int | str | Expr | None = None) -> Expr:
-        """A list of ``length`` elements from an index on; by default of all that follow.
+        """The sublist of ``length`` elements that starts at ``offset``; by default up to the end.
 
         Example:
             >>> rows = mr.from_dict({"x": [[3, 1, 2], [5]]})
@@ -275,7 +280,7 @@ class ListMethods(Namespace):
         return self._of_elements("sort", bool(descending), bool(nulls_last))
 
     def unique(self, *, maintain_order: bool = False) -> Expr:
-        """The list without repeated elements. It always keeps their order, whatever ``maintain_order`` says.
+        """The list without duplicates. It always keeps the order of the elements, regardless of ``maintain_order``.
 
         Example:
             >>> rows = mr.from_dict({"x": [[3, 1, 3, None]]})
@@ -287,7 +292,7 @@ class ListMethods(Namespace):
         return self._of_elements("unique")
 
     def n_unique(self) -> Expr:
-        """The number of different elements. Null is one of them.
+        """The number of distinct elements. Null counts as one.
 
         Example:
             >>> rows = mr.from_dict({"x": [[3, 1, 3, None]]})
@@ -300,7 +305,7 @@ class ListMethods(Namespace):
 
 
 class SplittingMethods(Namespace):
-    """Splits strings into lists."""
+    """The ``.str`` methods that split strings into lists."""
 
     __slots__ = ()
 
@@ -329,7 +334,7 @@ class SplittingMethods(Namespace):
         return self._call("list.split", _text("str.split", by), bool(inclusive), "string")
 
     def splitn(self, by: str | Expr, n: int) -> NoReturn:
-        """Not supported, because expressions make no structs. Use ``split(by).list.get(i, null_on_oob=True)``.
+        """Not supported: expressions cannot create structs. Use ``split(by).list.get(i, null_on_oob=True)``.
 
         Example:
             >>> rows = mr.from_dict({"setting": ["color=red", "verbose"]})
@@ -337,12 +342,13 @@ class SplittingMethods(Namespace):
             [{'value': 'red'}, {'value': None}]
         """
         raise UsageError(
-            f"str.splitn() makes a struct, which expressions do not: with parts = mr.col(...).str.split({by!r}), a "
-            f"field is parts.list.get(0, null_on_oob=True), the last one parts.list.slice({n} - 1).list.join({by!r})"
+            "str.splitn() returns a struct, which expressions cannot create: with parts = "
+            f"mr.col(...).str.split({by!r}), a field is parts.list.get(0, null_on_oob=True), and the last field is "
+            f"parts.list.slice({n} - 1).list.join({by!r})"
         )
 
     def split_exact(self, by: str | Expr, n: int, *, inclusive: bool = False) -> NoReturn:
-        """Not supported, because expressions make no structs. Use ``split(by).list.get(i, null_on_oob=True)``.
+        """Not supported: expressions cannot create structs. Use ``split(by).list.get(i, null_on_oob=True)``.
 
         Example:
             >>> rows = mr.from_dict({"setting": ["color=red", "verbose"]})
@@ -351,6 +357,6 @@ class SplittingMethods(Namespace):
             [{'name': 'color', 'value': 'red'}, {'name': 'verbose', 'value': None}]
         """
         raise UsageError(
-            "str.split_exact() makes a struct, which expressions do not: make a column of each field, as with "
-            f"mr.col(...).str.split({by!r}).list.get(0, null_on_oob=True)"
+            "str.split_exact() returns a struct, which expressions cannot create: compute a column for each field, "
+            f"as with mr.col(...).str.split({by!r}).list.get(0, null_on_oob=True)"
         )

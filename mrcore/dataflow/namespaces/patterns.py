@@ -13,46 +13,46 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.dataflow.expr.expressions import Expr
 
-_SHOWN_MAX = 80  # characters of a pattern in a message
+_SHOWN_MAX = 80  # the most characters of a pattern that a message quotes
 
 
 def checked_pattern(method: str, pattern: object, *, literal: bool = False) -> str:
-    """Returns the pattern of an operation ``regex.*`` for the argument of a method.
+    """Validates the pattern of ``str.METHOD()``, and returns it for a ``regex.*`` operation, escaped if ``literal``.
 
     Raises:
-        UsageError: it is no constant text, or no supported pattern.
+        UsageError: the pattern is not a constant str, or is invalid or unsupported.
     """
     if not isinstance(pattern, str):
         remedy = "write it as a str, or use a function in with_columns()"
         if isinstance(pattern, Operand) and method in ("contains", "replace_all"):
             remedy = f"add literal=True to search for the text of a column, {remedy}"
         raise UsageError(f"str.{method}(): the pattern must be a constant str, not {type(pattern).__name__}: {remedy}")
-    called = f"str.{method}({pattern[:_SHOWN_MAX]!r})"
+    call_text = f"str.{method}({pattern[:_SHOWN_MAX]!r})"
     try:
         pattern.encode()
         if literal:
             return escaped(pattern)
-        found = polars_pattern(pattern)
+        parsed = polars_pattern(pattern)
     except UnicodeEncodeError:
-        raise UsageError(f"{called}: the pattern has a lone surrogate, which no string has: remove it") from None
+        raise UsageError(f"{call_text}: the pattern has a lone surrogate, which no string has: remove it") from None
     except Invalid as error:
-        plain = "" if method.startswith("extract") else "; or add literal=True to search for the text itself"
-        raise UsageError(f"{called}: invalid regular expression: {error}{plain}") from error
+        literal_hint = "" if method.startswith("extract") else "; or add literal=True to search for the text itself"
+        raise UsageError(f"{call_text}: invalid regular expression: {error}{literal_hint}") from error
     except Unsupported as error:
         raise UsageError(
-            f"{called}: {error}. col(...).extract(pattern) takes the syntax of Python's re, and "
+            f"{call_text}: {error}. col(...).extract(pattern) takes the syntax of Python's re, and "
             "col(...).extract(pattern, 0).is_not_null() tests for a match"
         ) from None
-    if found.repeats_nothing and method != "contains":
+    if parsed.repeats_nothing and method != "contains":
         raise UsageError(
-            f"{called}: it repeats something that can match nothing, and libraries disagree on what that matches: "
+            f"{call_text}: it repeats something that can match nothing, and libraries disagree on what that matches: "
             "make the repeated part match at least one character, as in (a+)* instead of (a*)*"
         )
     return pattern
 
 
 class PatternMethods(Namespace):
-    """Matches, extracts and replaces. Patterns have the syntax of Polars, whose classes such as ``\\w`` are Unicode."""
+    """The ``.str`` methods for regular expressions. The syntax is that of Polars: ``\\w`` and the like are Unicode."""
 
     __slots__ = ()
 
@@ -102,7 +102,7 @@ class PatternMethods(Namespace):
         return self._call("regex.count_matches", checked_pattern("count_matches", pattern, literal=literal))
 
     def extract(self, pattern: str, group_index: int = 1) -> Expr:
-        r"""What a group has matched in the first match, or null. Group 0 is the whole match.
+        r"""The text that a group captured in the first match, or null. Group 0 is the whole match.
 
         Example:
             >>> rows = mr.from_dict({"text": ["3 apples, 12 pears", "none"]})
@@ -151,7 +151,7 @@ class PatternMethods(Namespace):
         r"""Replaces the first ``n`` matches; all if ``n`` is negative.
 
         Args:
-            value: in it, ``$1`` and ``${name}`` stand for groups, and ``$$`` for a dollar sign.
+            value: the replacement, in which ``$1`` and ``${name}`` stand for groups, and ``$$`` for a dollar sign.
             literal: the pattern and the value are plain text.
 
         Example:
@@ -180,7 +180,8 @@ class PatternMethods(Namespace):
         return self._replace("replace_all", pattern, value, -1, literal=literal)
 
     def _replace(self, method: str, pattern: object, value: object, limit: int, *, literal: bool) -> Expr:
-        checked = checked_pattern(method, pattern, literal=literal)
+        """Returns the expression that replaces the first ``limit`` matches, or all matches if ``limit`` is -1."""
+        regex = checked_pattern(method, pattern, literal=literal)
         if not isinstance(value, str):
             raise UsageError(
                 f"str.{method}(): the value must be a constant str, not {type(value).__name__}: write '' to remove the "
@@ -188,9 +189,10 @@ class PatternMethods(Namespace):
             )
         if value != value.encode(errors="ignore").decode():
             raise UsageError(f"str.{method}(): the value has a lone surrogate, which no string can have: remove it")
-        return self._call("regex.replace", checked, value.replace("$", "$$") if literal else value, limit)
+        return self._call("regex.replace", regex, value.replace("$", "$$") if literal else value, limit)
 
     def _search(self, method: str, pattern: object, *, literal: bool, strict: bool) -> Expr:
+        """Returns the ``contains`` or ``find`` expression. Unless ``strict``, an invalid pattern gives null."""
         try:
             return self._call(f"regex.{method}", checked_pattern(method, pattern, literal=literal))
         except UsageError as error:
@@ -199,5 +201,5 @@ class PatternMethods(Namespace):
             return PatternMethods(self._nulls())._call(f"regex.{method}", "")
 
     def _nulls(self) -> Expr:
-        """Returns a string that is always null. Unlike a literal, it has the name of the column."""
+        """Returns a string expression that is always null. Unlike a literal, it keeps the name of the column."""
         return self._call("regex.extract", "|()", 1)
