@@ -1,4 +1,9 @@
-"""The methods behind ``.str``, ``.dt``, ``.list`` and ``.struct``. They have the names and results of Polars."""
+"""The expression namespaces ``.str``, ``.dt``, ``.list`` and ``.struct``. Their names and results match Polars.
+
+This module has their base class, :class:`Namespace`. ``.str`` is in ``strings``, with its regular expression methods in
+``patterns``. ``.dt`` is in ``times``, ``.list`` in ``lists``, and ``.struct`` in ``structs``. The methods of ``Expr``
+itself are in :mod:`mrcore.dataflow.expr`.
+"""
 
 from __future__ import annotations
 
@@ -16,9 +21,13 @@ SPELLED = {"StringMethods": ".str", "TimeMethods": ".dt", "ListMethods": ".list"
 
 
 class _Method(functools.partial[Any]):
-    """A bound method that is no operand. ``dt.year == 2024`` is right in pandas, and would be silently false here."""
+    """Wraps a bound method so that using it as a value, without calling it, raises an error.
+
+    ``dt.year == 2024`` is correct in pandas, and would otherwise be silently false here.
+    """
 
     def _refuse(self, other: object) -> Any:
+        """Implements every operator: raises an error about the missing parentheses, unless ``other`` is callable."""
         if not callable(other):
             refuse_uncalled(self.func)
         return NotImplemented
@@ -47,7 +56,7 @@ class _Method(functools.partial[Any]):
 
 
 class Namespace:
-    """Methods that apply to the values of one expression."""
+    """Base class of namespaces such as ``.str``, whose methods apply to the values of one expression."""
 
     __slots__ = ("_values",)
     _makes_expressions = True
@@ -61,8 +70,8 @@ class Namespace:
     if not TYPE_CHECKING:
 
         def __getattribute__(self, name):
-            found = object.__getattribute__(self, name)
-            return found if name.startswith("_") else functools.update_wrapper(_Method(found), found)
+            attribute = object.__getattribute__(self, name)
+            return attribute if name.startswith("_") else functools.update_wrapper(_Method(attribute), attribute)
 
         def __getattr__(self, name):
             raise missing_name(self, SPELLED[type(self).__name__], name)

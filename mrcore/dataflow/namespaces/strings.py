@@ -19,14 +19,14 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from mrcore.dataflow.expr.expressions import Expr
 
-MOVES_MAX = 1 << 21  # of the automaton of contains_any(), which has 4 bytes for each
-PADDED_MAX = 4096  # characters, so that the padding of a batch takes at most 16 MiB
+MOVES_MAX = 1 << 21  # limits the transitions of the automaton of contains_any(), which take 4 bytes each
+PADDED_MAX = 4096  # the maximum padded length in characters, so that the padding of a batch takes at most 16 MiB
 
 
 class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
     r"""``col("name").str``: the methods of strings. Offsets and lengths count code points, from 0.
 
-    Patterns are regular expressions in the syntax of Polars, whose classes such as ``\w`` know Unicode.
+    Patterns are regular expressions in the syntax of Polars, whose classes such as ``\w`` are Unicode-aware.
 
     Example:
         >>> rows = mr.from_dict({"name": ["  ada LOVELACE "]})
@@ -61,7 +61,7 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
         return self._call("str.to_uppercase")
 
     def to_titlecase(self) -> Expr:
-        """The string with the first of each run of letters in title case, and the others in lower case.
+        """The string with the first letter of each run of letters in title case, and the rest in lower case.
 
         Example:
             >>> rows = mr.from_dict({"name": ["jean-luc PICARD"]})
@@ -157,12 +157,12 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
             all well     False
         """
         texts = list(patterns) if isinstance(patterns, Iterable) and not isinstance(patterns, str | Operand) else []
-        if not texts or not all(isinstance(one, str) for one in texts):
+        if not texts or not all(isinstance(text, str) for text in texts):
             raise UsageError(f"str.contains_any() needs a list of one or more strings, got {patterns!r}")
-        letters = "".join(texts).encode()
-        if len(letters) * len(set(letters)) > MOVES_MAX:
+        pattern_bytes = "".join(texts).encode()
+        if len(pattern_bytes) * len(set(pattern_bytes)) > MOVES_MAX:
             remedy = "pass fewer at a time and join the results with |, or use is_in() for whole values"
-            raise UsageError(f"str.contains_any(): texts of {len(letters):,} bytes are too long: {remedy}")
+            raise UsageError(f"str.contains_any(): texts of {len(pattern_bytes):,} bytes are too long: {remedy}")
         return self._call("str.contains_any", msgspec.json.encode(texts).decode(), bool(ascii_case_insensitive))
 
     def strip_chars(self, characters: str | None = None) -> Expr:
@@ -199,7 +199,7 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
         return self._strip("strip_chars_end", characters)
 
     def strip_prefix(self, prefix: str | Expr) -> Expr:
-        """The string without a prefix, if it has it.
+        """The string with a prefix removed, if it is present.
 
         Example:
             >>> rows = mr.from_dict({"host": ["www.example.com", "web.example.com"]})
@@ -212,7 +212,7 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
         return self._call("str.strip_prefix", prefix)
 
     def strip_suffix(self, suffix: str | Expr) -> Expr:
-        """The string without a suffix, if it has it.
+        """The string with a suffix removed, if it is present.
 
         Example:
             >>> rows = mr.from_dict({"file": ["sales.csv.gz", "sales.csv"]})
@@ -236,12 +236,12 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
         """
         if type(length) is int and length < 0:
             raise UsageError(f"str.slice(length={length}): it cannot be negative: str.head({length}) drops the end")
-        most: Any = INT_MAX if length is None else length
+        max_length: Any = INT_MAX if length is None else length
         if isinstance(length, str):
-            most = Call("choose", (Call("is_null", (Col(length),)), Lit(INT_MAX), Col(length)))
+            max_length = Call("choose", (Call("is_null", (Col(length),)), Lit(INT_MAX), Col(length)))
         elif isinstance(length, Operand):
-            most = length.fill_null(INT_MAX)
-        return self._call("str.slice", value_or_column(offset), most)
+            max_length = length.fill_null(INT_MAX)
+        return self._call("str.slice", value_or_column(offset), max_length)
 
     def head(self, n: int | str | Expr) -> Expr:
         """The first ``n`` characters; if ``n`` is negative, all but the last ``-n``.
@@ -301,7 +301,7 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
         return self._pad("zfill", length)
 
     def reverse(self) -> Expr:
-        """The string backwards. What shows as one character, such as a letter with its accents, stays together.
+        """The reversed string. A grapheme cluster, such as a letter with its accents, stays together.
 
         Example:
             >>> rows = mr.from_dict({"word": ["stressed"]})
@@ -329,15 +329,17 @@ class StringMethods(PatternMethods, ParsingMethods, SplittingMethods):
             raise UsageError(f"str.to_integer(base={base!r}): use an int from 2 to 36")
         if cast_operation(dtype) != "to_int":
             raise UsageError(f"str.to_integer(dtype={dtype!r}): leave it out, and apply cast() to the result")
-        made = self._call("str.to_integer", base)
-        return call("math.required", made, self._values) if strict else made
+        parsed = self._call("str.to_integer", base)
+        return call("math.required", parsed, self._values) if strict else parsed
 
     def _strip(self, name: str, characters: str | None) -> Expr:
+        """Validates ``characters``, and returns the expression of the strip method ``name``."""
         if not isinstance(characters, str | None):
             raise UsageError(f"str.{name}({characters!r}): write the characters as one str, such as '.,;'")
         return self._call(f"str.{name}", characters)
 
     def _pad(self, name: str, length: int, *fill: str) -> Expr:
+        """Validates the length and the optional fill character, and returns the expression of ``str.NAME()``."""
         if type(length) is not int or not 0 <= length <= PADDED_MAX:
             raise UsageError(f"str.{name}({length!r}): the length must be an int from 0 to {PADDED_MAX}")
         if fill and not (isinstance(fill[0], str) and len(fill[0]) == 1):

@@ -35,10 +35,12 @@ class StructMethods(Namespace):
             [{'name': 'ann', 'amount': 40.0}, {'name': 'cid', 'amount': 7.25}]
         """
         if not isinstance(name, str):
-            raise UsageError(f"struct.field({name!r}): pass the name of one field; unnest() makes columns of all")
+            raise UsageError(
+                f"struct.field({name!r}): pass the name of one field; unnest() turns all fields into columns"
+            )
         if (group := _extracted_group(self._values, name)) is not None:
             return group.alias(name)
-        return self._call("list.struct_field", name, False, "").alias(name)  # the plan fills in the type
+        return self._call("list.struct_field", name, False, "").alias(name)  # the planner fills in the type
 
     def __getitem__(self, name: str) -> Expr:
         return self.field(name)
@@ -48,7 +50,10 @@ class StructMethods(Namespace):
 
 
 def _extracted_group(values: Expr, name: str) -> Expr | None:
-    """Returns a field of ``str.extract_groups()`` as ``str.extract()``, which has a type and makes no object."""
+    """Rewrites a field of ``str.extract_groups()`` as ``str.extract()``, or returns None for other expressions.
+
+    The rewritten form has a known type, and does not build an object for each row.
+    """
     call = values.unresolved
     if not isinstance(call, Call) or call.operation != "regex.extract_groups":
         return None

@@ -1,4 +1,4 @@
-"""The methods of ``.dt``, and those of ``.str`` that parse times.
+"""The ``.dt`` methods, and the ``.str`` methods that parse times.
 
 The values of timestamps are in UTC. ``convert_time_zone`` and ``replace_time_zone`` give the operation ``dt.in_zone``,
 which sets the zone of their logical type. :mod:`mrcore.plan.time_zones` applies it to the methods that follow.
@@ -26,7 +26,7 @@ _UNITS = ("ns", "us", "ms")
 
 
 class TimeMethods(Namespace):
-    """``col("ts").dt``: the methods of dates and timestamps. They also take times as text in a common spelling.
+    """``col("ts").dt``: the methods of dates and timestamps. They also accept times as text in a common format.
 
     Example:
         >>> rows = mr.from_dict({"ts": ["2026-03-02T10:15:30"]})
@@ -229,7 +229,7 @@ class TimeMethods(Namespace):
         return self._call("dt.microsecond")
 
     def nanosecond(self) -> Expr:
-        """The nanoseconds since the last whole second, which are whole microseconds.
+        """The nanoseconds since the last whole second. They are a multiple of 1,000, as times have microseconds.
 
         Example:
             >>> rows = mr.from_dict({"ts": ["2026-03-02T10:15:30.250"]})
@@ -441,8 +441,9 @@ class TimeMethods(Namespace):
     def convert_time_zone(self, time_zone: str) -> Expr:
         """The same moment in a zone such as ``"Europe/Berlin"``.
 
-        Later methods, such as ``hour()``, ``date()`` and ``truncate()``, use the zone, also in later steps. Parquet and
-        Arrow output has it too, but all other output has UTC: ``replace_time_zone(None)`` gives what clocks show there.
+        Later methods, such as ``hour()``, ``date()`` and ``truncate()``, use the zone, even in later steps. Parquet and
+        Arrow output keeps the zone, but all other output is in UTC. To get the local wall-clock time instead, call
+        ``replace_time_zone(None)``.
 
         Example:
             >>> rows = mr.from_dict({"utc": ["2026-01-15T12:00:00", "2026-07-15T12:00:00"]})
@@ -462,9 +463,9 @@ class TimeMethods(Namespace):
         """Interprets the time as the local time of a zone. The result has that zone; see :meth:`convert_time_zone`.
 
         Args:
-            time_zone: None keeps the time that clocks show, without a zone.
-            ambiguous: for a time that clocks show twice: ``raise``, ``earliest``, ``latest`` or ``null``.
-            non_existent: for a time that they skip: ``raise`` or ``null``.
+            time_zone: the zone, or None to keep the wall-clock time and drop the zone.
+            ambiguous: how to handle a local time that occurs twice: ``raise``, ``earliest``, ``latest`` or ``null``.
+            non_existent: how to handle a local time that a clock change skips: ``raise`` or ``null``.
 
         Example:
             >>> rows = mr.from_dict({"berlin": ["2026-01-15T12:00:00", "2026-07-15T12:00:00"]})
@@ -474,16 +475,16 @@ class TimeMethods(Namespace):
             2026-01-15T12:00:00  2026-01-15 11:00:00
             2026-07-15T12:00:00  2026-07-15 10:00:00
         """
-        twice = _one_of(ambiguous, "ambiguous", ("raise", "earliest", "latest", "null"))
-        never = _one_of(non_existent, "non_existent", ("raise", "null"))
+        on_ambiguous = _one_of(ambiguous, "ambiguous", ("raise", "earliest", "latest", "null"))
+        on_non_existent = _one_of(non_existent, "non_existent", ("raise", "null"))
         if time_zone in (None, "UTC"):
             return self._call("dt.local_time")
         check_zone(time_zone)
-        return call("dt.in_zone", self._call("dt.to_utc", time_zone, twice, never), time_zone)
+        return call("dt.in_zone", self._call("dt.to_utc", time_zone, on_ambiguous, on_non_existent), time_zone)
 
 
 class ParsingMethods(Namespace):
-    """Parses dates and timestamps."""
+    """The ``.str`` methods that parse dates and timestamps."""
 
     __slots__ = ()
 
@@ -498,14 +499,14 @@ class ParsingMethods(Namespace):
         cache: bool = True,
         ambiguous: str = "raise",
     ) -> Expr:
-        """Parses timestamps. One with an offset becomes UTC. Values that are already dates or timestamps are kept.
+        """Parses timestamps. Text with an offset is converted to UTC. Dates and timestamps are kept as they are.
 
         Args:
-            format: such as ``"%d/%b/%Y:%H:%M:%S %z"`` or ``"%F %T%.f"``; or ``"DMY"`` or ``"MDY"`` for the order of
-                day and month. None: common spellings, with the order inferred from the column's first values.
-            time_unit: ``ms`` drops further digits. Timestamps have microseconds at most.
-            time_zone: of the clocks that the texts show; see :meth:`TimeMethods.replace_time_zone`.
-            strict: other text fails the job; else it becomes null.
+            format: a format such as ``"%d/%b/%Y:%H:%M:%S %z"`` or ``"%F %T%.f"``; or ``"DMY"`` or ``"MDY"`` for the
+                order of day and month. None: common formats, with the order inferred from the column's first values.
+            time_unit: ``ms`` truncates to milliseconds. Timestamps have at most microsecond precision.
+            time_zone: the zone of the local times in the text; see :meth:`TimeMethods.replace_time_zone`.
+            strict: if true, text that does not parse fails the job; otherwise it becomes null.
             exact: must be true.
             cache: has no effect.
             ambiguous: as for :meth:`TimeMethods.replace_time_zone`.
@@ -517,16 +518,16 @@ class ParsingMethods(Namespace):
             string                      timestamp
             02/Mar/2026:10:15:30 +0100  2026-03-02 09:15:30
         """
-        made = self._parsed("dt.to_datetime", "timestamp", format, strict, exact)
+        parsed = self._parsed("dt.to_datetime", "timestamp", format, strict, exact)
         if time_unit is not None and _one_of(time_unit, "time_unit", _UNITS) == "ms":
-            made = made.dt.truncate("1ms")
+            parsed = parsed.dt.truncate("1ms")
         if time_zone in (None, "UTC"):
-            return made
+            return parsed
         if format is None or "%" not in format:
             raise UsageError(f"time_zone={time_zone!r} needs a format, such as '%Y-%m-%d %H:%M:%S'")
         if has_offset(format):
-            return made.dt.convert_time_zone(time_zone)
-        return made.dt.replace_time_zone(time_zone, ambiguous=ambiguous)
+            return parsed.dt.convert_time_zone(time_zone)
+        return parsed.dt.replace_time_zone(time_zone, ambiguous=ambiguous)
 
     def to_date(
         self,
@@ -577,6 +578,7 @@ class ParsingMethods(Namespace):
         return self.to_datetime(format, time_unit=unit, time_zone=zone, strict=strict, exact=exact, ambiguous=ambiguous)
 
     def _parsed(self, operation: str, kind: str, form: str | None, strict: bool, exact: bool) -> Expr:
+        """Validates the format ``form``, and returns the expression that parses text as a date or a timestamp."""
         if not exact:
             raise UsageError("exact=False is not supported: cut the time out first, with str.extract(pattern)")
         if form is not None:
@@ -585,26 +587,30 @@ class ParsingMethods(Namespace):
 
 
 def epoch_unit(time_unit: str) -> str:
-    """Returns a unit in which times count from 1970, or raises a UsageError."""
+    """Validates and returns the unit of a Unix time: ``ns``, ``us``, ``ms``, ``s`` or ``d``."""
     return _one_of(time_unit, "time_unit", (*_UNITS, "s", "d"))
 
 
 def compared_with_timedelta(operation: str, arguments: Sequence[Any]) -> Expr:
     """Returns a comparison or a quotient of a duration and a ``datetime.timedelta``, both in microseconds."""
-    counts = [
-        parse_period(one, "by").microseconds if isinstance(one, datetime.timedelta) else one.dt.total_microseconds()
-        for one in arguments
+    microseconds = [
+        parse_period(argument, "by").microseconds
+        if isinstance(argument, datetime.timedelta)
+        else argument.dt.total_microseconds()
+        for argument in arguments
     ]
-    return call(operation, *counts)
+    return call(operation, *microseconds)
 
 
 def _fixed(value: Any, name: str) -> Any:
+    """Returns the argument ``name`` unchanged, or raises ``UsageError`` if it is an expression."""
     if isinstance(value, Operand):
         raise UsageError(f"{name}= must be the same for all rows: pass a str, and choose among several with mr.when()")
     return value
 
 
 def _length(every: str | datetime.timedelta) -> str:
+    """Validates the ``every`` argument of ``truncate()`` or ``round()``, and returns it as canonical text."""
     period = parse_period(_fixed(every, "every"), "every")
     if max(period.months, period.length) <= 0:
         raise UsageError(f"every={every!r}: it must be more than 0")
@@ -615,6 +621,7 @@ def _length(every: str | datetime.timedelta) -> str:
 
 
 def _one_of(value: str, name: str, choices: Sequence[str]) -> str:
+    """Returns the argument ``name`` unchanged, or raises ``UsageError`` if it is not one of ``choices``."""
     if not isinstance(value, str) or value not in choices:
         raise UsageError(f"{name}={value!r}: use one of {', '.join(map(repr, choices))}")
     return value

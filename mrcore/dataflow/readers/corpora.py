@@ -1,4 +1,4 @@
-"""The functions that begin a chain of corpus steps with something else than records: WARC, whole files, a mix."""
+"""Sources for corpus steps other than files of records: WARC files, whole files, and mixes of several sources."""
 
 from __future__ import annotations
 
@@ -34,10 +34,10 @@ def read_warc(
 
     Args:
         html: ``text`` is the decoded HTML of each page, for :meth:`Dataset.rewrite` with an extractor of your choice.
-            The records of WET files have none, and are removed.
-        headers: each becomes a column of this name, which is None where the header is absent. Names that begin with
-            ``WARC-`` are those of the record, and others those of the HTTP response. Case does not count, and
-            repeated headers are joined by commas.
+            The records of WET files have no HTML, and are removed.
+        headers: the headers to add as columns of the same names, with None where a header is absent. Names that begin
+            with ``WARC-`` refer to the WARC record, and other names to the HTTP response. Case is ignored, and repeated
+            headers are joined by commas.
         all_files: as for :func:`read_text`.
 
     Example:
@@ -54,9 +54,9 @@ def read_warc(
 
 @short_tracebacks
 def read_documents(paths: Path | Iterable[Path], *, all_files: bool = False) -> Dataset[dict[str, Any]]:
-    """Reads each file as one row of ``id`` and ``text``. The id is its path below the folder that is named.
+    """Reads each file as one row of ``id`` and ``text``. The id is its path relative to the given directory.
 
-    A file that is not UTF-8, or has more than 128 MiB, follows the executor's ``skip_bad``.
+    A file that is not UTF-8, or is larger than 128 MiB, counts as a bad record for the executor's ``skip_bad``.
 
     Only hidden files are left out. :meth:`Dataset.write_like` writes the documents as JSON lines, in parts of about 32
     MiB.
@@ -94,11 +94,11 @@ def mix(
     For shards, the budget includes the start and end tokens.
 
     Args:
-        sources: paths or datasets, in one format; or a dict from these to their weights.
-        weights: one for each source. Only their ratios count.
-        tokens: the budget, such as ``500M`` or ``10B``.
-        tokenizer: see :meth:`Dataset.write_tokens`, which may name it instead.
-        max_epochs: a source that would be repeated more often is an error.
+        sources: paths or datasets, all in one format; or a dict that maps them to their weights.
+        weights: one weight for each source. Only their ratios matter.
+        tokens: the token budget, such as ``500M`` or ``10B``.
+        tokenizer: as for :meth:`Dataset.write_tokens`. You may pass it there instead.
+        max_epochs: the maximum number of passes over a source. A source that would need more is an error.
 
     Example:
         This downloads the tokenizer from the Hugging Face Hub.
@@ -122,14 +122,14 @@ def mix(
 
 
 def _plan_of_files(paths: Path | Iterable[Path]) -> nodes.Node:
-    """Returns the plan of the reader for the format of some files. It infers the columns that later steps may read."""
+    """Returns the plan that reads files in their detected format, with inferred columns for later steps to use."""
     import mrcore
     from mrcore.corpus.sources import documents_in
     from mrcore.formats.row_form import file_format
 
-    given = paths_of(paths)
-    files = documents_in(given, None, None)
+    path_list = paths_of(paths)
+    files = documents_in(path_list, None, None)
     if not isinstance(files, nodes.Table):
         return files
-    plan: nodes.Node = getattr(mrcore, f"read_{file_format(files.form).method}")(given).plan
+    plan: nodes.Node = getattr(mrcore, f"read_{file_format(files.form).method}")(path_list).plan
     return plan

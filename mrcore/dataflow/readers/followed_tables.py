@@ -1,9 +1,9 @@
-"""Makes the dataset of followed files of rows, with the schema that the state of its stream has kept.
+"""Builds the dataset for followed files of rows, with the schema that is saved in the state of its stream.
 
-The command names the state before the reader is called (:func:`stream_state`). A Python program names it at the end of
-the dataset, when the steps have been checked against the columns already. So if a stream of this user has kept other
-columns for the files, or if they are empty JSON, the reader returns a
-:class:`mrcore.dataflow.unbounded.deferred.Deferred`.
+The command line sets the state before it calls the reader (:func:`stream_state`). A Python program passes the state
+only to the sink, after the steps have been checked against the columns. The reader therefore returns a
+:class:`mrcore.dataflow.unbounded.deferred.Deferred` if one of this user's streams has saved different columns for the
+files, or if the files are empty JSON.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _STATE = contextvars.ContextVar[bytes | None]("state", default=None)
 
 @contextlib.contextmanager
 def stream_state(state: bytes | None) -> Iterator[None]:
-    """Tells the readers that are called in a block which state their stream has."""
+    """Makes the path of a stream's state available to the readers that are called inside the ``with`` block."""
     token = _STATE.set(state)
     try:
         yield
@@ -47,22 +47,24 @@ def stream_state(state: bytes | None) -> Iterator[None]:
         _STATE.reset(token)
 
 
-def followed(table: Table, stated: Mapping[str, str], arguments: str) -> Dataset[Any]:
+def followed(table: Table, declared_types: Mapping[str, str], arguments: str) -> Dataset[Any]:
     """Returns the dataset that follows the files of a table."""
-    given = tuple(sorted(stated.items()))
+    sorted_types = tuple(sorted(declared_types.items()))
     return Dataset(
-        FollowedTable(table.paths, table.form, table.columns, table.raw, table.inner, given=given, arguments=arguments)
+        FollowedTable(
+            table.paths, table.form, table.columns, table.raw, table.inner, given=sorted_types, arguments=arguments
+        )
     )
 
 
 class InferredTable:
-    """Followed files for which the user states no schema.
+    """Chooses the schema of followed files that have no declared schema: the inferred one, or one saved by a stream.
 
     Args:
-        infer: looks at the files.
-        form: the name of their format.
-        stated: types that the user gives.
-        arguments: see :class:`mrcore.streaming.planner.kept_schema.KeptSchema`.
+        infer: infers the table by sampling the files.
+        form: the name of the file format.
+        stated: the column types that the user declared.
+        arguments: the reader's arguments as text; see :class:`mrcore.streaming.planner.kept_schema.KeptSchema`.
     """
 
     def __init__(
@@ -88,75 +90,89 @@ class InferredTable:
         self._kept: KeptSchema | None = None
 
     def dataset(self) -> Dataset[Any]:
-        """Returns the dataset, or what stands in for it."""
+        """Returns the dataset, or a ``Deferred`` if its columns may depend on a state that is not known yet."""
         if (state := _STATE.get()) is not None:
             return self._read(state)
-        found = self._inferred
-        differing = [kept for kept in self._kept_by_streams() if not isinstance(found, Table) or self._differs(kept)]
-        has_columns = isinstance(found, Table) and any(one.name not in self._stated for one in found.columns)
-        if not differing and (has_columns or not isinstance(found, Table) or not self._is_empty()):
+        inferred = self._inferred
+        differing = [
+            saved for saved in self._kept_by_streams() if not isinstance(inferred, Table) or self._differs(saved)
+        ]
+        has_columns = isinstance(inferred, Table) and any(
+            column.name not in self._stated for column in inferred.columns
+        )
+        if not differing and (has_columns or not isinstance(inferred, Table) or not self._is_empty()):
             return self._read(None)
         self._kept = differing[-1] if differing and not has_columns else None
         return self.deferred()
 
     def deferred(self) -> Dataset[Any]:
-        """Returns what stands in for the dataset until the state is known, which another machine may have written."""
+        """Returns a ``Deferred`` unless the state is known. Another machine may have saved a schema in the state."""
         if (state := _STATE.get()) is not None:
             return self._read(state)
         deferred: Any = Deferred(self._read)
         return deferred  # type: ignore[no-any-return]
 
     def _read(self, state: bytes | None) -> Dataset[Any]:
+        """Returns the dataset with the schema saved in ``state``. For None, it uses the schema chosen last."""
         if state is not None:
             self._kept = self._kept_in(state)
         return followed(self._table(self._kept), self._stated, self._arguments)
 
-    def _table(self, kept: KeptSchema | None) -> Table:
-        found = self._inferred
-        if isinstance(found, Table):
-            return found if kept is None else with_kept_schema(found, kept, self._stated, self._arguments)
-        if kept is None or kept.arguments not in ("", self._arguments):
-            raise found
-        return Table(self._paths, kept.form, kept.columns, self._raw, kept.inner)
+    def _table(self, saved: KeptSchema | None) -> Table:
+        """Returns the inferred table adjusted to a saved schema, if any.
 
-    def _differs(self, kept: KeptSchema) -> bool:
-        table = self._table(kept)
-        found = self._table(None)
-        return (table.form, table.columns, table.inner) != (found.form, found.columns, found.inner)
+        If inference failed, it returns a table with the saved schema, or raises that error if no saved schema applies.
+        """
+        inferred = self._inferred
+        if isinstance(inferred, Table):
+            return inferred if saved is None else with_kept_schema(inferred, saved, self._stated, self._arguments)
+        if saved is None or saved.arguments not in ("", self._arguments):
+            raise inferred
+        return Table(self._paths, saved.form, saved.columns, self._raw, saved.inner)
+
+    def _differs(self, saved: KeptSchema) -> bool:
+        """Whether a saved schema gives a different table than inference does."""
+        table = self._table(saved)
+        inferred = self._table(None)
+        return (table.form, table.columns, table.inner) != (inferred.form, inferred.columns, inferred.inner)
 
     def _kept_in(self, state: bytes) -> KeptSchema | None:
-        begun = read_begun(state)
-        if begun is None:
+        """Returns the schema that a stream's state has saved for these files, or None if it has none in this format."""
+        identity = read_begun(state)
+        if identity is None:
             return None
-        numbers = self._sources_in(begun) or [*begun.places][: len(begun.places) == 1]  # whose inputs may have changed
-        kept = begun.kept_schema(numbers[0]) if numbers else None
-        return kept if kept is not None and file_format(kept.form).name == self._form else None
+        # Fall back to the stream's only source, whose inputs may have changed.
+        numbers = self._sources_in(identity) or [*identity.places][: len(identity.places) == 1]
+        saved = identity.kept_schema(numbers[0]) if numbers else None
+        return saved if saved is not None and file_format(saved.form).name == self._form else None
 
-    def _sources_in(self, begun: Identity) -> list[int]:
+    def _sources_in(self, identity: Identity) -> list[int]:
         """Returns the numbers of a stream's sources that have read one of these paths."""
         inputs = inputs_of(self._paths)
         return [
             number
-            for number, places in begun.places.items()
-            if any(is_same_input(old, new) for old in places for new in inputs)
+            for number, saved_inputs in identity.places.items()
+            if any(is_same_input(old, new) for old in saved_inputs for new in inputs)
         ]
 
     def _kept_by_streams(self) -> Iterator[KeptSchema]:
-        """Yields the schemas of the streams that have read one of these paths, the latest last."""
+        """Yields the saved schemas of the streams that have read one of these paths, oldest first."""
         records = []
         with contextlib.suppress(OSError):
             records = list_records()
         for state in [os.fsencode(record.state) for record in records]:
-            begun = read_begun(state)
-            if begun is not None and self._sources_in(begun) and (kept := self._kept_in(state)) is not None:
-                yield kept
+            identity = read_begun(state)
+            if identity is not None and self._sources_in(identity) and (saved := self._kept_in(state)) is not None:
+                yield saved
 
     def _is_empty(self) -> bool:
-        """Whether the paths exist and hold no byte, as after log rotation."""
+        """Whether the paths exist and all their files are empty, as after log rotation."""
         skipping = Skipping(followed_paths(self._paths, ()))
         try:
             paths = [os.fsencode(path) for path in self._paths]
-            files = [one for path in paths for one in (walk_folder(path, skipping) if os.path.isdir(path) else [path])]
+            files = [
+                file for path in paths for file in (walk_folder(path, skipping) if os.path.isdir(path) else [path])
+            ]
             return not any(map(os.path.getsize, files))
         except (OSError, InputError):
             return False

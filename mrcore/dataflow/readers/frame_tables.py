@@ -1,7 +1,7 @@
-"""Makes the plan's node for the rows of data frames, Arrow data and dicts.
+"""Builds the plan node for the rows of data frames, Arrow data and dicts.
 
-The rows are copied to a temporary Arrow file, which tasks scan like any other. No Python object is made for a row, and
-later changes to the frame do not show in the dataset.
+The rows are copied to a temporary Arrow file, which tasks scan like any other file. No Python object is created per
+row, and later changes to the frame do not affect the dataset.
 """
 
 from __future__ import annotations
@@ -28,13 +28,13 @@ if TYPE_CHECKING:
 
     from mrcore.plan.nodes import Node
 
-# of a record batch in the file, at most; tasks divide it between batches
+# The maximum size of a record batch in the file. Tasks split the file at batch boundaries.
 BATCH_ROWS = 1 << 16
 BATCH_BYTES = 4 << 20
 
 
 def plan_of_frame(data: object) -> Node | None:
-    """Returns the rows of a frame or of Arrow data; None for anything else."""
+    """Returns a plan for the rows of a data frame or of Arrow data, or None for any other value."""
     if not (library := library_of(data)) and not hasattr(type(data), "__arrow_c_stream__"):
         return None
     call = f"from_{library or 'arrow'}"
@@ -42,7 +42,7 @@ def plan_of_frame(data: object) -> Node | None:
 
 
 def library_of(data: object) -> str:
-    """Returns ``pandas`` or ``polars`` for their frames and series, also for subclasses; else an empty string."""
+    """Returns ``pandas`` or ``polars`` for a frame or series of that library, or a subclass; otherwise ``""``."""
     for kind in type(data).__mro__:
         library = kind.__module__.partition(".")[0]
         if library in ("pandas", "polars") and kind.__name__ in ("DataFrame", "LazyFrame", "Series"):
@@ -51,7 +51,7 @@ def library_of(data: object) -> str:
 
 
 def of_frame(call: str, data: Any) -> Any:
-    """Returns a frame as Arrow data. Here and below, ``call`` names the user's call in errors."""
+    """Converts a data frame or a list of record batches to Arrow data. Errors name the user's function ``call``."""
     arrow = import_pyarrow(f"{call}()")
     library = library_of(data)
     if library == "pandas":
@@ -63,9 +63,9 @@ def of_frame(call: str, data: Any) -> Any:
         if wide := [name for name, kind in data.schema.items() if "Int128" in str(kind)]:
             raise UsageError(f"{call}(): column {wide[0]!r} has 128-bit ints: cast it to pl.Int64 or pl.Decimal first")
         data = data.to_arrow()
-    elif isinstance(data, list | tuple) and data and all(isinstance(one, arrow.RecordBatch) for one in data):
-        if other := next((one for one in data if one.schema != data[0].schema), None):
-            raise UsageError(f"{call}() needs batches of one schema, got {data[0].schema!r} and {other.schema!r}")
+    elif isinstance(data, list | tuple) and data and all(isinstance(batch, arrow.RecordBatch) for batch in data):
+        if mismatched := next((batch for batch in data if batch.schema != data[0].schema), None):
+            raise UsageError(f"{call}() needs batches of one schema, got {data[0].schema!r} and {mismatched.schema!r}")
         data = arrow.Table.from_batches(data)
     if not hasattr(data, "__arrow_c_stream__") or isinstance(data, arrow.ChunkedArray):
         raise UsageError(
@@ -95,7 +95,7 @@ def of_pandas(frame: Any, *, nan_to_null: bool, include_index: bool | None) -> A
 
 
 def of_rows(call: str, data: Any) -> Any:
-    """Returns dicts as an Arrow table."""
+    """Converts a sequence of dicts to an Arrow table. Errors name the user's function ``call``."""
     rows: list[Any] = list(data) if _is_sequence(data) else [None]
     if not all(isinstance(row, Mapping) for row in rows):
         raise UsageError(
@@ -107,7 +107,7 @@ def of_rows(call: str, data: Any) -> Any:
 
 
 def of_columns(call: str, columns: Mapping[Any, Any]) -> Any:
-    """Returns lists, arrays and single values by name as an Arrow table."""
+    """Converts a dict of lists, arrays and scalars to an Arrow table. Errors name the user's function ``call``."""
     arrow = import_pyarrow(f"{call}()")
     arrays = {
         name: _array_of(call, name, values, from_pandas=library_of(values) == "pandas")
@@ -115,14 +115,16 @@ def of_columns(call: str, columns: Mapping[Any, Any]) -> Any:
         if _is_sequence(values)
     }
     if len(lengths := {len(array): name for name, array in arrays.items()}) > 1:
-        found = ", ".join([f"{name!r} has {length:,}" for length, name in lengths.items()])
-        raise UsageError(f"{call}() needs columns of one length: {found}")
-    rows = next(iter(lengths), 1)
-    made = [
-        arrays[name] if name in arrays else arrow.repeat(_array_of(call, name, [one], from_pandas=False)[0], rows)
-        for name, one in columns.items()
+        details = ", ".join([f"{name!r} has {length:,}" for length, name in lengths.items()])
+        raise UsageError(f"{call}() needs columns of one length: {details}")
+    row_count = next(iter(lengths), 1)
+    all_arrays = [
+        arrays[name]
+        if name in arrays
+        else arrow.repeat(_array_of(call, name, [value], from_pandas=False)[0], row_count)
+        for name, value in columns.items()
     ]
-    return arrow.table(made, [str(name) for name in columns])
+    return arrow.table(all_arrays, [str(name) for name in columns])
 
 
 def _is_sequence(data: object) -> bool:
@@ -130,26 +132,28 @@ def _is_sequence(data: object) -> bool:
 
 
 def _array_of(call: str, name: object, values: Any, *, from_pandas: bool) -> Any:
+    """Converts the values of the column ``name`` to an Arrow array. Raises ``UsageError`` for mixed types."""
     arrow = import_pyarrow(f"{call}()")
-    if str(getattr(values, "dtype", "")).startswith("period"):  # which pyarrow has as ints
+    if str(getattr(values, "dtype", "")).startswith("period"):  # pyarrow would turn periods into ints
         raise UsageError(f"{call}(): column {name!r} has periods: convert it with .dt.to_timestamp() or .astype(str)")
     try:
         if library_of(values) == "polars":
             return values.to_arrow()
         values = list(values) if iter(values) is values else values
         array = arrow.array(values, from_pandas=from_pandas)
-        other = {"date32[day]": datetime.datetime, "binary": str}.get(str(array.type))  # which pyarrow converts
-        if other is not None and any(isinstance(value, other) for value in values):
-            raise TypeError(f"some are {other.__name__}")
+        # Pyarrow silently coerces datetimes mixed with dates, and str mixed with bytes.
+        coerced_type = {"date32[day]": datetime.datetime, "binary": str}.get(str(array.type))
+        if coerced_type is not None and any(isinstance(value, coerced_type) for value in values):
+            raise TypeError(f"some are {coerced_type.__name__}")
         return array
     except (arrow.ArrowException, OverflowError, TypeError, ValueError) as error:
         reason = str(error).partition("\n")[0]
-        what = f"the values of column {name!r} have no common type: {reason}"
-        raise UsageError(f"{call}(): {what}: convert them first, for example to str") from None
+        problem = f"the values of column {name!r} have no common type: {reason}"
+        raise UsageError(f"{call}(): {problem}: convert them first, for example to str") from None
 
 
 def stored(call: str, data: Any) -> Node:
-    """Returns the scan of a copy of Arrow data."""
+    """Copies Arrow data to a temporary file, and returns the plan node that scans it."""
     arrow = import_pyarrow()
     try:
         reader = data.to_reader() if isinstance(data, arrow.Table) else arrow.RecordBatchReader.from_stream(data)
@@ -157,11 +161,12 @@ def stored(call: str, data: Any) -> Node:
         raise UsageError(f"{call}() needs a table, and cannot read this {type(data).__name__}: {error}") from error
     names = reader.schema.names
     if len(set(names)) < len(names):
-        twice = next(name for name in names if names.count(name) > 1)
-        raise UsageError(f"{call}(): two columns are called {twice!r}: rename one")
+        duplicate = next(name for name in names if names.count(name) > 1)
+        raise UsageError(f"{call}(): two columns are called {duplicate!r}: rename one")
     if not names:
         return Items(())
-    # A file can have only one dictionary for a column, and each slice of a view would have all of its strings.
+    # Decode dictionaries and views: a file allows only one dictionary per column, and each slice of a string view would
+    # be written with all of the view's strings.
     schema = arrow.schema([(field.name, without_views(field.type)) for field in reader.schema])
     rows = 0
     with held_file(FRAME_NAME, "table") as (paths, file), arrow.ipc.new_file(file, schema) as writer:
@@ -176,44 +181,45 @@ def stored(call: str, data: Any) -> Node:
     if schema == reader.schema:
         return table
     ordered = [path for path, kind in value_types(arrow.struct(reader.schema)) if getattr(kind, "ordered", False)]
-    return with_stored_kind(table, "ordered", ordered)  # which the copy does not say
+    return with_stored_kind(table, "ordered", ordered)  # the copy no longer records which dictionaries were ordered
 
 
 def _batches_of(call: str, reader: Any, schema: Any) -> Iterator[Any]:
-    """Yields the rows with the types of ``schema``, in batches within the limits."""
+    """Yields the rows cast to ``schema``, split into batches within ``BATCH_ROWS`` and about ``BATCH_BYTES``."""
     arrow = import_pyarrow()
     try:
-        for whole in reader:
-            for start in range(0, whole.num_rows, BATCH_ROWS):
-                arrays = map(_plain, whole.slice(start, BATCH_ROWS).columns, schema.types)
+        for input_batch in reader:
+            for start in range(0, input_batch.num_rows, BATCH_ROWS):
+                arrays = map(_plain, input_batch.slice(start, BATCH_ROWS).columns, schema.types)
                 batch = arrow.RecordBatch.from_arrays(list(arrays), schema=schema)
                 step = max(1, batch.num_rows // (1 + size_of(batch) // BATCH_BYTES))
-                yield from (batch.slice(at, step) for at in range(0, batch.num_rows, step))
-    except (arrow.ArrowException, OSError) as error:  # the latter is how a stream reports the errors of its producer
+                yield from (batch.slice(offset, step) for offset in range(0, batch.num_rows, step))
+    except (arrow.ArrowException, OSError) as error:  # an Arrow stream reports its producer's errors as OSError
         raise UsageError(f"{call}() cannot read the rows: {error}") from error
 
 
 def _plain(array: Any, kind: Any) -> Any:
+    """Casts an Arrow array to the type ``kind``, decoding it if it is a dictionary array."""
     if array.type == kind:
         return array
-    if import_pyarrow().types.is_dictionary(array.type):  # pyarrow cannot take from views
+    if import_pyarrow().types.is_dictionary(array.type):  # cast first, because take() does not support views
         return array.dictionary.cast(kind).take(array.indices)
     return array.cast(kind)
 
 
 def _gathered(batches: Iterable[Any]) -> Iterator[Sequence[Any]]:
-    """Yields consecutive batches that together are within the limits."""
-    held = list[Any]()
+    """Yields lists of consecutive batches that together stay within ``BATCH_ROWS`` and ``BATCH_BYTES``."""
+    pending = list[Any]()
     rows = 0
     size = 0
     for batch in batches:
-        if held and (rows + batch.num_rows > BATCH_ROWS or size + size_of(batch) > BATCH_BYTES):
-            yield held
-            held = []
+        if pending and (rows + batch.num_rows > BATCH_ROWS or size + size_of(batch) > BATCH_BYTES):
+            yield pending
+            pending = []
             rows = 0
             size = 0
-        held.append(batch)
+        pending.append(batch)
         rows = rows + batch.num_rows
         size = size + size_of(batch)
-    if held:
-        yield held
+    if pending:
+        yield pending

@@ -1,4 +1,4 @@
-"""The sources of datasets that are data frames, Arrow data or dicts.
+"""The functions that create datasets from data frames, Arrow data or dicts.
 
 See :mod:`mrcore.dataflow.readers.frame_tables`.
 """
@@ -49,8 +49,8 @@ def from_arrow(data: Any) -> Dataset[dict[str, Any]]:
             ``__arrow_c_stream__``, such as a DuckDB relation.
 
     Raises:
-        UsageError: it is none of these, two columns have one name, or pyarrow is missing.
-        DiskFullError: the file does not fit.
+        UsageError: ``data`` is none of these, two columns have the same name, or pyarrow is missing.
+        DiskFullError: there is not enough space for the temporary file.
 
     Example:
         >>> import pyarrow
@@ -79,7 +79,7 @@ def from_pandas(data: Any, *, nan_to_null: bool = True, include_index: bool | No
     Column names become ``str``, and categoricals become their values.
 
     Args:
-        nan_to_null: NaN in NumPy columns is null, as pandas means it.
+        nan_to_null: treat NaN in NumPy columns as null, as pandas does.
         include_index: make the index the first columns. None: leave it out, with a note if it has a name.
 
     Raises:
@@ -98,12 +98,12 @@ def from_pandas(data: Any, *, nan_to_null: bool = True, include_index: bool | No
 
 @explains_calls(**_REMEDIES)
 def from_dict(data: Mapping[str, Any]) -> Dataset[dict[str, Any]]:
-    """Returns a dataset of columns, which are lists or arrays by name; see :func:`from_arrow`.
+    """Returns a dataset from a dict that maps column names to lists or arrays; see :func:`from_arrow`.
 
-    A single value stands for a column that has it in each row.
+    A scalar value is repeated in each row.
 
     Raises:
-        UsageError: the columns differ in length, or the values of one have no common type.
+        UsageError: the columns differ in length, or the values of a column have no common type.
 
     Example:
         >>> mr.from_dict({"country": ["DE", "FR"], "amount": [9.5, None], "year": 2026}).collect()
@@ -121,7 +121,7 @@ def from_dicts(data: Iterable[Mapping[str, Any]]) -> Dataset[dict[str, Any]]:
     Unlike the elements of :func:`mrcore.from_items`, these rows have known columns, so jobs on them are native.
 
     Raises:
-        UsageError: a row is no dict, or the values of a column have no common type.
+        UsageError: a row is not a dict, or the values of a column have no common type.
 
     Example:
         >>> mr.from_dicts([{"name": "ann", "age": 31}, {"name": "bob"}]).collect()
@@ -132,7 +132,7 @@ def from_dicts(data: Iterable[Mapping[str, Any]]) -> Dataset[dict[str, Any]]:
 
 @explains_calls(**_REMEDIES)
 def DataFrame(data: Any = None) -> Dataset[dict[str, Any]]:  # noqa: N802 - the name that Polars and pandas have
-    """Returns the dataset that :func:`from_dict`, :func:`from_dicts` or :func:`from_arrow` makes of ``data``.
+    """Returns a dataset of ``data``, using :func:`from_dict`, :func:`from_dicts` or :func:`from_arrow` as needed.
 
     Example:
         >>> mr.DataFrame({"x": [1, 2]}).collect()
@@ -146,4 +146,5 @@ def DataFrame(data: Any = None) -> Dataset[dict[str, Any]]:  # noqa: N802 - the 
 
 
 def _dataset_of(call: str, data: Any) -> Dataset[dict[str, Any]]:
+    """Converts a data frame or Arrow data to a dataset. A dataset is returned unchanged."""
     return data if isinstance(data, Dataset) else Dataset(stored(call, of_frame(call, data)))
