@@ -57,7 +57,10 @@ def of_frame(call: str, data: Any) -> Any:
     if library == "pandas":
         data = of_pandas(data, nan_to_null=True, include_index=None)
     elif library == "polars":
-        data = data.collect() if hasattr(data, "collect") else data.to_frame() if hasattr(data, "to_frame") else data
+        if hasattr(data, "collect"):  # a LazyFrame
+            data = data.collect()
+        elif hasattr(data, "to_frame"):  # a Series
+            data = data.to_frame()
         if objects := [name for name, kind in data.schema.items() if kind.is_object()]:
             raise UsageError(f"{call}(): column {objects[0]!r} has Python objects: convert or drop it first")
         if wide := [name for name, kind in data.schema.items() if "Int128" in str(kind)]:
