@@ -1,4 +1,4 @@
-"""The rows that a :class:`mrcore.StreamSink` commits: staged files, read in the form that the sink asks for."""
+"""The rows that a :class:`mrcore.StreamSink` commits, read from staged files in the format that the sink requests."""
 
 from __future__ import annotations
 
@@ -28,11 +28,11 @@ if TYPE_CHECKING:
 
 PIECE_BYTES = 256 << 10
 PIECE_ROWS = 4096
-_TYPED = ("bytes", "number")  # the columns of lines that give back the same objects
+_TYPED = ("bytes", "number")  # the column types with which a line parses back into the original objects
 
 
 class LazyMerge(Protocol):
-    """Has the rows of a staged file that is not written yet."""
+    """A pending merge that supplies the rows of a staged file before the file is written."""
 
     def pieces(self) -> Iterator[bytes]:
         """Yields the text of the file without its header, in pieces of whole rows."""
@@ -42,7 +42,7 @@ class LazyMerge(Protocol):
 
 
 class StagedFile(NamedTuple):
-    """A file with so many rows. One of CSV begins with a header, unless ``has_header`` is False."""
+    """A staged file and its row count. A CSV file starts with a header, unless ``has_header`` is False."""
 
     path: bytes
     rows: int
@@ -57,15 +57,17 @@ class StagedFile(NamedTuple):
 
 
 class EpochRows:
-    r"""The rows of an epoch, as :meth:`mrcore.StreamSink.commit` gets them.
+    r"""The rows of an epoch, as passed to :meth:`mrcore.StreamSink.commit`.
 
-    Each method reads them anew from files, in pieces of bounded size. Their order is the same in all forms, on every
+    Each method rereads them from files, in pieces of bounded size. Their order is the same in all formats, on every
     replay, and for any number of workers. ``len(rows)`` is the number of rows that the methods yield.
 
     Attributes:
-        columns: each has a ``name`` and a ``type``; empty if the elements have no known columns.
-        checksum: of the whole epoch, for the :class:`mrcore.SinkCursor`: at most 32 ASCII letters and digits.
-        start: how many rows at the beginning of the epoch are left out, because the cursor says that the sink has them.
+        columns: the columns, each with a ``name`` and a ``type``; empty if the elements have no known columns.
+        checksum: the checksum of the whole epoch, for the :class:`mrcore.SinkCursor`: at most 32 ASCII letters and
+            digits.
+        start: the number of leading rows of the epoch that are omitted, because the cursor shows that the sink has
+            already stored them.
 
     Example:
         >>> sales = mr.read_csv("sales.csv")
@@ -99,7 +101,7 @@ class EpochRows:
         self.columns = columns
         self.checksum = checksum
         self.start = start
-        self.refusals: RefusalLog | None = None  # during a commit; no part of the public interface
+        self.refusals: RefusalLog | None = None  # set during a commit; not part of the public interface
 
     def __len__(self) -> int:
         return sum([file.rows for file in self._files]) - self.start
@@ -111,9 +113,9 @@ class EpochRows:
         return f"<EpochRows: {len(self):,} rows, checksum {self.checksum}>"
 
     def dicts(self) -> Iterator[Any]:
-        """Yields each row as :meth:`mrcore.Dataset.collect` has it: a dict, unless the elements are no rows.
+        """Yields each element as :meth:`mrcore.Dataset.collect` returns it, so a row is a dict.
 
-        Without known columns, a sink with ``format="jsonl"`` gets the values of JSON, such as text for a date.
+        Without known columns, a sink with ``format="jsonl"`` gets JSON values, such as a string for a date.
         """
         for file, skipped in self._remaining():
             yield from itertools.islice(self._elements(file), skipped, None)
@@ -153,7 +155,7 @@ class EpochRows:
         ``commit()`` gets the row again, and may store it or refuse it again. ``SinkCursor.rows`` includes refused rows.
 
         Args:
-            index: of the row among those that the methods yield, from 0 on.
+            index: the zero-based index of the row among the rows that the methods yield.
             reason: the destination's error.
 
         Raises:
@@ -178,15 +180,18 @@ class EpochRows:
             {'records_skipped': 1}
         """
         if self.refusals is None:
-            raise UsageError(f"refuse() outside of the commit() of a stream or job: index {index}: {reason}")
+            raise UsageError(f"refuse() was called outside of the commit() of a stream or job: index {index}: {reason}")
         self.refusals.refuse(operator.index(index), reason)
 
     def deferred_refusals(self) -> AbstractContextManager[None]:
-        """Returns a context in which all calls of :meth:`refuse` share one sync of the state. Commit after its end."""
+        """Returns a context in which all :meth:`refuse` calls share one sync of the state. Commit after it exits."""
         return contextlib.nullcontext() if self.refusals is None else self.refusals.deferred()
 
     def letter_texts(self) -> Iterator[bytes]:
-        """Yields pieces with a line for each row, even if JSON cannot express it; no part of the public interface."""
+        """Yields blocks with one line of dead-letter text per row; not part of the public interface.
+
+        Rows that JSON cannot represent also get a line.
+        """
         from mrcore.engine.python.letter_text import text_of
 
         if self._form in ("csv", "jsonl"):
@@ -196,10 +201,10 @@ class EpochRows:
                 yield b"".join([text_of(row).replace(b"\n", b" ") + b"\n" for row in rows])
 
     def column_batches(self) -> Iterator[Columns]:
-        """Yields native batches, for mrcore's own sinks; no part of the public interface.
+        """Yields native batches for mrcore's own sinks; not part of the public interface.
 
-        The rows must be staged as text, with known columns. The batches include the first ``start`` rows, and each is
-        valid until the next.
+        The rows must be staged as text, with known columns. The batches include the first ``start`` rows, and each
+        batch is valid until the next is requested.
         """
         return (batch for file in self._files if file.rows for _, batch in self._parsed(file))
 
@@ -208,7 +213,7 @@ class EpochRows:
             raise UsageError(f"{method}() needs rows with known columns: call dicts(), or state them with named()")
 
     def _remaining(self) -> Iterator[tuple[StagedFile, int]]:
-        """Yields the files that have rows behind ``start``, each with the number of its rows before that."""
+        """Yields each file that has rows after the first ``start`` rows, with the number of its rows to skip."""
         skipped = self.start
         for file in self._files:
             if skipped < file.rows:
@@ -216,6 +221,7 @@ class EpochRows:
             skipped = max(0, skipped - file.rows)
 
     def _text(self, form: str) -> Iterator[bytes]:
+        """Yields the rows from ``start`` on as blocks of whole ``csv`` or ``jsonl`` rows, converting if needed."""
         is_csv = form == "csv"
         for file, skipped in self._remaining():
             if form != self._form:
@@ -228,13 +234,14 @@ class EpochRows:
             yield from _without_first(pieces, skipped, is_csv=is_csv)
 
     def _converted(self, file: StagedFile, form: str) -> Iterator[bytes]:
+        """Yields a staged file converted to another text format. A block may end in the middle of a row."""
         from mrcore.engine.functions.row_functions import line_of
         from mrcore.kernels.values.columns import LineWriter
 
         if self._form != "csv" or self._decoders():
-            line = line_of(form, self.columns)
+            format_line = line_of(form, self.columns)
             for rows in _chunks(self._elements(file)):
-                yield b"".join(map(line, rows))
+                yield b"".join(map(format_line, rows))
             return
         writer = LineWriter(form, [column.name for column in self.columns])
         for _, batch in self._parsed(file):
@@ -242,6 +249,7 @@ class EpochRows:
         yield from map(bytes, writer.finish())
 
     def _elements(self, file: StagedFile) -> Iterator[Any]:
+        """Yields all rows of a staged file as Python objects."""
         if self._form == "arrow":
             for batch in _arrow_batches(file.written_path(), 0):
                 yield from batch.to_pylist()
@@ -257,20 +265,24 @@ class EpochRows:
             yield from _elements_of_lines(file.written_path(), self._form)
 
     def _decoders(self) -> dict[str, Callable[[str], Any]]:
-        """Returns what makes a value of its text, for each column that the native reader cannot parse."""
+        """Returns a parsing function, by column name, for each column that the native reader cannot parse."""
         by_type: dict[str, Callable[[str], Any]] = dict.fromkeys(WIDE_DECIMALS, Decimal)
         by_type |= {"uint64": int, "uuid": UUID} | ({"json": _json_or_text} if self._form == "csv" else {})
         return {column.name: by_type[column.type] for column in self.columns if column.type in by_type}
 
     def _parsed(self, file: StagedFile, as_text: Container[str] = ()) -> Iterator[tuple[RowReader, Columns]]:
+        """Parses a staged text file, and yields the reader with each batch. Columns in ``as_text`` stay strings."""
         from mrcore.engine.scan.row_reader import MEMORY
         from mrcore.engine.scan.text_rows import RowReader
 
         names = None if file.has_header else tuple([column.name for column in self.columns])
         form = Csv(names=names) if self._form == "csv" else JsonLines()
-        # The columns also say how the input had them, which does not hold for the staged files.
+        # Rebuild the columns, because they also describe the layout of the input, which the staged files do not share.
         columns = tuple(
-            [Column(one.name, "string" if one.name in as_text else one.type, path=(one.name,)) for one in self.columns]
+            [
+                Column(column.name, "string" if column.name in as_text else column.type, path=(column.name,))
+                for column in self.columns
+            ]
         )
         reader = RowReader(RowSource((), form, columns, certain=True), MEMORY)
         size = os.path.getsize(file.written_path())
@@ -283,13 +295,13 @@ def count_rows(path: bytes, form: str) -> int:
     if form == "arrow":
         return sum(map(len, _arrow_batches(path, 0)))
     pieces = _read(path, 0)
-    if form == "csv":  # every other run between quotes is part of a field
+    if form == "csv":  # drop quoted text, in which a line feed does not end a row
         pieces = (b"".join(piece.split(b'"')[::2]) for piece in _whole_rows(pieces, is_csv=True))
     return sum([piece.count(b"\n") for piece in pieces])
 
 
 def _json_or_text(text: str) -> Any:
-    """CSV has the strings in a column of type ``json`` without the quotes of JSON."""
+    """Parses a CSV field of type ``json``. Invalid JSON is returned unchanged, since strings lack JSON's quotes."""
     try:
         return msgspec.json.decode(text)
     except msgspec.DecodeError:
@@ -297,6 +309,7 @@ def _json_or_text(text: str) -> Any:
 
 
 def _elements_of_lines(path: bytes, form: str) -> Iterator[Any]:
+    """Yields the element on each line of a staged file without columns: JSON, pairs, objects or word counts."""
     from mrcore.formats.typed_text import parse_line
     from mrcore.storage.outputs.partfile import lines_of_part
 
@@ -312,6 +325,7 @@ def _elements_of_lines(path: bytes, form: str) -> Iterator[Any]:
 
 
 def _arrow_batches(path: bytes, skipped: int) -> Iterator[Any]:
+    """Yields the record batches of an Arrow IPC file, without its first ``skipped`` rows."""
     from mrcore.formats.arrow.arrow_library import import_pyarrow
 
     with open(path, "rb") as file:
@@ -336,33 +350,36 @@ def _read(path: bytes, offset: int) -> Iterator[bytes]:
 
 
 def _whole_rows(pieces: Iterable[bytes], *, is_csv: bool) -> Iterator[bytes]:
-    """Yields the same text in pieces that end where a row does. In CSV, a line feed within quotes ends none."""
-    held: list[bytes] = []
-    is_quoted = False  # at the end of the text so far
+    """Yields the text in blocks that end at row boundaries. In CSV, a quoted line feed does not end a row."""
+    partial_row: list[bytes] = []
+    is_quoted = False  # whether the text so far ends inside quotes
     for piece in pieces:
         if is_csv and b'"' in piece:
             is_quoted ^= piece.count(b'"') % 2 == 1
         end = _last_row_end(piece, is_quoted=is_quoted, is_csv=is_csv)
         if end:
-            yield b"".join([*held, memoryview(piece)[:end]])
-            held = []
-        held.append(piece[end:])
-    assert not any(held), "a staged file ends within a row"
+            yield b"".join([*partial_row, memoryview(piece)[:end]])
+            partial_row = []
+        partial_row.append(piece[end:])
+    assert not any(partial_row), "a staged file ends within a row"
 
 
 def _last_row_end(piece: bytes, *, is_quoted: bool, is_csv: bool) -> int:
-    """Returns the offset behind the last row that ends in a piece, or 0. ``is_quoted`` holds at the piece's end."""
+    """Returns the offset after the last row that ends in a block, or 0 if no row ends there.
+
+    ``is_quoted`` is whether the block ends inside a quoted CSV field.
+    """
     end = len(piece)
-    while (at := piece.rfind(b"\n", 0, end)) >= 0:
-        is_quoted ^= is_csv and piece.count(b'"', at, end) % 2 == 1
+    while (newline := piece.rfind(b"\n", 0, end)) >= 0:
+        is_quoted ^= is_csv and piece.count(b'"', newline, end) % 2 == 1
         if not is_quoted:
             break
-        end = at
-    return at + 1
+        end = newline
+    return newline + 1
 
 
 def _without_first(pieces: Iterator[bytes], rows: int, *, is_csv: bool) -> Iterator[bytes]:
-    """Yields pieces of whole rows, but for so many rows at the beginning."""
+    """Yields blocks of whole rows, skipping the first ``rows`` rows."""
     for piece in pieces:
         begin = 0
         is_quoted = False

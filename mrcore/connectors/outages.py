@@ -1,4 +1,4 @@
-"""Waits out an outage of the server of a source or sink: repeats calls that raise :class:`mrcore.Unavailable`."""
+"""Retries calls to a source or sink that raise :class:`mrcore.Unavailable` during a server outage."""
 
 from __future__ import annotations
 
@@ -23,47 +23,50 @@ T = TypeVar("T")
 FIRST_PAUSE_S = 0.05
 PAUSE_MAX_S = 2.0
 FIRST_CONTACT_S = 10.0
-"""How long to try an address that has never answered, which is more often mistyped than down."""
+"""How long to retry an address that has never responded, which is more often mistyped than down."""
 BATCH_S = 60.0
-"""How long a batch job tries, as it does for an object store."""
+"""How long a batch job retries; the same limit as for an object store."""
 STOPPING_S = 5.0
-"""How long a stream that is to stop still tries."""
+"""How long a stream keeps retrying after it was asked to stop."""
 NOTE_AFTER_S = 2.0
 NOTE_EVERY_S = 60.0
 
 
 class Outages:
-    """The outages that one stream or job waits for.
+    """Retries calls to the sources and sinks of one stream or job, and tracks their outages.
 
     Args:
-        patience_s: for how long a call is repeated; by default until :meth:`give_up_soon`.
+        patience_s: how long to retry a call; by default, until :meth:`give_up_soon` is called.
 
     Attributes:
-        current: what is unavailable now, in the words of its error, by the name of the caller. Any thread may read it.
+        current: the error message of each source or sink that is unavailable now, by name. Any thread may read it.
     """
 
     def __init__(self, patience_s: float = math.inf) -> None:
         self._patience_s = patience_s
         self._give_up_s = math.inf
-        self._giving_up_count = 0  # of open blocks
+        self._giving_up_count = 0  # the number of active giving_up() blocks
         self._lock = threading.Lock()
         self._noted_s: dict[str, float] = {}
         self._began_s: dict[str, float] = {}
         self.current: dict[str, str] = {}
-        self._calls: dict[object, tuple[str, str]] = {}  # under way, oldest first: the arguments of watched()
+        self._calls: dict[object, tuple[str, str]] = {}  # the name and task of each call in progress, oldest first
 
     def give_up_soon(self) -> None:
-        """Ends present and future waits after a few seconds, because the stream is to stop; from any thread."""
+        """Ends current and future retries after a few seconds, because the stream is stopping. Thread-safe."""
         self._give_up_s = min(self._give_up_s, time.monotonic() + STOPPING_S)
 
     def renew_patience(self) -> None:
-        """Starts those seconds again, because a commit has succeeded, and a stream that stops has one more to make."""
+        """Restarts the retry deadline of a stopping stream after a successful commit, since one more commit follows."""
         if self._give_up_s < math.inf:
             self._give_up_s = time.monotonic() + STOPPING_S
 
     @contextlib.contextmanager
     def giving_up(self) -> Iterator[None]:
-        """Ends all waits during a block, because the stream has failed. A standby waits again in its next turn."""
+        """Disables retries inside the block, because the stream has failed.
+
+        They are enabled again afterwards, for the next time that a standby takes over.
+        """
         with self._lock:
             self._giving_up_count += 1
         try:
@@ -74,11 +77,11 @@ class Outages:
 
     @property
     def has_given_up(self) -> bool:
-        """Whether nobody may wait any more."""
+        """Whether retries must stop, because the stream has failed or its deadline for stopping has passed."""
         return self._giving_up_count > 0 or time.monotonic() >= self._give_up_s
 
     def watched(self, name: str, task: str, call: Callable[[], T]) -> T:
-        """Returns the result of a call, during which the stream waits for a source or sink to do a task."""
+        """Returns ``call()``, and meanwhile records that the stream is waiting for ``name`` to perform ``task``."""
         key = object()
         self._calls[key] = name, task
         try:
@@ -87,21 +90,24 @@ class Outages:
             del self._calls[key]
 
     def unanswered(self) -> dict[Hashable, str]:
-        """Returns a key and a text for each name's oldest call under way. The text is empty if a note has its error."""
+        """Returns a description of each source's or sink's oldest call in progress, under a unique key for the call.
+
+        The description is empty if the user was recently notified of the outage.
+        """
         oldest = {name: (key, task) for key, (name, task) in reversed(self._calls.copy().items())}
-        recent_s = time.monotonic() - NOTE_EVERY_S - 2 * PAUSE_MAX_S  # an attempt that hangs makes no further notes
+        recent_s = time.monotonic() - NOTE_EVERY_S - 2 * PAUSE_MAX_S  # an attempt that hangs sends no further notices
         noted = [name for name, noted_s in self._noted_s.copy().items() if noted_s > recent_s]
         return {key: "" if name in noted else f"{name} to {task}" for name, (key, task) in oldest.items()}
 
     def retry(self, name: str, call: Callable[[], T], patience_s: float = math.inf) -> T:
-        """Returns the result of a call, which is repeated with exponential backoff while its server is unavailable.
+        """Returns ``call()``, retrying with exponential backoff while the server is unavailable.
 
         Args:
-            name: of the source or sink.
-            patience_s: a shorter limit for this call.
+            name: the name of the source or sink.
+            patience_s: a shorter retry timeout for this call.
 
         Raises:
-            Unavailable: the time is over.
+            Unavailable: the timeout has expired.
         """
         until_s = time.monotonic() + min(patience_s, self._patience_s)
         pause_s = FIRST_PAUSE_S
@@ -121,7 +127,7 @@ class Outages:
             pause_s = min(2 * pause_s, PAUSE_MAX_S)
 
     def note_down(self, name: str, error: MrcoreError) -> None:
-        """Notes a failed attempt, and tells the user now and then."""
+        """Records a failed attempt, and periodically notifies the user while the outage lasts."""
         now_s = time.monotonic()
         with self._lock:
             self.current = self.current | {name: str(error)}
@@ -133,7 +139,7 @@ class Outages:
             note(f"waiting for {name}: {error}")
 
     def note_up(self, name: str) -> None:
-        """Notes a successful attempt."""
+        """Records a successful attempt. If the user was notified of an outage, reports the recovery."""
         with self._lock:
             if name not in self.current:
                 return

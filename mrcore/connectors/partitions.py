@@ -1,8 +1,8 @@
-"""All that a running stream knows of a source: the lower level of :class:`mrcore.StreamSource`.
+"""The low-level interface between a running stream and a :class:`mrcore.StreamSource`.
 
-The coordinator has a :class:`PartitionEnumerator` for each source. It hands each partition over to the
-:class:`PartitionOpener` of a worker, as a *handle* that only these two understand, and they may exchange further
-messages. The worker reads rows from a :class:`PartitionReader`. Positions are bytes, which the journal keeps.
+The coordinator has a :class:`PartitionEnumerator` for each source. The enumerator passes each partition to a worker's
+:class:`PartitionOpener` as an opaque *handle*, and the two may exchange further messages. The worker reads rows from a
+:class:`PartitionReader`. Positions are opaque bytes, which the journal stores.
 """
 
 from __future__ import annotations
@@ -31,10 +31,10 @@ class Halted(Exception):
 
 
 class EnumeratorPlace(NamedTuple):
-    """What an enumerator must know of its stream.
+    """The context that a stream passes to a partition enumerator.
 
     Attributes:
-        state: what :meth:`PartitionEnumerator.state` returned for the last checkpoint; empty: there is none.
+        state: the result of :meth:`PartitionEnumerator.state` at the last checkpoint; empty if there is none.
         is_first_start: whether the stream has never run.
     """
 
@@ -45,17 +45,19 @@ class EnumeratorPlace(NamedTuple):
 
 
 class WorkerPlace(NamedTuple):
-    """What an opener must know of its worker.
+    """The context that a worker passes to a partition opener.
 
     Attributes:
-        rows: the form and the columns to read; None: the stream reads text.
-        message_format: how messages become rows; None: the source has none.
-        memory: bytes of the worker.
-        source_count: how many sources share them.
+        rows: the format and the columns to read, or None if the stream reads text.
+        message_format: how to parse messages into rows, or None if the source has no messages.
+        memory: the worker's memory budget in bytes.
+        source_count: the number of sources that share this budget.
         is_remote: whether the enumerator is in another process.
-        tell: passes a note to :meth:`PartitionEnumerator.take`. With a second argument, it waits for the answer.
-        check: raises if a reader must not wait any longer.
-        skip: as :meth:`mrcore.streaming.worker.bad_rows.BadRows.skip_unreadable`.
+        tell: sends a message to :meth:`PartitionEnumerator.take`. If its second argument is true, it waits for the
+            reply.
+        check: raises if a reader must stop waiting.
+        skip: decides whether to skip a malformed row; see
+            :meth:`mrcore.streaming.worker.bad_rows.BadRows.skip_unreadable`.
     """
 
     rows: RowSource | None
@@ -69,14 +71,14 @@ class WorkerPlace(NamedTuple):
 
 
 class PartitionEnumerator:
-    """Finds the partitions of a source. Only :meth:`finish` may wait for anything."""
+    """Discovers the partitions of a source. Only :meth:`finish` may block."""
 
     def fileno(self) -> int:
-        """Returns a descriptor that can be read when there may be something new; -1: ask often."""
+        """Returns a descriptor that becomes readable when there may be new input, or -1 if the caller must poll."""
         return -1
 
     def clear(self) -> bool:
-        """Makes :meth:`fileno` wait for what happens from now on. Returns whether :meth:`look` may find something."""
+        """Clears the pending events of :meth:`fileno`. Returns whether :meth:`look` may find new partitions."""
         return False
 
     def look(self, now_s: float) -> Sequence[str]:
@@ -84,62 +86,62 @@ class PartitionEnumerator:
         raise NotImplementedError
 
     def hand_over(self, name: str, send: Callable[[Any], None], *, is_remote: bool) -> Any:
-        """Returns the handle of a partition that :meth:`look` or an earlier run has found.
+        """Returns the handle with which a worker opens a partition found by :meth:`look` or by an earlier run.
 
         Args:
-            send: passes a message to :meth:`PartitionOpener.hear` in the worker that gets it.
-            is_remote: whether these are pickled for another process.
+            send: sends a message to :meth:`PartitionOpener.hear` in the worker that receives the partition.
+            is_remote: whether the handle and the messages are pickled for another process.
         """
         raise NotImplementedError
 
     def take(self, worker: int, note: Any) -> bool:
-        """Takes a note of a worker, and returns the answer if it asks something."""
+        """Handles a message from a worker. Returns the reply if the message is a request."""
         return True
 
     def check(self) -> None:
         """Raises the source's failure, if it has one. It is called often, also during a replay."""
 
     def start(self, drain: Callable[[], None]) -> None:
-        """Is called when the stream begins to run. The source may call ``drain`` when nothing more can come."""
+        """Notifies the source that the stream has started. The source may call ``drain`` when its input has ended."""
 
     def finish(self) -> None:
-        """Lets all partitions end where they end now."""
+        """Makes every partition finish at its current end."""
         raise NotImplementedError
 
     def counters(self) -> dict[str, int]:
-        """Returns what was counted since the stream was started."""
+        """Returns the source's counters since the stream was started."""
         return {}
 
     def lag(self, cut: PartitionCut) -> int | None:
-        """Returns how many offsets lie behind a cut; None: it has no offsets. Any thread may call this."""
+        """Returns the number of offsets after a position, or None if the source has no offsets. Thread-safe."""
         return None
 
     def cut(self, epoch: int, positions: Sequence[tuple[str, bytes]], future: Sequence[FutureRows]) -> Cut:
-        """Returns what a batch job needs to read up to the positions of the partitions that have not finished."""
+        """Returns the bounds with which a batch job reads up to the given positions of the unfinished partitions."""
         raise NotImplementedError
 
     def check_cuts(self) -> None:
-        """Raises UsageError unless a batch job can read what the stream has read."""
+        """Raises UsageError unless a batch job can reread the stream's input."""
 
     def wants_snapshot(self) -> bool:
-        """Whether input of the journal's epochs has gone since the last call, so that a checkpoint is urgent."""
+        """Whether a checkpoint is urgent, because input needed for a replay has disappeared since the last call."""
         return False
 
     def state(self) -> bytes:
-        """Returns what the next start has to know besides positions."""
+        """Returns the state, other than read positions, that the enumerator needs after a restart."""
         return b""
 
     def sync(self) -> None:
-        """Makes durable what was read, if only the stream has it. Any thread may call this."""
+        """Makes the input read so far durable, if the stream holds the only copy. Thread-safe."""
 
     def release(self, snapshot: Snapshot) -> None:
-        """Takes note that nothing before a checkpoint is read again. Any thread may call this, also after close."""
+        """Records that input before a checkpoint will never be reread. Thread-safe, and allowed after closing."""
 
     def forget(self, cuts: Sequence[PartitionCut]) -> None:
-        """Takes note that the stream was drained at some cuts."""
+        """Records that the stream was drained at the given positions."""
 
     def close(self) -> None:
-        """Lets go of everything."""
+        """Releases all resources."""
 
 
 class PartitionOpener:
@@ -149,45 +151,50 @@ class PartitionOpener:
         """Returns the reader of a partition.
 
         Args:
-            position: of a cut; empty: the partition is new.
-            records: how many were read before that.
-            is_first_cut: the position is the partition's first in the journal, and reading begins where it began.
+            position: the saved position to resume from; empty for a new partition.
+        records: the number of records read before that position.
+        is_first_cut: whether the position is the partition's first in the journal. If so, reading starts where the
+        original run started.
         """
         raise NotImplementedError
 
     def hear(self, message: Any) -> None:
-        """Takes a message of the enumerator."""
+        """Handles a message from the enumerator."""
 
     def fileno(self) -> int:
-        """Returns a descriptor that can be read when there may be new rows; -1: ask often, or ask the enumerator."""
+        """Returns a descriptor that becomes readable when there may be new rows.
+
+        If it is -1, the caller must poll, or wait on the enumerator's descriptor.
+        """
         return -1
 
     def clear(self) -> None:
-        """Makes :meth:`fileno` wait for what happens from now on."""
+        """Clears the pending events of :meth:`fileno`."""
 
     def rest(self) -> None:
-        """Is called at each cut, and when the worker has nothing to read."""
+        """Does periodic housekeeping. The worker calls it at the end of each epoch, and when it has nothing to read."""
 
     def close(self) -> None:
-        """Lets go of everything."""
+        """Releases all resources."""
 
 
 class PartitionReader(Generic[B]):
-    """A partition that is read in batches.
+    """Reads one partition in batches.
 
     Attributes:
-        records: number of records so far.
-        lines: number of lines so far, if records are bytes of text; else None.
-        unreadable, jumps: as of :class:`mrcore.storage.epochs.epoch_records.Skips`.
-        is_finished: whether nothing will come any more.
-        is_at_end: whether the last read is known to have taken all that was there.
-        is_pending: the last read has found nothing, although there may be rows. That is no silence.
-        needs_cut: it reads nothing until the journal has its position.
-        has_own_clock: whether it overrides :meth:`clock_s`.
-        takes_turns: partitions that are equally far in time are read in turn, and not one after the other.
-        is_compactable: rows may vanish while the others keep their positions, so a replay may find fewer.
-        is_modified: the last replay has ended behind other bytes than the first reading.
-        rows_max, bytes_max: about where a read should end; it goes by the one that it can measure.
+        records: the number of records read so far.
+        lines: the number of lines read so far if the records are bytes of text, and otherwise None.
+        unreadable, jumps: see :class:`mrcore.storage.epochs.epoch_records.Skips`.
+        is_finished: whether the partition has ended permanently.
+        is_at_end: whether the last read is known to have consumed all available input.
+        is_pending: whether the last read returned nothing although rows may exist. This does not count as idleness.
+        needs_cut: whether reading is paused until the journal has recorded the position.
+        has_own_clock: whether the class overrides :meth:`clock_s`.
+        takes_turns: whether partitions at the same event time are read round-robin rather than one after the other.
+        is_compactable: whether rows may be deleted while the others keep their positions, so that a replay may find
+            fewer rows.
+        is_modified: whether the bytes before the end of the last replay differed from the bytes originally read.
+        rows_max, bytes_max: approximate limits for one read. The reader applies the limit that it can measure.
     """
 
     is_pending = False
@@ -209,13 +216,15 @@ class PartitionReader(Generic[B]):
         self._taken = 0
 
     def read(self, now_s: float) -> Iterator[B]:
-        """Yields the batches of one read, each valid until the next one. With none, it is pending or at its end.
+        """Yields the batches of one read, each valid until the next is requested.
+
+        If there are no batches, the partition is either pending or at its end.
 
         Args:
-            now_s: seconds since 1970.
+            now_s: the Unix time in seconds.
 
         Raises:
-            Halted: it has stopped before a bad row.
+            Halted: the read stopped before a bad row.
         """
         raise NotImplementedError
 
@@ -224,10 +233,10 @@ class PartitionReader(Generic[B]):
         return True
 
     def take_size(self) -> int:
-        """Returns how many bytes were read since the last call; of a compressed file, those that it unpacks to."""
-        taken = self._taken
+        """Returns the number of bytes read since the last call, counted after decompression."""
+        size = self._taken
         self._taken = 0
-        return taken
+        return size
 
     @property
     def rows(self) -> int:
@@ -235,38 +244,39 @@ class PartitionReader(Generic[B]):
         return self.records if self.lines is None else self.lines
 
     def clock_s(self) -> float:
-        """Returns the time by which its silence is measured. It is positive, and stands still during an outage."""
+        """Returns the clock that measures the partition's idle time. It is positive, and pauses during an outage."""
         return time.monotonic()
 
     @property
     def is_costly_to_leave(self) -> bool:
-        """Whether to read on here, although others are behind."""
+        """Whether the worker should keep reading this partition, even if others lag, because switching is expensive."""
         return False
 
     @property
     def has_moved(self) -> bool:
-        """Whether the journal needs its position although no row was read since the last cut."""
+        """Whether the journal must record the position although no row was read since the last epoch ended."""
         return False
 
     @property
     def can_halt(self) -> bool:
-        """Whether its position is right after a read has stopped before a row."""
+        """Whether the position is still correct after a read has stopped before a bad row."""
         return True
 
     @property
     def file_key(self) -> tuple[int, int]:
-        """Identifies what it reads now, for :class:`mrcore.storage.epochs.epoch_records.FutureRows`."""
+        """The identity of the file being read, for :class:`mrcore.storage.epochs.epoch_records.FutureRows`."""
         return 0, 0
 
     def cut(self, *, is_first: bool) -> bytes:
-        """Returns the position behind the last record, for the journal."""
+        """Returns the encoded position after the last record, for the journal."""
         raise NotImplementedError
 
     def locate(self, index: int) -> tuple[SkippedRow, int]:
-        """Returns the letter for a row of the last batch, and how many rows the partition has before it.
+        """Returns the dead letter for a row of the last batch, and the number of rows before it in the partition.
 
         Args:
-            index: of the row; in text, of the first byte of the line. It must not be less than in the call before.
+            index: the index of the row, or for text the offset of the line's first byte. It must not decrease between
+                calls.
         """
         raise NotImplementedError
 
@@ -275,17 +285,17 @@ class PartitionReader(Generic[B]):
         raise NotImplementedError
 
     def go_back(self, index: int) -> None:
-        """Counts the rows of the last batch from an index on as unread. Nothing may be read afterwards."""
+        """Marks the rows of the last batch from ``index`` on as unread. No read may follow."""
         raise NotImplementedError
 
     def begin_replay(self, position: bytes, jumps: Iterable[tuple[bytes, int]]) -> None:
-        """Has reads stop at a position of the journal. Until then they wait for rows, and are never pending."""
+        """Makes reads stop at a position from the journal. Until then, they block for rows and are never pending."""
         raise NotImplementedError
 
     def end_replay(self, *, is_finished: bool) -> None:
-        """Goes on to that position, before which all rows were read.
+        """Ends a replay after all its rows were read, and advances to the position given to :meth:`begin_replay`.
 
         Args:
-            is_finished: the earlier run has found the partition's end there.
+            is_finished: whether the original run found the end of the partition there.
         """
         raise NotImplementedError

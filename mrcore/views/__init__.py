@@ -1,15 +1,17 @@
-"""Views in folders: what a batch job made of the past, and what a stream has made since, behind one set of keys.
+"""Materialized views on disk: the result of a batch job, merged by key with a stream's updates since then.
 
-Readers need nothing but files. They ask no stream, unpickle nothing, and run no function of a user, so that a service
-can answer for anybody's view. ``docs/reference/formats/view.md`` describes the files.
+Readers need only the files. They do not contact the stream, unpickle data or run user functions, so a service can serve
+any user's view. ``docs/reference/formats/view.md`` describes the files. The sinks that feed a view from a stream are in
+:mod:`mrcore.streaming.sinks`.
 
-::
+Start with ``reader`` for the read path, and with ``switch`` for the write path.
 
-    documents    the small files: CURRENT, LIVE, STREAM          form       what the rows of a view are like
-    generations  the stream's side: a file for each epoch        kinds      keys, values and merges of each form
-    switch       makes a new version the current one             values     plain data as bytes, text and JSON
-    reader       follows CURRENT and LIVE                        moment     answers from one set of files
-    queries      questions and answers as text                   sorting    puts records in order
+- Reading: ``reader`` tracks ``CURRENT`` and ``LIVE``, ``moment`` queries one snapshot of the files, and ``queries``
+  handles text queries and JSON responses.
+- Writing: ``switch`` publishes a new version, ``generations`` writes a stream's file for each epoch, and ``sorting``
+  sorts records by key.
+- Formats: ``documents`` defines ``CURRENT``, ``LIVE`` and ``STREAM``, ``form`` describes a view's rows, ``kinds``
+  decodes and merges each kind of record, and ``keys`` and ``values`` encode keys and values.
 
 The reasons for this design:
 

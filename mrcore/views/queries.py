@@ -1,4 +1,4 @@
-"""Questions as text and answers as JSON, which the command and the service share, and the views that folders have."""
+"""Runs text queries against views, builds JSON responses, and finds views on disk, for the CLI and the service."""
 
 from __future__ import annotations
 
@@ -31,15 +31,17 @@ _TYPES = {int: "int", float: "float", bool: "bool"}
 
 
 class ViewQuestion(NamedTuple):
-    """What somebody wants of a view. With a whole key alone, that is one row; else rows in the order of their keys.
+    """A query against a view.
+
+    A complete key with no other option selects one row. Other queries return rows in key order, unless ``top`` is set.
 
     Attributes:
-        key: the values of the first columns of the key.
-        prefix: what the next column begins with.
-        top: so many rows with the largest values instead.
-        by: the column of these values.
-        limit: most rows.
-        after: ``next`` of the last answer.
+        key: the values of the leading key columns.
+        prefix: a prefix of the next key column.
+        top: if set, the query returns this many rows with the largest values.
+        by: the column that ``top`` ranks by.
+        limit: the maximum number of rows.
+        after: the ``next`` value of the previous response.
     """
 
     key: Sequence[bytes] = ()
@@ -54,10 +56,11 @@ class ViewAsOf(msgspec.Struct, frozen=True):
     """The snapshot that a response was read from.
 
     Attributes:
-        version: of the view; each switch makes a new one.
-        cut: the batch part has the input up to the end of this epoch; null: the view has no batch part or no stream.
-        epoch: the answer has the input up to the end of this one; null: the view has no stream.
-        watermark: windows up to this time had closed; ``end``: the stream was drained; null: none had closed.
+        version: the version of the view; each switch creates a new version.
+    cut: the last epoch that the batch part covers, or null if the view has no batch part or no stream.
+    epoch: the last epoch that the response covers, or null if the view has no stream.
+    watermark: windows up to this time had closed. It is ``end`` if the stream was drained, and null if no window had
+    closed.
     """
 
     version: int
@@ -70,8 +73,8 @@ class ViewRows(msgspec.Struct, frozen=True):
     """Rows of a view, all from one snapshot.
 
     Attributes:
-        rows: of counts and other pairs, each has ``key`` and ``value``.
-        next: the ``after`` value that requests the next page; null: there is none.
+        rows: the rows. For counts and other key-value pairs, each row has ``key`` and ``value``.
+    next: the ``after`` value that requests the next page, or null on the last page.
     """
 
     name: str
@@ -81,7 +84,7 @@ class ViewRows(msgspec.Struct, frozen=True):
 
 
 class ViewParts(msgspec.Struct, frozen=True):
-    """Files of a view. A key counts once for each file that has it."""
+    """Totals over the files of one part of a view. A key counts once for each file that contains it."""
 
     files: int
     keys: int
@@ -94,10 +97,10 @@ class ViewFacts(msgspec.Struct, frozen=True):
     Attributes:
         switched: when this version became the current one.
         kind: see ``docs/reference/formats/view.md``.
-        columns: their types, by name.
-        key: the columns that name a row.
-        batch, live: its two parts; null: it has no such part.
-        stream: whether its stream runs; null: it has none.
+        columns: the type of each column, by name.
+    key: the columns that identify a row.
+    batch, live: the totals for this part of the view, or null if the view has no such part.
+    stream: whether the view's stream is running, or null if it has no stream.
         cut_files: for the first 100 input files, the bytes that the batch part has read.
     """
 
@@ -113,82 +116,96 @@ class ViewFacts(msgspec.Struct, frozen=True):
     cut_files: dict[str, int]
 
 
-def folders_in(places: Iterable[bytes]) -> list[bytes]:
-    """Returns the folders of views. Each place is one, or has some as its own folders; links in it are not followed."""
-    found = []
-    for place in map(os.path.realpath, places):
-        inside = [place]
-        if not os.path.lexists(os.path.join(place, CURRENT)):
-            with contextlib.suppress(OSError):  # it may come later
-                inside = [os.path.join(place, name) for name in sorted(os.listdir(place))]
-        found += [one for one in inside if not os.path.islink(one) and os.path.lexists(os.path.join(one, CURRENT))]
-    return list(dict.fromkeys(found))
+def folders_in(roots: Iterable[bytes]) -> list[bytes]:
+    """Returns the view directories among the given paths and their direct subdirectories.
+
+    Symbolic links inside a given directory are not followed.
+    """
+    view_dirs = []
+    for root in map(os.path.realpath, roots):
+        candidates = [root]
+        if not os.path.lexists(os.path.join(root, CURRENT)):
+            with contextlib.suppress(OSError):  # the directory may be created later
+                candidates = [os.path.join(root, name) for name in sorted(os.listdir(root))]
+        view_dirs += [
+            path for path in candidates if not os.path.islink(path) and os.path.lexists(os.path.join(path, CURRENT))
+        ]
+    return list(dict.fromkeys(view_dirs))
 
 
-def folders_by_name(places: Iterable[bytes]) -> dict[str, list[bytes]]:
-    """Returns the same by the names of the views. One that cannot be read goes by the name of its folder."""
-    found: dict[str, list[bytes]] = {}
-    for folder in folders_in(places):
+def folders_by_name(roots: Iterable[bytes]) -> dict[str, list[bytes]]:
+    """Returns the view directories at or directly below the given paths, grouped by view name.
+
+    A view that cannot be read is listed under the name of its directory.
+    """
+    dirs_by_name: dict[str, list[bytes]] = {}
+    for folder in folders_in(roots):
         current = None
-        with contextlib.suppress(MrcoreError):  # whoever opens the view learns why
+        with contextlib.suppress(MrcoreError):  # the error is reported when the view is opened
             current = read_document(os.path.join(folder, CURRENT), Current)
-        found.setdefault(shown(os.path.basename(folder)) if current is None else current.name, []).append(folder)
-    return found
+        dirs_by_name.setdefault(shown(os.path.basename(folder)) if current is None else current.name, []).append(folder)
+    return dirs_by_name
 
 
 def answer(moment: Moment, question: ViewQuestion) -> ViewRows:
-    """Returns the rows that somebody asks for.
+    """Runs a query against a snapshot of a view, and returns the matching rows.
 
     Raises:
-        UsageError: the question makes no sense for this view.
+        UsageError: the query is invalid for this view.
     """
     if question.by is not None and question.top is None:
         raise UsageError(f"by={shown(question.by)} requires top: set top to a row count, or remove by")
-    start, is_whole = _beginning(moment, question)
+    start, is_complete_key = _beginning(moment, question)
     stop = behind(start)
-    if question.key and question.prefix is None:  # no column begins with FF, but a text may go on with 00 FF
-        stop = start + (b"\0" if is_whole else b"\xff")
-    last = None
+    # No encoded column starts with FF, but a longer string may continue with 00 FF.
+    if question.key and question.prefix is None:
+        stop = start + (b"\0" if is_complete_key else b"\xff")
+    next_cursor = None
     if question.top is not None:
         if question.after:
             raise UsageError("after cannot be used with top, which returns one page: use a larger top")
         elements = moment.top_between(checked("top", question.top, TOP_MAX), question.by, start, stop)
-    elif is_whole and not question.after:
-        elements = [one for one in [moment.element_of(start)] if one is not MISSING]
+    elif is_complete_key and not question.after:
+        elements = [element for element in [moment.element_of(start)] if element is not MISSING]
     else:
         limit = checked("limit", question.limit, SCAN_MAX)
-        found = list(itertools.islice(moment.between(max(start, _behind_cursor(question.after)), stop), limit + 1))
-        elements = [one for _, one in found[:limit]]
-        last = f"k{found[-2][0].hex()}" if len(found) > limit else None
-    rows = [as_json(one if type(one) is dict else {"key": one[0], "value": one[1]}) for one in elements]
-    return ViewRows(moment.version.current.name, _as_of(moment), rows, last)
+        entries = list(itertools.islice(moment.between(max(start, _behind_cursor(question.after)), stop), limit + 1))
+        elements = [element for _, element in entries[:limit]]
+        next_cursor = f"k{entries[-2][0].hex()}" if len(entries) > limit else None
+    rows = [
+        as_json(element if type(element) is dict else {"key": element[0], "value": element[1]}) for element in elements
+    ]
+    return ViewRows(moment.version.current.name, _as_of(moment), rows, next_cursor)
 
 
 def is_for_one_key(moment: Moment, question: ViewQuestion) -> bool:
-    """Whether an answer needs one look-up at most, and so takes microseconds however large the view is."""
+    """Whether a query needs at most one key lookup, and so takes microseconds however large the view is."""
     form = moment.version.current.form
     if question.top is not None or question.prefix is not None or question.after or not question.key:
         return False
-    return len(question.key) >= len(form.key) and form.kind != "pairs"  # how long keys of pairs are, a scan finds out
+    # For pairs, finding the number of key columns needs a scan.
+    return len(question.key) >= len(form.key) and form.kind != "pairs"
 
 
 def facts_of(moment: Moment) -> ViewFacts:
-    """Returns what a view is."""
+    """Returns the description of a view: its schema, file sizes and stream status."""
     current = moment.version.current
     form = current.form
     batch = current.batch
     stream = current.stream
-    live = ViewParts(len(moment.parts), sum(one.records for one in moment.parts), sum(one.size for one in moment.parts))
+    live = ViewParts(
+        len(moment.parts), sum(part.records for part in moment.parts), sum(part.size for part in moment.parts)
+    )
     is_running = stream is not None and is_stream_running(os.fsencode(stream.state))
     files = current.cut.files[:FILES_SHOWN] if current.cut else ()
-    pair = {"key": "binary", "value": "int"} if form.kind == "counts" else {"key": "json", "value": "json"}
+    pair_columns = {"key": "binary", "value": "int"} if form.kind == "counts" else {"key": "json", "value": "json"}
     switched = datetime.datetime.fromtimestamp(current.made // 1_000_000, datetime.UTC).isoformat()
     return ViewFacts(
         current.name,
         _as_of(moment),
         switched,
         form.kind,
-        dict(form.columns) or pair,
+        dict(form.columns) or pair_columns,
         list(form.key) if form.columns else ["key"],
         None if batch is None else ViewParts(1, batch.records, batch.size),
         None if stream is None else live,
@@ -198,12 +215,13 @@ def facts_of(moment: Moment) -> ViewFacts:
 
 
 def _as_of(moment: Moment) -> ViewAsOf:
+    """Returns the version, cut, epoch and watermark of a snapshot in their JSON form."""
     version, cut, epoch, watermark = moment.as_of
     return ViewAsOf(version, cut, epoch, "end" if watermark == datetime.datetime.max else as_json(watermark))
 
 
 def _beginning(moment: Moment, question: ViewQuestion) -> tuple[bytes, bool]:
-    """Returns what the bytes of all wanted keys begin with, and whether that is a whole key."""
+    """Returns the encoded prefix of all keys that a query selects, and whether that prefix is a complete key."""
     form = moment.version.current.form
     keys = moment.version.keys
     texts = [*question.key, *([] if question.prefix is None else [question.prefix])]
@@ -222,28 +240,34 @@ def _beginning(moment: Moment, question: ViewQuestion) -> tuple[bytes, bool]:
     return keys.bound(key), len(values) == len(types)
 
 
-def _types_of_key(moment: Moment, given: int) -> list[str]:
+def _types_of_key(moment: Moment, value_count: int) -> list[str]:
+    """Returns the type names of a view's key columns, for a query that has ``value_count`` key values."""
     form = moment.version.current.form
     if form.kind != "pairs":
         return [dict(form.columns)[name] for name in form.key] if form.columns else ["binary"]
-    # All keys of a job have the same types, but some may be shorter, or have None.
+    # Pairs have no schema, so sample the keys. All keys of a job have the same types, but some may be shorter or
+    # contain None.
     types: list[str] = []
     for key, _ in itertools.islice(moment.elements(), _KEYS_SAMPLED):
-        types = [known or found for known, found in itertools.zip_longest(types, _types_in(key), fillvalue="")]
-        if all(types) and len(types) >= given:
+        types = [
+            inferred or sampled for inferred, sampled in itertools.zip_longest(types, _types_in(key), fillvalue="")
+        ]
+        if all(types) and len(types) >= value_count:
             break
-    return [kind or "binary" for kind in types] or ["binary"] * given
+    return [kind or "binary" for kind in types] or ["binary"] * value_count
 
 
 def _types_in(key: Any) -> list[str]:
+    """Returns the type name of each value in a key, with nested tuples flattened and ``""`` for None."""
     if isinstance(key, tuple):
-        return [kind for one in key for kind in _types_in(one)]
-    if isinstance(key, datetime.datetime):  # also with a zone
+        return [kind for value in key for kind in _types_in(value)]
+    if isinstance(key, datetime.datetime):  # with or without a time zone
         return ["timestamp"]
     return ["" if key is None else _TYPES.get(type(key)) or (counted(key) or ("binary",))[0]]
 
 
 def _behind_cursor(after: str) -> bytes:
+    """Returns the smallest encoded key after a pagination cursor, or ``b""`` if the cursor is empty."""
     try:
         if after and not after.startswith("k"):
             raise ValueError(after)

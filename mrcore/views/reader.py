@@ -1,8 +1,8 @@
-"""Follows a view while batch jobs switch it and its stream publishes epochs.
+"""Reads a view while batch jobs switch its version and its stream publishes epochs.
 
-A reader takes no lock and writes nothing. It reads ``CURRENT``, then ``LIVE``, and then maps the files that these name.
-A writer removes a file only after the document has stopped naming it. So a reader that misses something looks again,
-and finds a newer document; if the documents are the same, the view is damaged.
+A reader takes no lock and writes nothing. It reads the manifests ``CURRENT`` and then ``LIVE``, and maps the files that
+they list. A writer removes a file only after the manifest has stopped listing it. So if a file is missing, the reader
+rereads the manifests and finds a newer one. If they have not changed, the view is corrupt.
 """
 
 from __future__ import annotations
@@ -25,30 +25,30 @@ if TYPE_CHECKING:
     from mrcore.views.moment import AsOf
 
 LOOKS_MAX = 1000
-"""How often in a row writers may be quicker than a reader."""
+"""How many times a reader tries to open a view whose files writers keep replacing."""
 
 
 class _Gone(Exception):
-    """Something is not there that a document names. The text says what, in case that no newer document follows."""
+    """Data that a manifest refers to is missing. The user sees the message unless a newer manifest exists."""
 
 
 class ServedView:
-    """A view in a folder, as :func:`mrcore.serve` returns it. It is thread-safe.
+    """A view in a directory, as returned by :func:`mrcore.serve`. It is thread-safe.
 
-    ``view[key]`` returns the value of a key, and ``key in view`` tests for one. After ``count()``, a key is a word as
-    bytes or str, and its value is a number. Of rows, a key is the value of the column of ``group_by``, or a tuple for
-    several columns, with the start of the window first; its value is the row.
+    ``view[key]`` returns the value of a key, and ``key in view`` tests for a key. After ``count()``, a key is a word as
+    bytes or str, and its value is a number. In a view of rows, a key is the value of the ``group_by`` column, or a
+    tuple for several columns, with the start of the window first; its value is the row.
 
-    Each answer is as of one epoch, and never of an earlier one than the answer before, as long as the view has the same
-    stream.
+    Each result reflects a single epoch. As long as the view has the same stream, that epoch is never earlier than the
+    epoch of the previous result.
 
     Args:
-        folder: absolute path.
+        folder: the absolute path of the view's directory.
 
     Raises:
-        UsageError: a key has another form than those of the view.
-        InputError: there is no view.
-        CorruptionError: one of its files is corrupt or missing.
+        UsageError: a key does not have the form of the view's keys.
+        InputError: the directory contains no view.
+        CorruptionError: a file of the view is corrupt or missing.
 
     Example:
         >>> result = mr.read_text("book.txt").words().count().write_view("words/")
@@ -67,19 +67,19 @@ class ServedView:
         1
     """
 
-    __iter__ = None  # else Python would ask for the keys 0, 1, 2 and so on
+    __iter__ = None  # otherwise Python would iterate by looking up the keys 0, 1, 2 and so on
 
     def __init__(self, folder: bytes) -> None:
         self.folder = folder
         self._current = Watched(os.path.join(folder, CURRENT), Current)
         self._live = Watched(b"", Live)
-        self._open: dict[bytes, KeyFile] = {}  # the files of the last moment, by path
+        self._open: dict[bytes, KeyFile] = {}  # the files of the latest snapshot, by path
         self._lock = threading.Lock()
         self._moment: Moment | None = None
-        self._fresh = self._look()  # a moment, and until when it needs no look
+        self._fresh = self._look()  # the cached snapshot and its expiry time
 
     def now(self) -> Moment:
-        """Returns a snapshot of the view, which has the same methods, for several answers from the same epoch."""
+        """Returns a snapshot of the view, which has the same methods, to run several queries against one epoch."""
         moment, until_s = self._fresh
         if monotonic() < until_s:
             return moment
@@ -133,7 +133,7 @@ class ServedView:
 
         Args:
             count: the number of elements, up to 1,000.
-            by: the column to rank rows by; optional if there is only one beside the key.
+            by: the column to rank rows by; optional if there is only one column that is not part of the key.
             prefix: rank only the keys with this prefix; see :meth:`prefix`.
         """
         return self.now().top(count, by, prefix=prefix)
@@ -142,7 +142,8 @@ class ServedView:
         return f"<view in {shown(self.folder)}>"
 
     def _look(self) -> tuple[Moment, float]:
-        before = None
+        """Rereads the manifests. Returns the current snapshot, and the monotonic time until which it may be cached."""
+        failed_manifests = None
         for _ in range(LOOKS_MAX):
             until_s = monotonic() + FRESH_S
             current = self._current.read()
@@ -159,14 +160,15 @@ class ServedView:
                     moment = self._moment_of(current, live)
                     self._moment = moment
                 return moment, until_s
-            except _Gone as gone:
-                if before == (current, live):
-                    raise CorruptionError(str(gone)) from None
-                before = current, live
+            except _Gone as error:
+                if failed_manifests == (current, live):
+                    raise CorruptionError(str(error)) from None
+                failed_manifests = current, live
         raise InputError(f"the view changes faster than it can be opened: {shown(self.folder)}: try again")
 
     def _moment_of(self, current: Current, live: Live | None) -> Moment:
-        opened: dict[bytes, KeyFile] = {}
+        """Returns a snapshot of the key files that the manifests list, reusing files that are already open."""
+        open_files: dict[bytes, KeyFile] = {}
 
         def open_part(folder: bytes, part: Part, remedy: str) -> KeyFile:
             path = os.path.join(folder, part.name.encode())
@@ -176,25 +178,29 @@ class ServedView:
                 raise _Gone(f"a view file is missing: {shown(path)}: {remedy}") from None
             if (file.records, file.size) != (part.records, part.size):
                 raise CorruptionError(f"file does not match the view's manifest: {shown(path)}: {remedy}")
-            # at once, so that the next look has less to do
-            opened[path] = file
+            # Cache the file now, so that a retry does not have to reopen it.
+            open_files[path] = file
             self._open[path] = file
             return file
 
         batch = None if current.batch is None else open_part(self.folder, current.batch, REBUILD)
         folder = os.path.dirname(self._live.path)
         parts = [open_part(folder, part, RESTART) for part in self._behind_cut(current, live)]
-        self._open = opened
-        last = self._moment and self._moment.version
-        return Moment(last if last and last.current is current else Version(current, batch), live, parts[::-1])
+        self._open = open_files
+        last_version = self._moment and self._moment.version
+        return Moment(
+            last_version if last_version and last_version.current is current else Version(current, batch),
+            live,
+            parts[::-1],
+        )
 
     def _behind_cut(self, current: Current, live: Live | None) -> list[Part]:
-        """Returns the files with all epochs that the batch part lacks, and with no others."""
+        """Returns the live files that hold exactly the epochs that the batch part does not cover."""
         if current.stream is None:
             return []
         cut = 0 if current.cut is None else current.cut.epoch
-        is_whole = live is not None and live.stream == current.stream.id and live.since <= cut <= live.epoch
-        if live is None or not is_whole or any(part.first <= cut < part.last for part in live.parts):
+        covers_cut = live is not None and live.stream == current.stream.id and live.since <= cut <= live.epoch
+        if live is None or not covers_cut or any(part.first <= cut < part.last for part in live.parts):
             raise _Gone(
                 f"the live part of a view is missing: {shown(os.path.dirname(self._live.path))}: restore the state of "
                 "its stream, or write the view again for a new stream, with overwrite=True"
@@ -203,7 +209,7 @@ class ServedView:
 
 
 def no_view(folder: bytes) -> InputError:
-    """Returns the error for a folder without a view."""
+    """Returns the error for a directory that contains no view."""
     return InputError(
         f"no view: {shown(folder)}: write one there with write_view(), or start a stream with mr.View(NAME, at=FOLDER)"
     )

@@ -1,4 +1,4 @@
-"""Puts rows in the order of their keys, however many they are. Jobs and streams give theirs in any order."""
+"""An external sort by key for the rows of a view, which jobs and streams produce in any order."""
 
 from __future__ import annotations
 
@@ -19,19 +19,23 @@ if TYPE_CHECKING:
     from mrcore.views.form import Form
 
 HELD_BYTES = 16 << 20
-"""About how much memory the rows may take that wait to be sorted."""
+"""The approximate amount of memory that buffered rows may use before they are spilled."""
+# The estimated memory overhead of one buffered pair.
 PAIR_BYTES = 150
+# Once there are this many sorted runs, the next spill merges them into one.
 RUNS_MAX = 64
 
 
 class Sorter:
-    """Takes keys with their values: numbers of counts, else bytes. The last value of a key counts.
+    """Sorts key-value pairs, spilling to disk. The last value of a key wins.
+
+    Values are integers in a view of counts, and bytes otherwise.
 
     Args:
-        folder: takes files that have no name once they are written.
+        folder: the directory for spill files, which are unlinked as soon as they are written.
 
     Attributes:
-        taken: how many values it has got.
+        taken: the number of pairs added so far.
     """
 
     def __init__(self, form: Form, folder: bytes) -> None:
@@ -44,7 +48,7 @@ class Sorter:
         self._size = 0
 
     def add(self, pairs: Iterable[tuple[bytes, Any]]) -> None:
-        """Takes more."""
+        """Buffers key-value pairs, and spills a sorted run whenever the buffer is full."""
         for key, value in pairs:
             self._held[key] = value
             self.taken += 1
@@ -53,17 +57,19 @@ class Sorter:
                 self._spill()
 
     def records(self) -> Iterator[Buffer]:
-        """Yields all records in pieces, and forgets them."""
+        """Yields all records in key order, as blocks of encoded bytes, and empties the sorter."""
         pairs = sorted(self._held.items())
         runs = self._runs
         self._held = {}
         self._runs = []
         self._size = 0
-        held = b"".join([encode_record(*pair) for pair in pairs]) if self._is_sum else encode_bytes(pairs)
-        return merge(self._form, [[held], *[run.scan() for run in runs]]) if runs else iter([held])
+        block = b"".join([encode_record(*pair) for pair in pairs]) if self._is_sum else encode_bytes(pairs)
+        return merge(self._form, [[block], *[run.scan() for run in runs]]) if runs else iter([block])
 
     def _spill(self) -> None:
-        kept, self._runs = ([], self._runs) if len(self._runs) >= RUNS_MAX else (self._runs, [])
+        """Writes the buffered pairs as a sorted run. At ``RUNS_MAX`` runs, all runs are merged into the new run."""
+        # records() merges the buffer with the runs that stay in self._runs.
+        unmerged_runs, self._runs = ([], self._runs) if len(self._runs) >= RUNS_MAX else (self._runs, [])
         write_key_file(self._path, self.records(), is_sum=self._is_sum, sync=False)
-        self._runs = [KeyFile(self._path, is_sum=self._is_sum, remedy="check the disk"), *kept]
+        self._runs = [KeyFile(self._path, is_sum=self._is_sum, remedy="check the disk"), *unmerged_runs]
         os.unlink(self._path)

@@ -1,16 +1,17 @@
-"""Makes a new version of a view the current one, by one rename of ``CURRENT``.
+"""Publishes a new version of a view atomically, by renaming ``CURRENT``.
 
 ::
 
     a batch job    claim the stream ─▶ run ─▶ write the key file, durably ─▶ rename CURRENT ─▶ remove what was replaced
     a new stream   make a live part ─▶ read the input from its start ─────▶ rename CURRENT ─▶ remove what was replaced
 
-``CURRENT`` names the batch part together with the cut behind which the live part counts. So whoever dies at whatever
-step, readers have the old pair or the new one, and each of them has every row once. What a death leaves is garbage that
-no document names, and the next writer removes it.
+``CURRENT`` names both the batch part and the cut after which the live part applies. So if a writer crashes at any step,
+readers see either the old pair or the new pair, and each contains every row exactly once. A crash leaves only files
+that no manifest lists, and the next writer removes them.
 
-Locks are taken in this order: ``lock`` in the view's folder for a whole batch job; the turn of a live part; the turn of
-the view's folder. The stream of a live part in the folder holds ``lock`` there, so that nobody removes it.
+Locks are taken in this order: the ``lock`` file in the view's directory, for a whole batch job; the short-lived update
+lock (``taking_turn``) of a live part; the update lock of the view's directory. If a live part is inside the view's
+directory, its stream holds the live part's ``lock`` file, so that no other process removes it.
 """
 
 from __future__ import annotations
@@ -57,11 +58,11 @@ _LIVE = re.compile(r"live-([0-9]{6,18})-([0-9a-f]{16})")
 
 
 class Joined(NamedTuple):
-    """The stream that a batch part is for.
+    """The stream whose live part continues a batch part.
 
     Attributes:
-        folder: of its live part.
-        notes: what that said when the job began.
+        folder: the directory of the stream's live part.
+        notes: the content of the live part's ``STREAM`` file when the job started.
     """
 
     folder: bytes
@@ -70,19 +71,19 @@ class Joined(NamedTuple):
 
 
 class NewVersion:
-    """A version that a batch job writes; a context manager. One job may do so at a time.
+    """A context manager in which a batch job writes a new version of a view. Only one job may do so at a time.
 
     Args:
-        folder: of the view, as an absolute path without links.
-        stream: None: the version has only the batch part.
-        overwrite: it may replace a version of another name, or of another stream.
+        folder: the view's directory, as an absolute path without symbolic links.
+        stream: the stream that continues the batch part, or None if the version has only a batch part.
+        overwrite: whether to replace a version that has a different name or stream.
 
     Attributes:
-        work: an empty folder for the job, which is removed in the end.
+        work: an empty scratch directory for the job, which is removed on exit.
 
     Raises:
-        OutputExistsError: another job is at work, or the version may not replace the current one.
-        UsageError: the stream has no generation behind the cut any more.
+        OutputExistsError: another job is writing the view, or this version may not replace the current version.
+        UsageError: the stream no longer has a generation of live files that starts at the cut.
     """
 
     def __init__(self, folder: bytes, name: str, stream: Joined | None, *, overwrite: bool) -> None:
@@ -99,35 +100,38 @@ class NewVersion:
         lock = lock_folder(self._folder)
         if lock is None:
             raise OutputExistsError(f"another job is writing this view: {shown(self._folder)}: wait for it, or stop it")
-        with contextlib.ExitStack() as opened:
-            opened.callback(os.close, lock)
+        with contextlib.ExitStack() as cleanup:
+            cleanup.callback(os.close, lock)
             claim_output(self._folder)
-            opened.callback(remove_tree, self.work, ignore_errors=True)
+            cleanup.callback(remove_tree, self.work, ignore_errors=True)
             with self._turns():
                 self._check()
                 self._claim()
             remove_tree(self.work, ignore_errors=True)
             with writing(self.work):
                 os.mkdir(self.work)
-            self._opened = opened.pop_all()
+            self._opened = cleanup.pop_all()
         return self
 
     def __exit__(self, *error: object) -> None:
         self._opened.close()
 
     def write(self, form: Form, records: Iterable[Buffer]) -> int:
-        """Writes the batch part, given its sorted records. Returns how many they are."""
+        """Writes the batch part from its sorted records, and returns the number of records."""
         self._form = form
         self._path = os.path.join(self.work, b"batch")
         self._written = write_key_file(self._path, records, is_sum=form.kind == "counts", sync=True)
         return self._written.records
 
     def switch(self) -> Current:
-        """Makes what was written the current version. Every question that is asked from now on gets it."""
+        """Publishes the written batch part as the current version, and returns its manifest.
+
+        Every query that starts after this call sees the new version.
+        """
         with self._turns():
-            before = self._check()
+            previous = self._check()
             stream = self._stream
-            number, rank = (1, 0) if before is None else (before.number + 1, before.rank)
+            number, rank = (1, 0) if previous is None else (previous.number + 1, previous.rank)
             batch = Part(f"batch-{number:06}-{secrets.token_hex(4)}.keys", *self._written)
             publish(self._path, os.path.join(self._folder, batch.name.encode()))
             with writing(self._folder):
@@ -140,57 +144,67 @@ class NewVersion:
         return current
 
     def _turns(self) -> contextlib.ExitStack:
-        with contextlib.ExitStack() as turns:
+        """Locks the live part, if any, and then the view's directory. Returns a context that releases both locks."""
+        with contextlib.ExitStack() as locks:
             if self._stream is not None:
-                turns.enter_context(taking_turn(self._stream.folder))
-            turns.enter_context(taking_turn(self._folder))
-            return turns.pop_all()
+                locks.enter_context(taking_turn(self._stream.folder))
+            locks.enter_context(taking_turn(self._folder))
+            return locks.pop_all()
 
     def _check(self) -> Current | None:
-        """Checks that the version may follow the current one, which it returns."""
-        before = read_current(self._folder)
+        """Checks that this version may replace the current version. Returns the current version, or None."""
+        current = read_current(self._folder)
         where = shown(self._folder)
         notes = self._stream and notes_of(self._stream.folder, self._stream.notes.id)
         if self._stream is not None and notes is not None:
-            if notes.rank and before is not None and is_replaced(notes, before):
+            if notes.rank and current is not None and is_replaced(notes, current):
                 raise UsageError(f"the cut's stream was replaced by a newer one: {where}: take a cut of that stream")
-            is_own = before is not None and before.stream is not None and before.stream.id == notes.id
-            served = before.cut.epoch if is_own and before is not None and before.cut is not None else 0
-            if self._stream.cut.epoch not in notes.cuts or self._stream.cut.epoch < served:
+            is_same_stream = current is not None and current.stream is not None and current.stream.id == notes.id
+            served_epoch = (
+                current.cut.epoch if is_same_stream and current is not None and current.cut is not None else 0
+            )
+            if self._stream.cut.epoch not in notes.cuts or self._stream.cut.epoch < served_epoch:
                 raise UsageError(f"the cut is superseded by later ones: {where}: take a new cut")
-            if is_own or notes.rank:
-                return before
-        if before is not None and not self._overwrite:
-            if before.stream is not None:
-                what = f"the view has {'a' if notes is None else 'another'} stream, whose rows it would lose: {where}"
-                raise OutputExistsError(f"{what}: read upto() a cut of that stream, or pass overwrite=True")
-            if before.name != self._name:
-                raise OutputExistsError(f"the view {before.name!r} already exists: {where}: pass overwrite=True")
-        return before
+            if is_same_stream or notes.rank:
+                return current
+        if current is not None and not self._overwrite:
+            if current.stream is not None:
+                problem = (
+                    f"the view has {'a' if notes is None else 'another'} stream, whose rows it would lose: {where}"
+                )
+                raise OutputExistsError(f"{problem}: read upto() a cut of that stream, or pass overwrite=True")
+            if current.name != self._name:
+                raise OutputExistsError(f"the view {current.name!r} already exists: {where}: pass overwrite=True")
+        return current
 
     def _claim(self) -> None:
-        """Tells the stream in which folder it sees which of its generations are needed."""
+        """Records the view's directory in the stream's ``STREAM`` file.
+
+        The stream reads ``CURRENT`` in that directory to determine which of its live files are still needed.
+        """
         if self._stream is None:
             return
         notes = notes_of(self._stream.folder, self._stream.notes.id)
-        if (other := os.fsencode(notes.view)) == self._folder:
+        if (other_view := os.fsencode(notes.view)) == self._folder:
             return
-        there = read_current(other) if other else None
-        if notes.rank or (there is not None and there.stream is not None and there.stream.id == notes.id):
-            raise UsageError(f"the stream serves a view in another folder: {shown(other)}: write the view there")
+        other_version = read_current(other_view) if other_view else None
+        if notes.rank or (
+            other_version is not None and other_version.stream is not None and other_version.stream.id == notes.id
+        ):
+            raise UsageError(f"the stream serves a view in another folder: {shown(other_view)}: write the view there")
         write_document(os.path.join(self._stream.folder, STREAM), replace(notes, view=os.fsdecode(self._folder)))
 
 
 def read_current(folder: bytes) -> Current | None:
-    """Returns the current version of a view; None: there is none."""
+    """Returns the current version of a view, or None if there is none."""
     return read_document(os.path.join(folder, CURRENT), Current)
 
 
 def notes_of(folder: bytes, stream: str) -> StreamNotes:
-    """Returns what the live part of a stream says, given its id.
+    """Returns the ``STREAM`` metadata of a live part, which must belong to the stream with the given ID.
 
     Raises:
-        UsageError: it is not there any more.
+        UsageError: the live part no longer exists, or belongs to another stream.
     """
     notes = read_document(os.path.join(folder, STREAM), StreamNotes)
     if notes is None or notes.id != stream:
@@ -199,33 +213,39 @@ def notes_of(folder: bytes, stream: str) -> StreamNotes:
 
 
 def is_replaced(notes: StreamNotes, current: Current) -> bool:
-    """Whether a stream whose live part is in the folder of the view has had its time."""
+    """Whether the current version supersedes a stream whose live part is inside the view's directory."""
     return current.rank >= notes.rank and (current.stream is None or current.stream.id != notes.id)
 
 
 def place_for(view: bytes, stream: str) -> tuple[bytes, int]:
-    """Returns the folder that a stream has or gets in that of a view, and its rank; in the turn of the view."""
+    """Returns the path and the rank of a stream's live part inside a view's directory.
+
+    A new stream gets a rank above all existing ranks. The caller must hold the view's update lock.
+    """
     current = read_current(view)
     with writing(view):
-        found = [one for one in map(_LIVE.fullmatch, os.listdir(os.fsdecode(view))) if one]
-    ranks = [int(one[1]) for one in found if one[2] == stream]
-    rank = ranks[0] if ranks else 1 + max([current.rank if current else 0, *[int(one[1]) for one in found]])
+        matches = [match for match in map(_LIVE.fullmatch, os.listdir(os.fsdecode(view))) if match]
+    ranks = [int(match[1]) for match in matches if match[2] == stream]
+    rank = ranks[0] if ranks else 1 + max([current.rank if current else 0, *[int(match[1]) for match in matches]])
     return os.path.join(view, f"live-{rank:06}-{stream}".encode()), rank
 
 
 def take_over(folder: bytes, notes: StreamNotes) -> None:
-    """Makes a version of a stream's live part alone, unless the view has that stream or a later one."""
+    """Publishes a version with only a stream's live part, unless the view already has this or a later stream."""
     view = os.fsencode(notes.view)
     with taking_turn(view):
-        before = read_current(view)
-        if before is None or before.rank < notes.rank:
-            number = 1 + (before.number if before else 0)
+        previous = read_current(view)
+        if previous is None or previous.rank < notes.rank:
+            number = 1 + (previous.number if previous else 0)
             link = _link_to(folder, notes)
             _make_current(view, Current(notes.name, number, now_us(), notes.form, stream=link, rank=notes.rank))
 
 
 def sweep(view: bytes, current: Current) -> None:
-    """Removes what no reader needs any more, in the turn of the view. Readers that have mapped it go on."""
+    """Removes the batch files and live parts that the current version has made obsolete.
+
+    The caller must hold the view's update lock. Readers that have already mapped the files can continue.
+    """
     with writing(view):
         for name in os.listdir(os.fsdecode(view)):
             path = os.path.join(view, name.encode("utf-8", "surrogateescape"))
@@ -238,10 +258,12 @@ def sweep(view: bytes, current: Current) -> None:
 
 
 def _make_current(view: bytes, current: Current) -> None:
+    """Writes ``CURRENT``, removes obsolete files, and waits until the readers' caches have expired."""
     write_document(os.path.join(view, CURRENT), current)
     sweep(view, current)
     let_readers_look()
 
 
 def _link_to(folder: bytes, notes: StreamNotes) -> Link:
+    """Returns the reference to a stream for ``CURRENT``. A live part inside the view gets a relative path."""
     return Link(notes.id, os.fsdecode(os.path.basename(folder) if notes.rank else folder), notes.state)

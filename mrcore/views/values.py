@@ -1,7 +1,7 @@
-"""Plain data as a view stores it, reads it from the text of a question, and shows it as JSON.
+"""Serializes the values of a view, parses them from query text, and converts them to JSON.
 
-Stored values are MessagePack, with extensions for what that lacks. No object of a user's class is stored, because to
-load one would run the user's code: only the name of its class is, and whoever asks for it gets an error.
+Stored values are MessagePack, with extensions for the types that it lacks. Instances of user classes are not stored,
+because loading them would run user code. Only the class name is stored, and reading such a value raises an error.
 """
 
 from __future__ import annotations
@@ -32,21 +32,22 @@ _MAKERS: dict[int, Any] = {
 
 
 def pack(value: Any) -> bytes:
-    """Returns the bytes of a value."""
+    """Serializes a value as MessagePack. For an unsupported value, only its type name is stored."""
     try:
         return msgspec.msgpack.encode(_packable(value))
-    except (UnicodeEncodeError, RecursionError):  # a lone surrogate; a list in itself
+    except (UnicodeEncodeError, RecursionError):  # a lone surrogate, or a list that contains itself
         return msgspec.msgpack.encode(Ext(_OTHER, type(value).__name__.encode()))
 
 
 def _packable(value: Any) -> Any:
+    """Returns a value with every type that MessagePack cannot round-trip replaced by an extension."""
     kind = type(value)
     if kind in _AS_THEY_ARE:
         return value
     if kind is int:
         return value if -(1 << 63) <= value < 1 << 63 else Ext(_INT, b"%x" % value)
     if kind is list:
-        return [one if type(one) in _AS_THEY_ARE else _packable(one) for one in value]
+        return [item if type(item) in _AS_THEY_ARE else _packable(item) for item in value]
     if kind is dict:
         return Ext(_DICT, pack([list(pair) for pair in value.items()]))
     if kind in _AS_TEXT:
@@ -57,11 +58,11 @@ def _packable(value: Any) -> Any:
 
 
 def unpack(data: bytes) -> Any:
-    """Returns what :func:`pack` got.
+    """Deserializes a value written by :func:`pack`.
 
     Raises:
-        SerializationError: that was no plain data.
-        CorruptionError: it did not make these bytes.
+        SerializationError: the value had an unsupported type, so only its type name was stored.
+        CorruptionError: the bytes were not written by :func:`pack`.
     """
     try:
         return msgspec.msgpack.decode(data, ext_hook=_extension)
@@ -70,6 +71,7 @@ def unpack(data: bytes) -> Any:
 
 
 def _extension(code: int, data: memoryview) -> Any:
+    """Decodes a MessagePack extension value written by :func:`pack`."""
     if code in _GATHERERS:
         return _GATHERERS[code](msgspec.msgpack.decode(data, ext_hook=_extension))
     text = bytes(data).decode()
@@ -82,24 +84,25 @@ def _extension(code: int, data: memoryview) -> Any:
 
 
 def value_of_text(kind: str, text: bytes) -> Any:
-    """Returns the value of a column's type that a text names, as CSV would have it.
+    """Parses text, written as in CSV, into a value of the column type ``kind``.
 
     Raises:
-        UsageError: it names none.
+        UsageError: the text is not a valid value of that type.
     """
     try:
         if kind in ("int", "float"):
             return int(text) if kind == "int" else float(text)
         return text.decode() if kind in ("string", "json") else read_value(kind, text)
     except (ValueError, OverflowError) as error:
-        like = {"timestamp": "2026-01-31T12:30:00", "date": "2026-01-31", "bool": "true", "string": "UTF-8"}
-        raise UsageError(f"invalid {kind}: {shown(text[:100])}: write it like {like.get(kind, '12')}") from error
+        examples = {"timestamp": "2026-01-31T12:30:00", "date": "2026-01-31", "bool": "true", "string": "UTF-8"}
+        raise UsageError(f"invalid {kind}: {shown(text[:100])}: write it like {examples.get(kind, '12')}") from error
 
 
 def as_json(value: Any) -> Any:
-    """Returns what strict JSON can hold of a value.
+    """Converts a value to types that strict JSON can represent.
 
-    Bytes are text if they are UTF-8, else ``{"base64": ...}``. Times, decimals, NaN and infinities are text.
+    Bytes become a string if they are UTF-8, and otherwise ``{"base64": ...}``. Times, decimals, NaN and infinities
+    become strings.
     """
     kind = type(value)
     if kind is bytes:
@@ -110,7 +113,7 @@ def as_json(value: Any) -> Any:
     if kind is float and not math.isfinite(value):
         return str(value)
     if kind is dict:
-        return {key if type(key) is str else repr(key): as_json(one) for key, one in value.items()}
+        return {key if type(key) is str else repr(key): as_json(item) for key, item in value.items()}
     if kind is list or kind in _COLLECTIONS:
-        return [as_json(one) for one in (value if kind in (list, tuple) else sorted(value, key=pack))]
+        return [as_json(item) for item in (value if kind in (list, tuple) else sorted(value, key=pack))]
     return value.isoformat() if isinstance(value, datetime.date) else str(value) if kind in _AS_TEXT else value
