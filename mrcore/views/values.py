@@ -116,4 +116,6 @@ def as_json(value: Any) -> Any:
         return {key if type(key) is str else repr(key): as_json(item) for key, item in value.items()}
     if kind is list or kind in _COLLECTIONS:
         return [as_json(item) for item in (value if kind in (list, tuple) else sorted(value, key=pack))]
-    return value.isoformat() if isinstance(value, datetime.date) else str(value) if kind in _AS_TEXT else value
+    if isinstance(value, datetime.date):
+        return value.isoformat()
+    return str(value) if kind in _AS_TEXT else value
