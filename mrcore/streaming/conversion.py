@@ -1,8 +1,8 @@
-"""Converts the state of a stream that an earlier release began: versions 1 to 5, up to mrcore 0.10.0.
+"""Converts stream state of versions 1 to 5, which mrcore wrote up to 0.10.0.
 
-Such a state has one of seven kinds of program in place of a graph, and its runs do not name their operators. Both are
-converted in memory whenever they are read, and each conversion leaves alone what is converted already. So the files are
-replaced one at a time by the stream's ordinary atomic writes, and a kill between any two of them does no harm.
+Such a state has one of seven kinds of program instead of an operator graph, and its runs do not name their operators.
+Both are converted in memory whenever they are read, and each conversion is idempotent. The stream's ordinary atomic
+writes can therefore replace the files one at a time, and a crash between any two of them is harmless.
 """
 
 from __future__ import annotations
@@ -55,7 +55,7 @@ _FEEDER = functions_name(_WINDOW)
 
 
 class _Output(msgspec.Struct, frozen=True):
-    """A :class:`mrcore.streaming.program.Output`. The last ends got the rows of ``beside``."""
+    """The legacy form of :class:`mrcore.streaming.program.Output`. ``beside`` is the program of the last outputs."""
 
     columns: tuple[Column, ...]
     form: str
@@ -118,10 +118,10 @@ class _Identity(msgspec.Struct, frozen=True):
 
 
 def converted_identity(text: bytes) -> bytes:
-    """Returns a ``program.json`` with today's fields. Its version stays, until the stream goes on.
+    """Converts a legacy ``program.json`` to the current fields. Its version changes only when the stream resumes.
 
     Raises:
-        msgspec.MsgspecError: it is damaged.
+        msgspec.MsgspecError: the file is corrupt.
     """
     fields: dict[str, Any] = msgspec.json.decode(text, type=dict[str, msgspec.Raw])
     old = msgspec.json.decode(text, type=_Identity)
@@ -131,29 +131,32 @@ def converted_identity(text: bytes) -> bytes:
 
 
 def _operators_of(old: _Program, steps: str) -> Iterator[Any]:
+    """Yields the operators of the graph that is equivalent to a legacy program, from source to sinks."""
     yield graph.Source(name=_SOURCE, rows=old.source and replace(old.source, steps=()), raw=old.raw)
-    given = Input(_SOURCE, () if old.source is None else old.source.steps)
+    upstream = Input(_SOURCE, () if old.source is None else old.source.steps)
     calls = stateful_calls(steps)
-    made: list[graph.OperatorSpec] = []
+    operators: list[graph.OperatorSpec] = []
     if isinstance(old, _Groups):
-        given = _add_aggregate(made, old, _SOURCE)
+        upstream = _add_aggregate(operators, old, _SOURCE)
     elif isinstance(old, _Python) and old.native is not None:
         assert old.native.source is not None
-        made.append(graph.Functions(name=_FEEDER, inputs=(given,), columns=old.native.source.columns))
-        given = _add_aggregate(made, old.native, _FEEDER)
+        operators.append(graph.Functions(name=_FEEDER, inputs=(upstream,), columns=old.native.source.columns))
+        upstream = _add_aggregate(operators, old.native, _FEEDER)
     elif not isinstance(old, _Rows):
-        made.append(_reader_of(old, given, calls))
-        given = Input(made[-1].name)
-    yield from made
-    yield graph.Sink(name=sink_name(0), inputs=(given,), output=old.output.converted())
-    if (beside := old.output.beside) is not None and beside.source is not None:
+        operators.append(_reader_of(old, upstream, calls))
+        upstream = Input(operators[-1].name)
+    yield from operators
+    yield graph.Sink(name=sink_name(0), inputs=(upstream,), output=old.output.converted())
+    if (side_program := old.output.beside) is not None and side_program.source is not None:
         yield graph.Sink(
-            name=sink_name(1), inputs=(Input(_SOURCE, beside.source.steps),), output=beside.output.converted()
+            name=sink_name(1),
+            inputs=(Input(_SOURCE, side_program.source.steps),),
+            output=side_program.output.converted(),
         )
 
 
-def _add_aggregate(made: list[graph.OperatorSpec], old: _Groups, origin: str) -> Input:
-    """Adds the operators of native groups, and returns the input of their sink."""
+def _add_aggregate(operators: list[graph.OperatorSpec], old: _Groups, origin: str) -> Input:
+    """Appends the operators of a legacy native aggregation to ``operators``, and returns the input for its sink."""
     assert old.source is not None
     steps = old.source.steps
     after = old.after
@@ -164,38 +167,43 @@ def _add_aggregate(made: list[graph.OperatorSpec], old: _Groups, origin: str) ->
     elif isinstance(old, _Windows) and isinstance(steps[-1], Windows):
         panes = PANES[:1] if steps[-1].grace or steps[-1].early else ()
         aggregate = replace(aggregate, name=_WINDOW, windows=steps[-1], panes=panes)
-        kept = selection_of(panes).columns
-        after = tuple([Select((*one.columns, *kept), one.keeps) if isinstance(one, Select) else one for one in after])
-    made.append(replace(aggregate, inputs=(Input(origin, steps if aggregate.windows is None else steps[:-1]),)))
+        pane_columns = selection_of(panes).columns
+        after = tuple(
+            [Select((*step.columns, *pane_columns), step.keeps) if isinstance(step, Select) else step for step in after]
+        )
+    operators.append(replace(aggregate, inputs=(Input(origin, steps if aggregate.windows is None else steps[:-1]),)))
     is_encoded = any(column.name == f"{HIDDEN}is kept" for column in old.source.columns)
     if not old.functions and not is_encoded:
         return Input(aggregate.name, after)
-    made.append(graph.Functions(name=functions_name(sink_name(0)), inputs=(Input(aggregate.name),)))
-    return Input(made[-1].name)
+    operators.append(graph.Functions(name=functions_name(sink_name(0)), inputs=(Input(aggregate.name),)))
+    return Input(operators[-1].name)
 
 
-def _reader_of(old: _Program, given: Input, calls: tuple[str, ...]) -> graph.OperatorSpec:
-    """Returns the operator that makes lines of what is read. Only its steps say what a program of functions did."""
+def _reader_of(old: _Program, source_input: Input, calls: tuple[str, ...]) -> graph.OperatorSpec:
+    """Returns the operator that turns a legacy program's input directly into output lines.
+
+    For a program of Python functions, only the text of its stateful ``calls`` determines the kind of operator.
+    """
     if isinstance(old, _Count):
-        return graph.Count(name=_CHANGES, inputs=(given,), keys=old.keys, least=old.least)
+        return graph.Count(name=_CHANGES, inputs=(source_input,), keys=old.keys, least=old.least)
     if isinstance(old, _Pairs) or "changes()" in calls:
         kind = "pairs" if isinstance(old, _Pairs) else "groups"
-        return graph.PythonAggregate(name=_CHANGES, inputs=(given,), kind=kind, calls=calls)
+        return graph.PythonAggregate(name=_CHANGES, inputs=(source_input,), kind=kind, calls=calls)
     if "late()" in calls:
-        return graph.PythonAggregate(name="late sessions", inputs=(given,), kind="late sessions", calls=calls)
+        return graph.PythonAggregate(name="late sessions", inputs=(source_input,), kind="late sessions", calls=calls)
     if any(call.startswith("window(") for call in calls):
-        return graph.PythonAggregate(name=_WINDOW, inputs=(given,), kind=graph.PYTHON_WINDOWS, calls=calls)
-    return graph.Functions(name=functions_name(sink_name(0)), inputs=(given,))
+        return graph.PythonAggregate(name=_WINDOW, inputs=(source_input,), kind=graph.PYTHON_WINDOWS, calls=calls)
+    return graph.Functions(name=functions_name(sink_name(0)), inputs=(source_input,))
 
 
 # ---- the journal
 
 
 def converted_record(record: Record, program: graph.Program, folder: bytes) -> Record:
-    """Returns a record whose runs name their operators. A pickle of Python windows gets the segment -1.
+    """Returns a journal record whose runs name their operators. A pickle of Python windows gets segment -1.
 
     Args:
-        folder: of the runs.
+        folder: the directory of the runs.
     """
     if not isinstance(record, Snapshot):
         return record
@@ -218,21 +226,28 @@ def _is_pickle(path: bytes) -> bool:
     return False
 
 
-# ---- the windows that Python kept, up to mrcore 0.9.0
+# ---- windows kept in Python, up to mrcore 0.9.0
 #
-# Their checkpoint has the rows of all open windows, but not their times. Each row is fed to the native operator, with a
-# time and a watermark that put it where it was. The private attributes that are read here are the checkpoint's format.
+# Their checkpoint has the rows of all open windows, but not their event times. Each row is fed to the native operator
+# with a time and a watermark that put it back in its window. The private attributes read here are the checkpoint
+# format.
 
 SEEN, UNSEEN, WAITING = range(3)
-"""The phases of that: the rows that readers have seen early, before an early look at them; the others, before the
-closing of the windows that had closed; and those behind it. The rows that the look and the closing give are dropped."""
+"""The phases in which legacy rows are fed.
+
+``SEEN`` rows were already emitted early, and are followed by an early firing. ``UNSEEN`` rows are followed by closing
+the windows that were already closed. ``WAITING`` rows come last. The output of the firing and the closing is discarded.
+"""
 
 
 def restore_python_windows(
     operators: OperatorGraph, name: str, path: bytes, watermark: int, *, takes_rows: bool
 ) -> None:
-    """Moves such a checkpoint into the aggregate of a name. All workers need its row count; one takes the rows."""
-    windows, seen = pickle.loads(read_state(path))  # the file is ours
+    """Loads a legacy checkpoint of Python windows into the native aggregate ``name``.
+
+    Every worker needs the checkpoint's row count, but only the worker with ``takes_rows`` loads the rows.
+    """
+    windows, seen = pickle.loads(read_state(path))  # safe: the stream wrote this file
     fed = operators.fed[functions_name(name)]
     aggregate = operators.stateful[name]
     encoder = fed.encoder
@@ -243,22 +258,31 @@ def restore_python_windows(
         rows = []
     for partition, ids in seen.items():
         operators.entries[0].turn(partition)
-        known = enumerate(ids_of(ids))
-        _feed(operators, fed, ((at, TIME_MIN, encoder.encode_timed(*one, None, 0), one[0]) for at, one in known))
+        numbered_ids = enumerate(ids_of(ids))
+        _feed(
+            operators,
+            fed,
+            (
+                (number, TIME_MIN, encoder.encode_timed(*timed_id, None, 0), timed_id[0])
+                for number, timed_id in numbered_ids
+            ),
+        )
     for phase in (SEEN, UNSEEN, WAITING):
-        numbered = [((one.partition << ROW_BITS) + one.number, one) for one in rows if one.phase == phase]
+        numbered = [((row.partition << ROW_BITS) + row.number, row) for row in rows if row.phase == phase]
         encoded = (
-            (at, one.watermark, encoder.encode_timed(one.time, None, one.row, at), one.time) for at, one in numbered
+            (number, row.watermark, encoder.encode_timed(row.time, None, row.row, number), row.time)
+            for number, row in numbered
         )
         _feed(operators, fed, encoded)
         if phase == UNSEEN or (phase == SEEN and numbered):
             closed = aggregate.close(TIME_MIN if phase == SEEN else watermark, is_early=phase == SEEN)
             collections.deque(aggregate.rows([[strand] for strand in closed]), maxlen=0)
+    # Discard the counts of the restored rows.
     operators.counters()
 
 
 def _feed(operators: OperatorGraph, fed: FedRows, rows: Iterable[tuple[int, int, tuple[Any, ...], int]]) -> None:
-    """Takes the number, the watermark, the values and the time of each row.
+    """Feeds legacy rows, each given as (number, watermark, values, event time), to the native operator.
 
     Rows share a batch while their times ascend, because then none of them makes the next one late.
     """
@@ -277,7 +301,7 @@ def _feed(operators: OperatorGraph, fed: FedRows, rows: Iterable[tuple[int, int,
 
 
 class OldRow(NamedTuple):
-    """A row of a snapshot, and how it is fed."""
+    """A row of a legacy checkpoint, with the phase, watermark and event time with which to feed it."""
 
     partition: int
     number: int
@@ -288,24 +312,25 @@ class OldRow(NamedTuple):
 
 
 def rows_of(windows: FixedWindows | SessionWindows) -> list[OldRow]:
-    """Returns the rows in the order of the input, numbered without gaps in each partition."""
-    found = _fixed(windows) if isinstance(windows, FixedWindows) else _of_sessions(windows)
-    partitions = itertools.groupby(sorted(found, key=lambda one: one[:2]), lambda one: one.partition)
-    return [one._replace(number=number) for _, rows in partitions for number, one in enumerate(rows)]
+    """Returns the rows of legacy windows in input order, numbered without gaps in each partition."""
+    unordered_rows = _fixed(windows) if isinstance(windows, FixedWindows) else _of_sessions(windows)
+    partitions = itertools.groupby(sorted(unordered_rows, key=lambda row: row[:2]), lambda row: row.partition)
+    return [row._replace(number=number) for _, rows in partitions for number, row in enumerate(rows)]
 
 
 def ids_of(seen: SeenIds) -> list[tuple[int, bytes]]:
-    """Returns the times and ids that a partition remembers, sorted."""
-    return sorted([(time, found) for found, time in seen._times.items()])
+    """Returns the sorted (event time, id) pairs that a partition has seen."""
+    return sorted([(time, event_id) for event_id, time in seen._times.items()])
 
 
 def _fixed(windows: FixedWindows) -> Iterator[OldRow]:
+    """Yields the rows of legacy fixed windows, each with a time and watermark that put it back in its pane."""
     layout = windows._layout
     panes = windows._panes
     fresh = {place for places in panes._fresh.values() for place in places}
     for place, groups in windows._rows.items():
         phase = SEEN if panes._early and place not in fresh else UNSEEN
-        # The last time of the pane and the least watermark, so that distinct(within=) does not find the row too old.
+        # Use the pane's last time and the lowest watermark, so that distinct(within=) does not drop the row as too old.
         time = place.pane + layout.pane_size if hasattr(layout, "pane_size") else layout.first_end(place.pane)
         time = min(time - 1, EVENT_MAX)
         watermark = _watermark_of(place, layout, windows._grace)
@@ -314,7 +339,7 @@ def _fixed(windows: FixedWindows) -> Iterator[OldRow]:
 
 
 def _watermark_of(place: Place, layout: Layout, grace: int) -> int:
-    """Returns the least watermark for which :func:`mrcore.windowing.panes.place_of` gives a place."""
+    """Returns the lowest watermark for which :func:`mrcore.windowing.panes.place_of` returns ``place``."""
     end = layout.first_end(place.pane)
     watermark = TIME_MIN
     while end < place.timely:
@@ -324,26 +349,27 @@ def _watermark_of(place: Place, layout: Layout, grace: int) -> int:
 
 
 def _of_sessions(windows: SessionWindows) -> Iterator[OldRow]:
+    """Yields the rows of legacy sessions with synthetic times that rebuild the sessions, then the queued rows."""
     sessions = windows._sessions
     for (key, session), rows in windows._rows.items():
         times = _times_of(session, sessions._shown.get((key, session), ()), sessions._gap)
-        others = (UNSEEN if (key, session) in sessions._changed else SEEN), session.start
+        default_timing = (UNSEEN if (key, session) in sessions._changed else SEEN), session.start
         for (partition, number), row in rows:
-            phase, time = times.popleft() if times else others
+            phase, time = times.popleft() if times else default_timing
             yield OldRow(int(partition), number, phase, TIME_MIN, time, row)
     for waiting in windows._queue._waiting:
         _, time, row = waiting.event
         yield OldRow(int(waiting.partition), waiting.position, WAITING, waiting.watermark, time, row)
 
 
-def _times_of(session: Window, shown: tuple[Window, ...], gap: int) -> collections.deque[tuple[int, int]]:
-    """Returns the phases and times of the fewest rows that make the sessions that readers have seen, and then this."""
+def _times_of(session: Window, emitted: tuple[Window, ...], gap: int) -> collections.deque[tuple[int, int]]:
+    """Returns (phase, time) for the fewest rows that rebuild the ``emitted`` sessions and then ``session``."""
     times = collections.deque[tuple[int, int]]()
-    at = session.start  # the latest time of the next row that leaves no gap
-    for window in shown:
-        times += [(UNSEEN, time) for time in range(at, window.start, gap)]
+    next_time = session.start  # the latest time of the next row that leaves no gap
+    for window in emitted:
+        times += [(UNSEEN, time) for time in range(next_time, window.start, gap)]
         times += [(SEEN, time) for time in (*range(window.start, window.end - gap, gap), window.end - gap)]
-        at = window.end
-    if not shown or at < session.end:
-        times += [(UNSEEN, time) for time in (*range(at, session.end - gap, gap), session.end - gap)]
+        next_time = window.end
+    if not emitted or next_time < session.end:
+        times += [(UNSEEN, time) for time in (*range(next_time, session.end - gap, gap), session.end - gap)]
     return times

@@ -1,7 +1,9 @@
-"""What a stream reads, computes and writes: a graph of operators, as plain data. ``program.json`` holds it.
+"""A stream's program: its graph of operators as plain data, stored in ``program.json``.
 
-Each operator has a name, and *inputs*: the rows of earlier operators after some native steps. A source has none. The
-functions of the user are no data, so each start of the stream plans them again, by the names of their operators.
+Each operator has a name and *inputs*: the rows of earlier operators after some native steps. A source has no inputs.
+User functions cannot be stored as data, so every start plans them again and attaches them by operator name.
+
+An *end* is one output destination of the stream. Ends that receive the same lines share a sink operator.
 """
 
 from __future__ import annotations
@@ -30,30 +32,33 @@ from mrcore.formats.row_form import Column, TableForm
 from mrcore.formats.text.text_options import TextOptions
 
 PANES = (Column("pane", "string"), Column("replaces", "json"))
-"""Further columns of rows that may change: which kind of row it is, and of sessions whose place it takes."""
+"""The extra columns of window results that can be updated: the kind of pane, and the sessions that a row replaces."""
 
 
 OF_OBJECTS = ("pairs", "elements")
-"""Forms of lines that give back the same objects. An element that is no pair is the first column."""
+"""The line formats from which the original objects can be restored.
+
+An element that is not a pair is the first column.
+"""
 TYPED = ("bytes", "number")
-"""The types of the columns of these lines. Other values say what they are (:mod:`mrcore.kernels.python.output`)."""
+"""The column types of those lines. Values of other types carry a type tag (:mod:`mrcore.kernels.python.output`)."""
 ADDED = ".added"
-"""Ends the names of files that have what an epoch has added to keys (:mod:`mrcore.streaming.worker.staged_states`)."""
+"""The suffix of files with one epoch's increments per key (:mod:`mrcore.streaming.worker.staged_states`)."""
 
 
 class Output(msgspec.Struct, frozen=True):
-    """The rows that come out, and the files that have them.
+    """The rows that a sink writes, and the format of its files.
 
     Attributes:
-        columns: of the rows.
-        form: of their lines: ``csv``, ``jsonl``, ``tsv`` for pairs, ``text`` for other elements, ``tabs`` for rows of
-            TSV, or one of :data:`OF_OBJECTS`.
-        head: text before the first row of a file.
-        table: the files have another form, which lines of CSV become.
-        others: of further ends, which get the same lines.
-        added: the numbers of the ends that also get what each epoch has added to a key.
-        has_rows: False: no end wants more than that, so nobody keeps totals.
-        text: what happens to the lines on their way into the files; None: nothing.
+        columns: the columns of the rows.
+        form: the line format: ``csv``, ``jsonl``, ``tsv`` for pairs, ``text`` for other elements, ``tabs`` for TSV
+            rows, or one of :data:`OF_OBJECTS`.
+        head: the text before the first row of a file.
+        table: the table format to which the CSV lines are converted, if any.
+        others: the formats of further destinations that receive the same lines.
+        added: the numbers of the destinations that also receive each epoch's increments per key.
+        has_rows: False if all destinations need only those increments, so that no totals are kept.
+        text: the options applied when the lines are written to files, if any.
     """
 
     columns: tuple[Column, ...]
@@ -67,22 +72,22 @@ class Output(msgspec.Struct, frozen=True):
 
     @property
     def ends(self) -> tuple[Output, ...]:
-        """The files of each end."""
+        """The file format of each destination that receives these rows."""
         return (self, *self.others)
 
     @property
     def ending(self) -> str:
-        """What the names of the files end with."""
+        """The file name extension, including the compression suffix."""
         form = self.form if self.table is None else self.table.form
         compression = "" if self.text is None else self.text.compression
         return {"tabs": "tsv", "text": "txt"}.get(form, form) + ENDINGS.get(compression, "")
 
 
 class Input(msgspec.Struct, frozen=True):
-    """The rows of an operator, after some steps.
+    """An edge of the operator graph: the rows of an upstream operator, after some native steps.
 
     Attributes:
-        origin: the operator's name.
+        origin: the name of the upstream operator.
         delay: microseconds by which the steps may move the time of a row back.
     """
 
@@ -92,19 +97,19 @@ class Input(msgspec.Struct, frozen=True):
 
 
 class OperatorSpec(msgspec.Struct, frozen=True, kw_only=True):
-    """The base class. An upgrade finds the state of an operator by its name."""
+    """The base class of operator descriptions. An upgrade finds an operator's state by its name."""
 
     name: str
     inputs: tuple[Input, ...] = ()
 
 
 class Source(OperatorSpec, frozen=True, tag="source"):
-    """Reads partitions, all of which have one clock.
+    """Reads a set of partitions that share one definition of event time.
 
     Attributes:
-        number: which the names of its partitions begin with, unless it is 0.
-        rows: the form of the files, and the columns to read; None: they are text.
-        raw: the bytes of compressed files are taken as they are.
+        number: the source's number, which prefixes its partition names unless it is 0.
+        rows: the file format and the columns to read, or None for text.
+        raw: compressed files are read without decompression.
     """
 
     number: int = 0
@@ -113,7 +118,7 @@ class Source(OperatorSpec, frozen=True, tag="source"):
 
     @property
     def ids_name(self) -> str:
-        """The name of the state of its ``distinct(within=)``."""
+        """The name under which the ids of the source's ``distinct(within=)`` are checkpointed."""
         return f"distinct {self.number + 1}" if self.number else "distinct"
 
 
@@ -121,22 +126,22 @@ class Functions(OperatorSpec, frozen=True, tag="functions"):
     """Runs Python functions on each element of its one input.
 
     Attributes:
-        columns: of the rows that they make; None: they make the lines of a sink.
+        columns: the columns of the resulting rows, or None if the functions produce a sink's lines.
     """
 
     columns: tuple[Column, ...] | None = None
 
 
 class Aggregate(OperatorSpec, frozen=True, tag="aggregate"):
-    """Groups rows in native code. With several inputs, the rows of all have the same columns.
+    """Groups and aggregates rows in native code. All inputs have the same columns.
 
     Attributes:
-        by, aggregates, shown: as of :class:`mrcore.engine.operators.row_spec.Grouping`. With windows, the key begins
-            with their bounds.
-        windows: puts rows that have times into windows, or into pieces of sessions. None: each epoch gives the groups
-            to which rows have come.
-        grace: of sessions: microseconds for which late rows change one that is closed.
-        panes: those of :data:`PANES` that its rows have.
+        by, aggregates, shown: as in :class:`mrcore.engine.operators.row_spec.Grouping`. With windows, the key starts
+            with the window bounds.
+        windows: assigns rows to windows or partial sessions by event time. If None, each epoch emits the groups that
+            received rows.
+        grace: for sessions, the microseconds for which late rows still update a closed session.
+        panes: the columns of :data:`PANES` that the results have.
     """
 
     by: tuple[str, ...]
@@ -148,7 +153,7 @@ class Aggregate(OperatorSpec, frozen=True, tag="aggregate"):
 
     @property
     def is_order_sensitive(self) -> bool:
-        """Whether a result depends on the order of rows, which then need numbers, because files are read by turns."""
+        """Whether a result depends on row order. Rows must then be numbered, because reads of files interleave."""
         return any(aggregate.definition.is_order_sensitive for aggregate in self.aggregates)
 
     @property
@@ -157,7 +162,7 @@ class Aggregate(OperatorSpec, frozen=True, tag="aggregate"):
         return any(aggregate.name.startswith(HIDDEN) for aggregate in self.aggregates)
 
     def grouping(self, columns: tuple[Column, ...]) -> Grouping:
-        """Returns its groups, given the columns of its inputs."""
+        """Returns the aggregate's grouping, given the columns of its inputs."""
         if self.is_order_sensitive and not isinstance(self.windows, Pieces):
             columns = (*columns, Column(NUMBER, "int"))
         if self.windows is not None:
@@ -165,30 +170,30 @@ class Aggregate(OperatorSpec, frozen=True, tag="aggregate"):
         return Grouping(columns, self.by, self.aggregates, self.shown)
 
     def pieces(self, columns: tuple[Column, ...]) -> Grouping:
-        """Returns the groups of the pieces of its sessions."""
+        """Returns the grouping that aggregates rows into partial sessions, given the input columns."""
         assert isinstance(self.windows, Pieces)
         key = (*self.by[len(BOUNDS) :], *PIECE_KEY)
         return Grouping(columns_after(columns, (self.windows,)), key, self.aggregates)
 
 
 class Count(OperatorSpec, frozen=True, tag="count"):
-    """Gives the line of each key in text whose number has changed, unless that is less than ``least``."""
+    """Counts keys in text. Emits a line for each key whose count has changed and is at least ``least``."""
 
     keys: KeyExtraction
     least: int = 1
 
 
 PYTHON_WINDOWS = "windows"
-"""The kind of an operator that only mrcore 0.9.0 ran. A stream that goes on replaces it with an aggregate."""
+"""An operator kind that only mrcore 0.9.0 ran. A resumed stream replaces it with a native aggregate."""
 
 
 class PythonAggregate(OperatorSpec, frozen=True, tag="python aggregate"):
-    """Keeps state of a source's elements by Python functions, and gives the lines of a sink.
+    """Aggregates a source's elements with Python functions, and emits a sink's lines.
 
     Attributes:
-        kind: ``pairs``: changes of pairs, or of groups as pairs. ``groups``: changes of groups behind
-            ``distinct(within=)``. ``late sessions``: the rows that are too late for their sessions.
-        calls: the calls that decide what it keeps, as text.
+        kind: ``pairs`` for changes of pairs, or of groups represented as pairs; ``groups`` for changes of groups after
+            ``distinct(within=)``; ``late sessions`` for the rows that are too late for their sessions.
+        calls: the text of the API calls that determine the operator's state.
     """
 
     kind: str
@@ -196,13 +201,13 @@ class PythonAggregate(OperatorSpec, frozen=True, tag="python aggregate"):
 
 
 class Keyed(OperatorSpec, frozen=True, tag="keyed"):
-    """Takes the rows of each key in the order of their times."""
+    """Processes the rows of each key in event-time order."""
 
     step: AnyKeyedStep
 
 
 class Sink(OperatorSpec, frozen=True, tag="sink"):
-    """Writes rows for some ends of the stream. Each input has files of its own."""
+    """Writes rows for one or more of the stream's destinations. Each input is written to separate files."""
 
     output: Output
 
@@ -211,11 +216,11 @@ Stateful = Aggregate | Count | PythonAggregate | Keyed
 
 
 class Program(msgspec.Struct, frozen=True, dict=True, tag="graph"):
-    """A stream's graph.
+    """A stream's operator graph.
 
     Attributes:
-        operators: each behind its inputs. The sinks are in the order of the stream's ends.
-        functions: a digest of all functions that operators call; empty: there are none.
+        operators: the operators in topological order. The sinks are in the order of the stream's destinations.
+        functions: a digest of all functions that the operators call; empty if there are none.
     """
 
     operators: tuple[Source | Functions | Aggregate | Count | PythonAggregate | Keyed | Sink, ...]
@@ -228,37 +233,37 @@ class Program(msgspec.Struct, frozen=True, dict=True, tag="graph"):
 
     @functools.cached_property
     def sources(self) -> list[Source]:
-        """Its sources."""
+        """The source operators."""
         return [operator for operator in self.operators if isinstance(operator, Source)]
 
     @functools.cached_property
     def stateful(self) -> list[Stateful]:
-        """The operators that make rows at the end of an epoch, in the order in which they do."""
+        """The stateful operators, in the order in which they emit rows at the end of an epoch."""
         return [operator for operator in self.operators if isinstance(operator, Stateful)]
 
     @property
     def sinks(self) -> list[Sink]:
-        """Its sinks."""
+        """The sink operators."""
         return [operator for operator in self.operators if isinstance(operator, Sink)]
 
     @property
     def ends(self) -> tuple[Output, ...]:
-        """The files of each end of the stream."""
+        """The file format of each of the stream's destinations."""
         return tuple([files for sink in self.sinks for files in sink.output.ends])
 
     @property
     def lookups(self) -> list[Lookup]:
-        """Its joins with tables, by the numbers of these."""
-        steps = [step for operator in self.operators for given in operator.inputs for step in given.steps]
+        """The stream's joins with static tables, ordered by table number."""
+        steps = [step for operator in self.operators for edge in operator.inputs for step in edge.steps]
         by_table = {step.side: step for step in steps if isinstance(step, Lookup)}
         return [by_table[number] for number in sorted(by_table)]
 
     def sink_of(self, end: int) -> Sink:
-        """Returns the sink of an end, by the number of that."""
+        """Returns the sink that writes to destination number ``end``."""
         return [sink for sink in self.sinks for _ in sink.output.ends][end]
 
     def columns_of(self, name: str) -> tuple[Column, ...] | None:
-        """Returns the columns of an operator's rows; None: it gives text."""
+        """Returns the columns of an operator's rows, or None if it emits text."""
         operator = self.named[name]
         if isinstance(operator, Source):
             return None if operator.rows is None else operator.rows.columns
@@ -268,15 +273,18 @@ class Program(msgspec.Struct, frozen=True, dict=True, tag="graph"):
             return operator.step.results
         return operator.columns if isinstance(operator, Functions) else None
 
-    def columns_in(self, given: Input) -> tuple[Column, ...]:
-        """Returns the columns of an input that has rows."""
-        columns = self.columns_of(given.origin)
+    def columns_in(self, edge: Input) -> tuple[Column, ...]:
+        """Returns the columns that an input delivers after its steps. The input must carry rows, not text."""
+        columns = self.columns_of(edge.origin)
         assert columns is not None
-        return columns_after(columns, given.steps)
+        return columns_after(columns, edge.steps)
 
-    def source_of(self, given: Input) -> Source | None:
-        """Returns the source whose rows an input gets as they are read; None: it gets them at the end of an epoch."""
-        origin = self.named[given.origin]
+    def source_of(self, edge: Input) -> Source | None:
+        """Returns the source that feeds an input directly or through functions.
+
+        Returns None if the input instead receives a stateful operator's rows at the end of each epoch.
+        """
+        origin = self.named[edge.origin]
         if isinstance(origin, Functions):
             return self.source_of(origin.inputs[0])
         return origin if isinstance(origin, Source) else None
@@ -286,52 +294,55 @@ class Program(msgspec.Struct, frozen=True, dict=True, tag="graph"):
         operator = self.named[name]
         if isinstance(operator, Source):
             return [operator.number]
-        return sorted({number for given in operator.inputs for number in self.sources_before(given.origin)})
+        return sorted({number for edge in operator.inputs for number in self.sources_before(edge.origin)})
 
     @functools.cached_property
     def delays(self) -> dict[str, int]:
-        """By how many microseconds the watermark of each operator is behind that of the sources.
+        """The microseconds by which each operator's input watermark trails the sources' watermark.
 
-        Up to it, the operator has got all rows. Some hold back that of their results further, so no row is late.
+        An operator has received all rows up to its input watermark. Some operators hold their output watermark back
+        further, so that their results are never late downstream.
         """
-        of_inputs: dict[str, int] = {}
-        of_results: dict[str, int] = {}
+        input_delays: dict[str, int] = {}
+        output_delays: dict[str, int] = {}
         for operator in self.operators:
-            delay = max([of_results[given.origin] + given.delay for given in operator.inputs], default=0)
-            of_inputs[operator.name] = delay
+            delay = max([output_delays[edge.origin] + edge.delay for edge in operator.inputs], default=0)
+            input_delays[operator.name] = delay
             if isinstance(operator, Keyed):
                 delay += operator.step.delay
             elif isinstance(operator, Aggregate) and isinstance(operator.windows, Pieces):
                 delay += operator.windows.close_delay
-            of_results[operator.name] = delay
-        return of_inputs
+            output_delays[operator.name] = delay
+        return input_delays
 
     def clock_of_ids(self, source: Source) -> tuple[Input, Clock] | None:
-        """Returns the step of a source that leaves out events that come again, and an input that has it."""
-        for given in [given for operator in self.operators for given in operator.inputs]:
-            for step in given.steps if self.source_of(given) is source else ():
+        """Returns an input and its event-time step that runs a source's ``distinct(within=)``, or None."""
+        for edge in [edge for operator in self.operators for edge in operator.inputs]:
+            for step in edge.steps if self.source_of(edge) is source else ():
                 if isinstance(step, Clock) and step.ids:
-                    return given, step
+                    return edge, step
         return None
 
-    def adds_rows(self, operator: OperatorSpec, given: Input) -> bool:
-        """Whether an input of an aggregate needs other numbers for its rows than those of their records."""
-        if not isinstance(operator, Aggregate) or not operator.is_order_sensitive or not self.source_of(given):
+    def adds_rows(self, operator: OperatorSpec, edge: Input) -> bool:
+        """Whether an order-sensitive aggregate must renumber an input's rows instead of using their record numbers."""
+        if not isinstance(operator, Aggregate) or not operator.is_order_sensitive or not self.source_of(edge):
             return False
-        origin = self.named[given.origin]
+        origin = self.named[edge.origin]
         if isinstance(origin, Functions) and not isinstance(self.named[origin.inputs[0].origin], Source):
             return True
-        has_clock_before = any(isinstance(step, Clock) for its in origin.inputs for step in its.steps)
-        return has_clock_before or any(isinstance(step, Explode | Lookup) for step in given.steps)
+        has_clock_before = any(
+            isinstance(step, Clock) for upstream_edge in origin.inputs for step in upstream_edge.steps
+        )
+        return has_clock_before or any(isinstance(step, Explode | Lookup) for step in edge.steps)
 
     @property
     def has_functions(self) -> bool:
-        """Whether an operator calls Python functions, which are no part of it."""
+        """Whether any operator calls Python functions, which are not stored in the program."""
         return self.has_timers or any(isinstance(operator, Functions | PythonAggregate) for operator in self.operators)
 
     @functools.cached_property
     def has_user_functions(self) -> bool:
-        """Whether its steps were given any functions. Python may also run expressions and convert values."""
+        """Whether the user passed any functions. Python may also run just to evaluate expressions or convert values."""
         from mrcore.engine.python.fingerprint import fingerprint_of
 
         return self.functions not in ("", fingerprint_of(()))
@@ -343,12 +354,12 @@ class Program(msgspec.Struct, frozen=True, dict=True, tag="graph"):
 
     @property
     def is_shared(self) -> bool:
-        """Whether several workers can run it; if not, one reads all partitions."""
+        """Whether several workers can run the program. If not, one worker reads all partitions."""
         return not self.single_worker_reason
 
     @property
     def single_worker_reason(self) -> str:
-        """The step for which one worker must read all partitions, with the remedy; empty if there is none."""
+        """A message that explains why the program needs a single worker, with the remedy; else empty."""
         if any(map(self.clock_of_ids, self.sources)):
             return "distinct(within=) keeps its ids in one process: drop repeated events in process() instead"
         if any(isinstance(operator, PythonAggregate) and operator.kind != "pairs" for operator in self.operators):
@@ -357,12 +368,14 @@ class Program(msgspec.Struct, frozen=True, dict=True, tag="graph"):
 
     @property
     def ran_in_one_process(self) -> bool:
-        """Whether mrcore 0.11.0 ignored ``workers=`` because of its functions or the numbers of its rows."""
+        """Whether mrcore 0.11.0 ignored ``workers=`` for this program, due to its functions or row numbering."""
         for operator in self.operators:
-            for given in operator.inputs:
-                origin = self.named[given.origin]
-                is_fed = isinstance(origin, Functions) and self.source_of(given) is not None
-                if (is_fed and isinstance(operator, Aggregate | Sink)) or self.adds_rows(operator, given):
+            for edge in operator.inputs:
+                origin = self.named[edge.origin]
+                follows_source_functions = isinstance(origin, Functions) and self.source_of(edge) is not None
+                if (follows_source_functions and isinstance(operator, Aggregate | Sink)) or self.adds_rows(
+                    operator, edge
+                ):
                     return True
         return any(isinstance(operator, PythonAggregate) for operator in self.operators)
 
@@ -382,7 +395,7 @@ def source_name(number: int) -> str:
 
 
 def functions_name(reader: str) -> str:
-    """Returns the name of the functions whose rows go to an operator."""
+    """Returns the name of the function operator that feeds the operator ``reader``."""
     return f"functions before {reader}"
 
 

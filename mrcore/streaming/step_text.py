@@ -1,4 +1,4 @@
-"""Reads the text of a stream's steps (:func:`mrcore.plan.explain.show_chain`), which its state has."""
+"""Parses the text of a stream's steps (:func:`mrcore.plan.explain.show_chain`), which is stored in its state."""
 
 from __future__ import annotations
 
@@ -16,26 +16,26 @@ _PATHS = re.compile(
 
 
 def calls_of(steps: str) -> list[str]:
-    """Splits the steps of a stream into calls, and leaves out the paths that it follows."""
+    """Splits the text of a stream's steps into calls, with the input paths replaced by ``...``."""
     steps = _PATHS.sub(r"\1...", steps)
-    steps = re.sub(r" at 0x[0-9a-f]+>", ">", steps)  # a callable object has another address at each start
+    steps = re.sub(r" at 0x[0-9a-f]+>", ">", steps)  # a callable object's address differs at each start
     calls = []
     depth = 0
     start = 0
-    for found in re.finditer(rf"{_STRING}|[()]", steps):
-        depth += {"(": 1, ")": -1}.get(found[0], 0)
-        if found[0] == ")" and not depth:
-            calls.append(steps[start : found.end()].removeprefix(".").strip())
-            start = found.end()
+    for token in re.finditer(rf"{_STRING}|[()]", steps):
+        depth += {"(": 1, ")": -1}.get(token[0], 0)
+        if token[0] == ")" and not depth:
+            calls.append(steps[start : token.end()].removeprefix(".").strip())
+            start = token.end()
     return [*calls, *filter(None, [steps[start:].strip()])]
 
 
 def stateful_calls(steps: str) -> tuple[str, ...]:
-    """Returns the calls of the first end that decide what Python functions keep as state."""
+    """Returns the calls that determine the state kept by Python functions, for the stream's first output."""
     calls = calls_of(steps)
-    count = next((at for at, call in enumerate(calls) if call.startswith("and ")), len(calls))
-    named = [call for call in calls[:count] if call.startswith(_STATEFUL)]
-    return tuple(["changes()" if call.startswith("changes(") else call for call in named])
+    count = next((index for index, call in enumerate(calls) if call.startswith("and ")), len(calls))
+    stateful = [call for call in calls[:count] if call.startswith(_STATEFUL)]
+    return tuple(["changes()" if call.startswith("changes(") else call for call in stateful])
 
 
 def difference(before: Iterable[str], now: Iterable[str]) -> str:

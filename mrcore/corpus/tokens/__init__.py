@@ -1,1 +1,5 @@
-"""Token shards: the step that ends a chain with them, their layouts, and the passes and tasks that write them."""
+"""Writes a corpus as shards of token ids for model training (``write_tokens()``).
+
+In order of use: ``options`` validates the arguments, ``encoding`` is the pass that tokenizes the documents, and
+``shards`` has the tasks that sort them and write the shards. ``layouts`` defines the file formats.
+"""

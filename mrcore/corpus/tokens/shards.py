@@ -1,14 +1,14 @@
 """The tasks that turn the shuffled documents of :mod:`mrcore.corpus.tokens.encoding` into shards.
 
 ``order``
-    A task for each partition puts its documents in their order, adds the start and end tokens, and writes three
-    streams of blocks: the number of tokens of each document, the ends of their lines in the map, and the ids.
+    One task per partition sorts its documents, adds the start and end tokens, and writes three streams of blocks: each
+    document's token count, the tail of its line in the document map, and its ids.
 ``cut``
     One task reads only the lengths of all partitions, and finds where each shard ends.
 ``shards``
-    A task for each partition in which shards begin writes these, and reads as many further partitions as that takes.
+    One task per partition in which shards start writes those shards, reading later partitions as needed.
 
-A block is sent under ``number of its task:u64 number of the block:u64``, so several tasks' blocks merge in order.
+Each block has the key ``task number:u64 block number:u64``, so the blocks of several tasks merge in order.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _NEEDS_QUOTES = re.compile(rb'[,"\r\n]')
 
 
 def run_shard_task(task: Task) -> None:
-    """Runs one of the three functions."""
+    """Runs an ``order``, ``cut`` or ``shards`` task, as named by ``task.function``."""
     step = task.job.end
     assert isinstance(step, Tokenize)
     {"order": _order, "cut": _cut, "shards": _write_shards}[task.function](task, step)
@@ -53,32 +53,37 @@ def _next_value(records: Iterator[tuple[bytes, bytes]]) -> bytes:
 
 
 def _cell(text: str) -> bytes:
+    """Returns a text as a CSV field, quoted if necessary."""
     encoded = text.encode(errors="backslashreplace")
     return b'"%b"' % encoded.replace(b'"', b'""') if _NEEDS_QUOTES.search(encoded) else encoded
 
 
-def _id_cell(written: bytes) -> bytes:
-    value = value_of(written)
+def _id_cell(raw_id: bytes) -> bytes:
+    """Returns a document's id, given as raw JSON, as a CSV field."""
+    value = value_of(raw_id)
     return b"" if value is None else _cell(value if isinstance(value, str) else json.dumps(value))
 
 
 def _order(task: Task, step: Tokenize) -> None:
+    """Writes one partition's documents in their final order, as streams of lengths, origins and token ids."""
     width = DTYPES[step.dtype].width
     start, end = [b"" if token is None else token[1].to_bytes(width, "little") for token in (step.bos, step.eos)]
     places = msgspec.msgpack.decode(task.sealed("places"))
-    spans = [span for span in places if span[2].endswith(b'"')]  # a flag follows the name of a reference file
+    # Skip reference files, whose names are followed by a flag.
+    spans = [span for span in places if span[2].endswith(b'"')]
     files = [(first, rows_before + 1, _cell(json.loads(name))) for first, rows_before, name in spans]
     blocks = BlockWriter(task.writer, task.spec.task, width, start, end, files, _id_cell)
     task.found["sizes"] = blocks.write(task.records("runs"))
 
 
 def _blocks(task: Task, stream: int) -> Iterator[bytes]:
+    """Yields the blocks of one stream of the ``order`` tasks, reassembled from their shuffle records."""
     for _, pieces in itertools.groupby(task.records("runs", stream), lambda record: record[0]):
         yield b"".join([piece for _, piece in pieces])
 
 
 def _cut(task: Task, step: Tokenize) -> None:
-    """Writes two int64 for each shard that is full: the documents and the tokens from the very start to its end."""
+    """Finds the shard boundaries. For each full shard, writes the cumulative document and token counts as int64."""
     documents = 0
     tokens = 0
     goal = step.shard_tokens
@@ -100,7 +105,7 @@ class _Ids:
         self._rest = memoryview(b"")
 
     def copy(self, size: int, write: Callable[[memoryview], object]) -> None:
-        """Gives the next bytes to a function."""
+        """Passes the next ``size`` bytes to ``write``."""
         while size:
             piece = self._rest or memoryview(_next_value(self._records))
             write(piece[:size])
@@ -109,13 +114,18 @@ class _Ids:
 
 
 def _write_shards(task: Task, step: Tokenize) -> None:
-    """The numbers are that of the first shard, the documents and tokens before it, and the documents of each shard."""
+    """Writes consecutive shards, each with its document map, token ids and index files.
+
+    The task's ``numbers`` are the first shard's number, the documents and tokens to skip before that shard, and the
+    document count of each shard.
+    """
     first, skipped_documents, skipped_tokens, *counts = task.arguments.numbers
     layout = LAYOUTS[step.to]
     width = DTYPES[step.dtype].width
     origins = MapReader(_blocks(task, ORIGINS))
     origins.skip(skipped_documents)
     ids = _Ids(task)
+    # Discard the ids that belong to earlier shards.
     ids.copy(skipped_tokens * width, len)
     for number, count in enumerate(counts, first):
         stem = f"{NAMED}part-{number:05d}"

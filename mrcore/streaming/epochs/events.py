@@ -1,4 +1,4 @@
-"""What happens to a stream, and what its coordinator does about it: the words between the ledger and the runtime."""
+"""The events that the runtime reports to the ledger, and the actions with which the ledger responds."""
 
 from __future__ import annotations
 
@@ -13,21 +13,21 @@ from mrcore.windowing.times import TIME_MIN
 
 
 class Found(NamedTuple):
-    """The sources were looked at. This is said now and then, after a replay and when a partition has finished.
+    """The sources were polled for partitions. Sent periodically, after a replay, and when a partition finishes.
 
     Attributes:
-        partitions: what they have found, in the order in which it counts. A partition that has finished may be found
-            again, because more was written to it. It then goes on where it was.
+        partitions: the discovered partitions, in the order in which to number them. A finished partition may be
+            discovered again if more was written to it, and then resumes where it ended.
     """
 
     partitions: tuple[str, ...]
 
 
 class Progress(NamedTuple):
-    """How far a partition has been read since the last cut.
+    """The event-time progress of a partition during the current epoch.
 
     Attributes:
-        watermark: no row up to this time is expected in it any more.
+        watermark: the event time up to which no more rows are expected in the partition.
         state, filtered: see :class:`mrcore.storage.epochs.epoch_records.PartitionCut`.
     """
 
@@ -38,21 +38,22 @@ class Progress(NamedTuple):
 
 
 class Reported(NamedTuple):
-    """A worker has read rows, or found that there are none.
+    """A worker's progress report, sent after it has read rows or found none.
 
     Attributes:
-        progress: of the partitions in which something has changed.
-        due: the least watermark at which windows of this worker close; ``TIME_MAX``: it has no open windows.
-        silence_us: for how long it has found nothing to read, in whatever partitions it has. 0: there may be something.
-        has_rows: whether it has read rows since the last cut.
-        is_at_end: whether it has just read all that was there or has arrived, so that no input waits.
-        filtered_us: for how long it has kept up with its partitions, and no row of them could move event time.
-        error: it reads no more because of a bad row; see :mod:`mrcore.streaming.worker.bad_rows`.
-        unclean: its operator has failed amid a batch, so its state is of no use: the partition, and its records behind
-            that batch. None: the worker has stopped before the bad row.
-        operators: what they have done, if an epoch has ended since the last report. Its rows do not wait for this.
+        progress: the progress of the partitions that have changed.
+        due: the lowest watermark at which one of the worker's windows closes; ``TIME_MAX`` if none is open.
+        silence_us: how long the worker has found nothing to read in any of its partitions; 0 if there may be input.
+        has_rows: whether the worker has read rows in this epoch.
+        is_at_end: whether the worker has just read all available input.
+        filtered_us: how long the worker has kept up with its partitions without a row that could advance event time.
+        error: the bad row's error that made the worker stop reading; see :mod:`mrcore.streaming.worker.bad_rows`.
+        unclean: set if an operator failed in the middle of a batch, which leaves its state unusable: the partition, and
+            its record count after that batch. None if the worker stopped before the bad row.
+        operators: the operators' counts, if an epoch has ended since the last report. The epoch's output does not wait
+            for them.
         is_full: the rows of this epoch fill the sort buffer of a keyed operator.
-        needs_cut: a partition waits until the journal has its position.
+        needs_cut: a partition is blocked until its position has been journaled.
         stalled: the partitions whose source has for a while neither delivered a message nor confirmed their end.
     """
 
@@ -72,10 +73,10 @@ class Reported(NamedTuple):
 
 
 class InputChange(NamedTuple):
-    """A replay has found other input in a partition than the journal has.
+    """During a replay, a partition's input differs from what the journal recorded.
 
     Attributes:
-        missing_rows: how many messages are gone; 0: a file was modified.
+        missing_rows: the number of missing messages, or 0 if a file was modified.
     """
 
     partition: str
@@ -83,14 +84,14 @@ class InputChange(NamedTuple):
 
 
 class CutDone(NamedTuple):
-    """A worker has stopped between two rows.
+    """A worker has paused between two rows to end an epoch, and reports its source offsets.
 
     Attributes:
-        cuts: how far it has read the partitions that are new or have changed since the last cut.
-        silence_us, filtered_us: as of :class:`Reported`.
-        counters: what it has counted since the last cut.
-        findings: what the user is to be told of the data since then; the counters include it.
-        latest: as of :class:`mrcore.storage.epochs.epoch_records.Epoch`, of the rows that it has read.
+        cuts: the offsets of the partitions that are new or have changed in this epoch.
+        silence_us, filtered_us: as in :class:`Reported`.
+        counters: the worker's counts for this epoch.
+        findings: this epoch's warnings about the data, for the user. The counters include them.
+        latest: as in :class:`mrcore.storage.epochs.epoch_records.Epoch`, for the rows that the worker has read.
     """
 
     worker: int
@@ -105,7 +106,7 @@ class CutDone(NamedTuple):
 
 
 class OperatorCounts(NamedTuple):
-    """The rows that an operator of a worker has taken and made in an epoch, and its bytes of state; None: unknown."""
+    """An operator's input and output rows in one epoch on one worker, and its state size (None if unknown)."""
 
     name: str
     rows_in: int
@@ -114,10 +115,11 @@ class OperatorCounts(NamedTuple):
 
 
 class Staged(NamedTuple):
-    """A worker has written the rows that an epoch gives into files that nobody else reads yet.
+    """A worker has written an epoch's output to staging files, which readers cannot see yet.
 
     Attributes:
-        counters: what it has counted since the cut: whether a row is late for a session is only known when it closes.
+        counters: the counts since reading paused. Whether a row is late for a session is known only when sessions
+            close.
     """
 
     worker: int
@@ -134,7 +136,7 @@ class Published(NamedTuple):
 
 
 class Sealed(NamedTuple):
-    """A worker has written its state into sorted runs, as it was behind an epoch."""
+    """A worker has written its part of a checkpoint: sorted runs with its state after ``epoch``."""
 
     worker: int
     epoch: int
@@ -142,7 +144,7 @@ class Sealed(NamedTuple):
 
 
 class Compacted(NamedTuple):
-    """The journal has begun anew with the last snapshot."""
+    """The journal has been rewritten to start with the latest checkpoint."""
 
 
 class Ticked(NamedTuple):
@@ -150,30 +152,30 @@ class Ticked(NamedTuple):
 
 
 class Lost(NamedTuple):
-    """A worker has died, or does not answer any more."""
+    """A worker has died or stopped responding."""
 
     worker: int
 
 
 class StopWanted(NamedTuple):
-    """The stream is to end so that it can go on later.
+    """A request to stop the stream so that it can resume later.
 
     Attributes:
-        drains: it ends when all was read that the sources have found. Then all windows close, and it cannot go on.
+        drains: instead read all discovered input, close all windows, and end the stream permanently.
     """
 
     drains: bool = False
 
 
 class CutWanted(NamedTuple):
-    """Somebody wants to know how far the stream has read when an epoch ends. It also gives what has changed."""
+    """A request to end the epoch and report its source offsets. The epoch also emits pending changes."""
 
 
 class Refreshed(NamedTuple):
-    """There are newer tables for joins. They count from the next epoch on.
+    """Newer versions of the join tables are available. They apply from the next epoch on.
 
     Attributes:
-        tables: as of :class:`mrcore.storage.epochs.epoch_records.Epoch`.
+        tables: as in :class:`mrcore.storage.epochs.epoch_records.Epoch`.
     """
 
     tables: tuple[int, ...]
@@ -194,33 +196,34 @@ Event = (
     | Refreshed
 )
 
-# ---- actions: in a list, each must have its effect before the next begins -------------------------
+# ---- actions: each action in a list must take effect before the next one begins
 
 
 class Retract(NamedTuple):
-    """Take back what readers have seen of epochs behind this one.
+    """Withdraw the published output of all epochs after ``epoch``.
 
-    There is something only after a power failure that took these epochs from the journal. They will be other ones.
+    Such output exists only if a power failure lost those epochs from the journal. The new epochs with the same numbers
+    will have different rows.
     """
 
     epoch: int
 
 
 class Restart(NamedTuple):
-    """End all workers, and begin with new ones: one has died, or keys are to belong to other workers.
+    """Replace all workers, because one has died or because keys are being rebalanced.
 
-    What the old ones have said does not count any more. What they have staged is to be removed, and all runs that the
-    last snapshot does not name. The sources begin anew, too, with what they knew at that snapshot.
+    Ignore messages from the old workers. Remove their staged files and all runs that the latest checkpoint does not
+    name. Restart the sources, too, from their state at that checkpoint.
     """
 
 
 class Restore(NamedTuple):
-    """Give a worker its part of the state, of which windows up to a watermark have closed.
+    """Load a worker's share of a checkpoint, in which all windows up to ``watermark`` are closed.
 
     Attributes:
-        runs: of all workers.
-        before: the layout of the workers that have written them.
-        now: that of the workers that go on with them.
+        runs: the runs of all workers.
+        before: the layout of the workers that wrote the runs.
+        now: the layout of the workers that resume from them.
     """
 
     worker: int
@@ -231,10 +234,10 @@ class Restore(NamedTuple):
 
 
 class Assign(NamedTuple):
-    """Give a partition to a worker.
+    """Assign a partition to a worker.
 
     Attributes:
-        cut: where to begin. An empty position is the beginning, or the place where the partition has finished before.
+        cut: where to start reading. An empty position means the beginning, or where the partition last finished.
         reached: the first position in the journal, if the partition is read again from its beginning; else empty.
     """
 
@@ -251,16 +254,16 @@ class UseTables(NamedTuple):
 
 
 class Read(NamedTuple):
-    """Let a worker read its partitions until it is cut. Before that it reads only what a cut says."""
+    """Let a worker read its partitions until the next :class:`Cut`. Without this, it only replays to given offsets."""
 
     worker: int
 
 
 class Cut(NamedTuple):
-    """Have a worker stop between two rows and say where.
+    """Have a worker pause between two rows and report its source offsets.
 
     Attributes:
-        until: where it must stop in each partition, because it did so before; None: wherever it is.
+        until: in a replay, the journaled offsets at which the worker must stop. If None, it stops where it is.
     """
 
     worker: int
@@ -272,11 +275,11 @@ class Close(NamedTuple):
     """Have a worker close the windows that have ended, and stage their rows.
 
     Attributes:
-        floors: partitions that are idle: should they have rows again, these cannot be older than the watermark.
-        is_early: open windows that have changed give rows, too.
-        parts: into how many files the rows go, by their keys; worker ``P % workers`` writes file P. So fewer or more
-            workers make the same files when they read the epoch again.
-        latest, is_ordered: as of :class:`mrcore.storage.epochs.epoch_records.Epoch`.
+        floors: the idle partitions. If they become active again, their own watermarks start at ``watermark``.
+        is_early: open windows that have changed also emit rows.
+        parts: the number of files into which the rows are divided by key. Worker ``P % workers`` writes file P, so a
+            replay produces the same files with any number of workers.
+        latest, is_ordered: as in :class:`mrcore.storage.epochs.epoch_records.Epoch`.
     """
 
     worker: int
@@ -296,12 +299,13 @@ class WriteJournal(NamedTuple):
 
 
 class Publish(NamedTuple):
-    """Show staged rows to readers.
+    """Make an epoch's staged rows visible to readers.
 
-    In a replay, it may have happened before. But a power failure may have damaged what readers see.
+    A replayed epoch may already have been published, but a power failure may have corrupted that output.
 
     Attributes:
-        journalled: what the journal has for a replayed epoch, which may differ; None: the epoch is new.
+        journalled: the outputs that the journal recorded for a replayed epoch, which may differ from ``outputs``. None
+            for a new epoch.
     """
 
     epoch: int
@@ -310,7 +314,7 @@ class Publish(NamedTuple):
 
 
 class BeginPublish(NamedTuple):
-    """Begin what :class:`Publish` does, in the background. The epoch is *in flight* until :class:`Published`."""
+    """Start publishing an epoch in the background. The epoch is *in flight* until :class:`Published`."""
 
     epoch: int
     outputs: tuple[Output, ...]
@@ -327,31 +331,31 @@ class AwaitPublished(NamedTuple):
 
 
 class TellCut(NamedTuple):
-    """Tell those who want to know it how far the stream has read; see :class:`CutWanted`."""
+    """Deliver the source offsets to the callers that requested them; see :class:`CutWanted`."""
 
     epoch: int
     partitions: tuple[PartitionCut, ...]
 
 
 class Mark(NamedTuple):
-    """Note how the sources are behind an epoch: a snapshot of this moment is about to be written."""
+    """Capture the state of the sources after an epoch, for the checkpoint that is about to be written."""
 
     epoch: int
 
 
 class Keep(NamedTuple):
-    """Note for that snapshot how the sinks and the journal are, now that its epoch is published."""
+    """Capture the state of the sinks and the journal for a checkpoint, now that its epoch is published."""
 
     epoch: int
 
 
 class Seal(NamedTuple):
-    """Have a worker write its state into sorted runs, with what has changed since the last early rows.
+    """Have a worker checkpoint its state as sorted runs, including the changes since the last early firing.
 
-    It is the state of this moment, though the worker goes on meanwhile.
+    The runs hold the state as of this action, although the worker keeps reading while it writes them.
 
     Attributes:
-        is_urgent: everybody waits for it.
+        is_urgent: the whole stream waits for the checkpoint.
     """
 
     worker: int
@@ -360,17 +364,17 @@ class Seal(NamedTuple):
 
 
 class Compact(NamedTuple):
-    """Begin the journal anew with a snapshot, and what came behind its mark.
+    """Rewrite the journal to contain only a checkpoint and the records that came after it.
 
-    After that, files of state that the snapshot does not name can go. Epochs before it are not published again. So they
-    must survive all that the snapshot survives.
+    State files that the checkpoint does not name can then be deleted. Earlier epochs will never be published again, so
+    their output must be as durable as the checkpoint.
     """
 
     snapshot: Snapshot
 
 
 class End(NamedTuple):
-    """The stream has ended; it can go on later unless it was drained."""
+    """The stream has ended. It can resume later unless it was drained."""
 
     is_drained: bool
 
