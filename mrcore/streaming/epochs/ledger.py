@@ -1,22 +1,21 @@
-"""Decides when an epoch of a stream is cut, and what happens to its rows.
+"""The coordinator's state machine: decides when an epoch ends, and orders the steps of its commit.
 
-The runtime tells the ledger what has happened, and does what the ledger answers, one action after the other. An epoch
-goes this way::
+The runtime passes each event to the ledger and executes the returned actions in order. An epoch takes these steps::
 
     read ─▶ cut ─▶ close ─▶ stage ─▶ journal ─▶ publish ─▶ read ...
-    every now and then behind an epoch: seal the state, while workers read on ─▶ begin the journal anew with it
+    periodically, after an epoch: checkpoint (seal) the state while workers keep reading ─▶ compact the journal
 
-1. Workers stop where they are and say how far they have read: that is the *cut*. Only then is it known which windows
-   have ended, so the rows of an epoch are a function of its cut and of those before it.
-2. Their rows are staged where nobody reads them, the journal gets the cut, and then readers see the rows. So whoever
-   dies in between, the rows that were seen are made again from the journal, as the same bytes.
-3. When a worker has died, or all have, new ones begin with the last snapshot and read again up to each cut of the
-   journal. These epochs are published once more, because nobody knows whether readers have all of them: it must do no
-   harm, even if their rows differ (:mod:`mrcore.streaming.runner.reconciler`).
-4. A snapshot is written while workers read on (:mod:`mrcore.streaming.epochs.sealing`).
-5. An epoch for a server is published in the background. While it is *in flight*, the next one is read, cut and staged,
-   but not journaled, and its own snapshot does not count. An epoch that somebody waits for is never in flight: that of
-   a cut, a stop, a drain or a replay.
+1. Workers pause and report their source offsets: the *cut*. Only then is it decided which windows have ended, so an
+   epoch's output is a function of its cut and the earlier cuts.
+2. The output is staged out of readers' sight, the cut is journaled, and only then is the output published. Whichever
+   process dies in between, any published rows can be recomputed from the journal, byte for byte.
+3. After one or all workers die, new workers restore the latest checkpoint and replay the input up to each journaled
+   cut. These epochs are published again, because they may have been published only in part. That must be harmless even
+   if their rows differ (:mod:`mrcore.streaming.runner.reconciler`).
+4. A checkpoint is written while workers keep reading (:mod:`mrcore.streaming.epochs.sealing`).
+5. If a sink is a server, epochs are published in the background. While one is *in flight*, its checkpoint cannot
+   complete, and the next epoch is read, cut and staged, but not journaled. An epoch that serves a request for offsets,
+   a stop, a drain or a replay is always published synchronously.
 """
 
 from __future__ import annotations
@@ -90,21 +89,23 @@ if TYPE_CHECKING:
     from mrcore.streaming.epochs.source_marks import SourceProgress
 
 HASTE_US = 100_000
-"""Of :meth:`Ledger.hasten_snapshot`. Logs that are rotated together share one snapshot."""
+"""The delay of :meth:`Ledger.hasten_snapshot`, which lets logs that are rotated together share one checkpoint."""
 LOSSES_MAX = 5
 LOSSES_US = 600_000_000
-"""If so many workers die within ten minutes, and no new epoch lies in between, it is no accident: most likely they die
-of the same row."""
+"""The stream fails if ``LOSSES_MAX`` workers die within this time without a new epoch in between.
+
+The same row is then most likely killing all of them.
+"""
 
 
 class _InFlight(msgspec.Struct):
-    """What waits for the epoch that is being published.
+    """An epoch that is being published in the background, and the events deferred until it is published.
 
     Attributes:
-        has_snapshot: whether workers write the state behind it.
-        sealed: their answers to that.
-        staged: their answers for the next epoch.
-        has_caught_up: whether they have reached the end of the input since it began.
+        has_snapshot: whether workers are checkpointing the state after this epoch.
+        sealed: the workers' reports for that checkpoint.
+        staged: the workers' staged output of the next epoch.
+        has_caught_up: whether the workers have reached the end of the input since publishing began.
     """
 
     epoch: int
@@ -115,27 +116,28 @@ class _InFlight(msgspec.Struct):
 
 
 def _outputs_of(answers: Iterable[Staged]) -> tuple[Output, ...]:
+    """Returns the staged files of all workers, sorted by destination and name."""
     outputs = [output for answer in answers for output in answer.outputs]
-    return tuple(sorted(outputs, key=lambda one: (one.end, one.name)))
+    return tuple(sorted(outputs, key=lambda output: (output.end, output.name)))
 
 
 class Ledger:
-    """The state of a stream's coordinator.
+    """The state machine of a stream's coordinator. It takes events and returns actions.
 
     Args:
-        records: what the journal has, oldest first: a snapshot and the epochs behind it, or only epochs.
-        workers: how many there are. An earlier run may have had more or fewer.
-        tables: the versions of the tables of joins for new epochs.
+        records: the journal's records, oldest first: an optional checkpoint, followed by epochs.
+        workers: the number of workers, which may differ from that of an earlier run.
+        tables: the versions of the join tables for new epochs.
         overlaps: whether epochs may be published in the background.
 
     Attributes:
-        epoch: number of the epoch at work, from 1 on.
-        counters: totals up to the last cut.
-        machine: counts the transitions of epochs.
+        epoch: the number of the current epoch, starting at 1.
+        counters: the totals up to the last cut.
+        machine: counts the state transitions of epochs.
 
     Raises:
-        CorruptionError: the records do not follow each other.
-        WorkerLostError: workers die again and again.
+        CorruptionError: the journal's epochs are not consecutive.
+        WorkerLostError: workers die repeatedly.
     """
 
     def __init__(
@@ -155,45 +157,45 @@ class Ledger:
         self._state = READING
         first = records[0] if records else None
         self._snapshot = first if isinstance(first, Snapshot) else Snapshot(0, (), 0, TIME_MIN, ())
-        self._journal = [record for record in records if isinstance(record, Epoch)]  # behind the snapshot
+        self._journal = [record for record in records if isinstance(record, Epoch)]  # the epochs after the checkpoint
         self._stop: StopWanted | None = None
-        self._stop_epoch = 0  # in which that was said
+        self._stop_epoch = 0  # the epoch in which the stop was requested
         self._wants_cut = False
         self._losses = deque[int](maxlen=LOSSES_MAX)  # when workers were lost since the last new epoch
-        # when these happened last
+        # When the last commit, early firing and checkpoint happened, and when the last epoch became due.
         self._cut_us = 0
         self._early_us = 0
         self._snapshot_us = 0
         self._due_us = 0
-        # how long these took last
+        # How long the last staging and the last background publication took.
         self._staging_us = 0
         self._flight_us = 0
         self._backlog = Backlog(options.epoch_us, may_grow=not options.is_paced)
         self._go_back(0)
 
     def _go_back(self, now_us: int) -> None:
-        """Forgets all that came after the last snapshot."""
+        """Resets the ledger to the latest checkpoint, and queues the journal's epochs for replay."""
         self.epoch = 1 + self._snapshot.epoch
         self.counters = dict(self._snapshot.counters)
         self._partitions = Partitions(
             self._snapshot, self._workers, self._options.sources, now_us, self._options.exclude_idle_us
         )
         self._latest = dict(self._snapshot.latest)
-        self._tables: tuple[int, ...] = ()  # that the workers use
-        self._replayed = deque(self._journal)  # epochs that are read again
+        self._tables: tuple[int, ...] = ()  # the versions that the workers are using
+        self._replayed = deque(self._journal)  # the epochs left to replay
         self._layout = Layout(self._journal[0].parts if self._journal else self._workers, self._workers)
-        self._reports = dict[int, Reported]()  # the last one of each worker since the last cut
+        self._reports = dict[int, Reported]()  # each worker's latest report in this epoch
         self._answers = dict[int, CutDone | Staged]()
         self._sealing = Sealing(self._workers)
         self._in_flight: _InFlight | None = None
-        self._record: Epoch  # of the epoch at work, when it was cut
-        # what is special about the cut that is under way
+        self._record: Epoch  # the current epoch's record, set at its cut
+        # Properties of the cut in progress: early firing, end of a drain, offsets requested.
         self._is_early = False
         self._is_last = False
         self._is_wanted = False
         self._had_backlog = False  # whether input was waiting at that cut
-        self._owes_early = True  # whether windows have changed since their last early rows
-        self._has_looked = False  # whether the sources have said what there is, since a partition has finished
+        self._owes_early = True  # whether windows have changed since the last early firing
+        self._has_looked = False  # whether the sources have been polled since a partition last finished
 
     @property
     def cuts(self) -> dict[str, PartitionCut]:
@@ -202,7 +204,7 @@ class Ledger:
 
     @property
     def totals(self) -> dict[str, int]:
-        """The counters of the last epoch in the journal. Unlike ``counters``, they do not go back for a replay."""
+        """The counters of the last journaled epoch. Unlike ``counters``, they are not rewound during a replay."""
         journal = self._journal
         return dict((journal[-1] if journal else self._snapshot).counters)
 
@@ -218,12 +220,12 @@ class Ledger:
 
     @property
     def sources(self) -> list[SourceProgress]:
-        """How far each source is that has times, if the stream has several sources."""
+        """The progress of each source that has event times; empty unless the stream has several sources."""
         return self._partitions.of_sources()
 
     @property
     def is_replaying(self) -> bool:
-        """Whether input is read again that was read before."""
+        """Whether journaled epochs are being replayed."""
         return bool(self._replayed)
 
     @property
@@ -233,22 +235,22 @@ class Ledger:
 
     @property
     def has_ended(self) -> bool:
-        """Whether nothing will follow."""
+        """Whether the stream has stopped or been drained."""
         return self._state == ENDED
 
     def begin(self, now_us: int) -> list[Action]:
-        """Returns what to do first: restore the state, and read again what was read since then."""
+        """Returns the initial actions, which restore the latest checkpoint and start the replay."""
         self._go_back(now_us)
         self._cut_us = now_us
         self._early_us = now_us
         self._snapshot_us = now_us
-        if self._options.is_paced:  # the time lies between epochs, so the first one need not wait
+        if self._options.is_paced:  # the interval applies between epochs, so the first one need not wait
             self._cut_us -= self._options.epoch_us
         last = self._journal[-1] if self._journal else self._snapshot
         return [Retract(last.epoch), *self._restore(now_us)]
 
     def handle(self, event: Event, now_us: int) -> list[Action]:
-        """Returns what to do about an event."""
+        """Applies an event and returns the actions to execute, in order."""
         self._partitions.tick(now_us)
         if isinstance(event, CutDone | Staged):
             return self._collect(event, now_us)
@@ -277,53 +279,54 @@ class Ledger:
             self._partitions.note(event.progress)
             self._reports[event.worker] = event
             self._owes_early |= event.has_rows
-            self._has_looked &= all(one.state != "finished" for one in event.progress)  # it may have grown again
+            # A finished partition may have grown again.
+            self._has_looked &= all(progress.state != "finished" for progress in event.progress)
             if self._in_flight is not None and self._silence_us:
                 self._in_flight.has_caught_up = True
         return self._look(now_us)
 
     def hasten_snapshot(self, now_us: int) -> None:
-        """Makes the next snapshot due within a moment, because the input of the journal's epochs may be gone."""
+        """Makes the next checkpoint due almost at once, because the input needed for a replay may be gone."""
         self._snapshot_us = min(self._snapshot_us, now_us - self._options.snapshot_us + HASTE_US)
 
     def wait_us(self, now_us: int) -> int | None:
-        """Returns after how many microseconds an event :class:`Ticked` may change something; None: never."""
-        if self._state == READING and (rest_us := self._rest_us(now_us)):
-            return rest_us
-        until = []
+        """Returns the microseconds until a :class:`Ticked` event can have an effect, or None if it never can."""
+        if self._state == READING and (remaining_us := self._rest_us(now_us)):
+            return remaining_us
+        deadlines = []
         if self._has_news and not self._sealing.is_busy:
-            until.append(self._snapshot_us + self._options.snapshot_us)
+            deadlines.append(self._snapshot_us + self._options.snapshot_us)
         if self._options.early_us is not None and self._owes_early:
-            until.append(self._early_us + self._options.early_us)
-        return max(0, min(until) - now_us) if until and self._state == READING else None
+            deadlines.append(self._early_us + self._options.early_us)
+        return max(0, min(deadlines) - now_us) if deadlines and self._state == READING else None
 
     # ---- beginning ----------------------------------------------------------------------------------
 
     def _restore(self, now_us: int) -> list[Action]:
-        """Gives the last snapshot to new workers."""
+        """Returns the actions that load the latest checkpoint into new workers and start the next epoch."""
         runs = self._snapshot.runs
-        before = self._snapshot.layout
-        restored = [Restore(one, runs, self.watermark, before, self._layout) for one in range(self._workers)]
-        return [*restored, *self._partitions.assign_all(), *self._begin_epoch(now_us)]
+        old_layout = self._snapshot.layout
+        restores = [Restore(worker, runs, self.watermark, old_layout, self._layout) for worker in range(self._workers)]
+        return [*restores, *self._partitions.assign_all(), *self._begin_epoch(now_us)]
 
     def _lose(self, event: Lost, now_us: int) -> list[Action]:
-        """Begins anew with other workers: the state of one is gone, and the others are ahead of the snapshot."""
+        """Restarts all workers from the checkpoint: the lost worker's state is gone, and the others are ahead."""
         self._losses.append(now_us)
         if len(self._losses) == LOSSES_MAX and now_us - self._losses[0] < LOSSES_US:
             raise WorkerLostError(
                 f"{LOSSES_MAX} workers died in a row, all in epoch {self.epoch}: check their output, and whether the "
                 "machine has enough memory"
             )
-        awaited = [] if self._in_flight is None else [AwaitPublished()]  # a restart removes its files
+        awaited = [] if self._in_flight is None else [AwaitPublished()]  # a restart removes the staged files
         self._step(LOST)
         self._go_back(now_us)
         return [*awaited, Restart(), *self._restore(now_us)]
 
     def _begin_epoch(self, now_us: int) -> list[Action]:
-        """Has workers read: an epoch of the journal once more, or what there is."""
+        """Returns the actions that start an epoch: a replay of the next journaled epoch, or reading new input."""
         if not self.is_replaying:
-            reads = [Read(one) for one in range(self._workers)]
-            # The last epoch's rows wait for these actions. What depends on time can wait for the first report.
+            reads = [Read(worker) for worker in range(self._workers)]
+            # These actions delay the previous epoch's output, so leave time-based checks to the first report.
             is_urgent = self._stop is not None or self._wants_cut or self._moves_keys or self._partitions.has_found
             return [*self._use_tables(self._newest_tables), *reads, *(self._look(now_us) if is_urgent else ())]
         record = self._replayed[0]
@@ -335,63 +338,65 @@ class Ledger:
         if tables == self._tables:
             return []
         self._tables = tables
-        return [UseTables(one, tables) for one in range(self._workers)]
+        return [UseTables(worker, tables) for worker in range(self._workers)]
 
     # ---- reading ------------------------------------------------------------------------------------
 
     def _look(self, now_us: int) -> list[Action]:
-        """Has somebody read what was found, and cuts the epoch if something is due."""
+        """Assigns newly discovered partitions, and ends the epoch if that is forced or output is due."""
         if self._state != READING or self.is_replaying:
             return []
         options = self._options
-        assigned = self._partitions.assign_found()
-        since_us = None if options.early_us is None or not self._owes_early else now_us - self._early_us
-        is_early = since_us is not None and (self._wants_cut or since_us >= (options.early_us or 0))
-        # What a worker has said before it could know of the wish may be out of date. So an epoch has to lie in between.
+        assignments = self._partitions.assign_found()
+        since_early_us = None if options.early_us is None or not self._owes_early else now_us - self._early_us
+        is_early = since_early_us is not None and (self._wants_cut or since_early_us >= (options.early_us or 0))
+        # A worker's report from before the drain request may be stale, so the drain ends one epoch later at the
+        # earliest.
         is_last = self._drains and self.epoch > self._stop_epoch and self._silence_us > 0
-        ends = is_last or self._pauses or self._wants_cut or (self._drains and self.epoch == self._stop_epoch)
-        is_forced = ends or self._moves_keys or (self._stop is not None and self._partitions.has_found)
+        is_requested = is_last or self._pauses or self._wants_cut or (self._drains and self.epoch == self._stop_epoch)
+        is_forced = is_requested or self._moves_keys or (self._stop is not None and self._partitions.has_found)
         is_forced |= options.cuts_when_full and self._is_full
-        is_forced |= any(one.needs_cut for one in self._reports.values())
+        is_forced |= any(report.needs_cut for report in self._reports.values())
         is_due = is_early or self._partitions.has_found or self._is_snapshot_due(now_us) or self._can_close(now_us)
         is_due |= self._tables != self._newest_tables
         if not is_forced and (not is_due or self._rest_us(now_us)):
-            return [*assigned]
+            return [*assignments]
         self._is_early = is_early
         self._is_last = is_last
         self._is_wanted = self._wants_cut
         self._had_backlog = self._input_waits
         self._due_us = now_us
-        return [*assigned, *self._cut(None)]
+        return [*assignments, *self._cut(None)]
 
     def _rest_us(self, now_us: int) -> int:
-        """Returns for how long the epoch must still go on.
+        """Returns the microseconds that must pass before the current epoch may end.
 
-        Rows that are due without a later watermark, such as single rows and corrections, would else make one each.
+        Without a minimum length, each row that is due at once, such as an unaggregated row or a correction, would get
+        its own epoch.
         """
-        rest_us = self._cut_us + self._options.epoch_us - now_us
-        if rest_us > 0 and (self._options.is_paced or self._options.rests or self._due <= self.watermark):
-            return rest_us
+        remaining_us = self._cut_us + self._options.epoch_us - now_us
+        if remaining_us > 0 and (self._options.is_paced or self._options.rests or self._due <= self.watermark):
+            return remaining_us
         if self._in_flight is not None and self._in_flight.has_caught_up:
-            # Rows that arrive after the cut wait for one more commit. So staging should end only when this one does.
+            # Rows that arrive after the cut wait for another commit, so aim to finish staging just as this commit ends.
             return max(0, self._cut_us + min(self._flight_us, READ_US_MAX) - self._staging_us - now_us)
-        rest_us = self._backlog.rest_us(now_us)
-        return rest_us if rest_us and self._input_waits else 0
+        remaining_us = self._backlog.rest_us(now_us)
+        return remaining_us if remaining_us and self._input_waits else 0
 
     @property
     def _due(self) -> int:
-        """The least watermark at which rows come out."""
-        return min([one.due for one in self._reports.values()], default=TIME_MAX)
+        """The lowest watermark at which any worker emits rows."""
+        return min([report.due for report in self._reports.values()], default=TIME_MAX)
 
     @property
     def _silence_us(self) -> int:
-        """For how long no worker has found anything to read."""
+        """How long all workers have found nothing to read."""
         reports = self._reports.values()
-        return min([one.silence_us for one in reports]) if len(reports) == self._workers else 0
+        return min([report.silence_us for report in reports]) if len(reports) == self._workers else 0
 
     @property
     def _input_waits(self) -> bool:
-        """Whether a worker may have more to read at once."""
+        """Whether any worker may have unread input."""
         reports = self._reports.values()
         for report in reports:
             if not report.silence_us and not report.is_at_end:
@@ -401,12 +406,12 @@ class Ledger:
     @property
     def _is_full(self) -> bool:
         """Whether a worker is about to spill rows that a cut would release."""
-        return any(one.is_full for one in self._reports.values()) and self._partitions.ahead(0) >= self._due
+        return any(report.is_full for report in self._reports.values()) and self._partitions.ahead(0) >= self._due
 
     @property
     def _has_news(self) -> bool:
-        """Whether something has happened since the last snapshot."""
-        return bool(self._journal) or any(one.has_rows for one in self._reports.values())
+        """Whether an epoch was committed or rows were read since the latest checkpoint."""
+        return bool(self._journal) or any(report.has_rows for report in self._reports.values())
 
     def _is_snapshot_due(self, now_us: int) -> bool:
         is_old = self._has_news and now_us - self._snapshot_us >= self._options.snapshot_us
@@ -421,29 +426,30 @@ class Ledger:
         return self._partitions.ahead(self._clock_us(reports) if len(reports) == self._workers else 0) >= due
 
     def _clock_us(self, answers: Iterable[Reported | CutDone]) -> int:
-        """Returns by how much time goes on without rows, if all partitions are idle or have finished."""
+        """Returns the wall-clock time by which event time advances if all partitions are idle or finished."""
         if (idle_us := self._options.idle_us) is None:
             return 0
-        silence_us = min([max(one.silence_us, one.filtered_us) for one in answers])
+        silence_us = min([max(answer.silence_us, answer.filtered_us) for answer in answers])
         return silence_us if silence_us >= idle_us else 0
 
     # ---- the end of an epoch ------------------------------------------------------------------------
 
     def _cut(self, until: tuple[PartitionCut, ...] | None) -> list[Action]:
+        """Returns the actions that pause all workers: at the offsets ``until`` in a replay, or else immediately."""
         self._step(DUE)
         owner = self._partitions.owner
         return [
-            Cut(one, self.epoch, until and tuple([cut for cut in until if owner(cut) == one]))
-            for one in range(self._workers)
+            Cut(worker, self.epoch, until and tuple([cut for cut in until if owner(cut) == worker]))
+            for worker in range(self._workers)
         ]
 
     def _collect(self, event: CutDone | Staged, now_us: int) -> list[Action]:
-        """Goes on when all workers have answered."""
+        """Records a worker's answer, and moves to the epoch's next step once all workers have answered."""
         assert event.epoch == self.epoch, f"worker {event.worker} answered for epoch {event.epoch}, not {self.epoch}"
         self._answers[event.worker] = event
         if len(self._answers) < self._workers:
             return []
-        answers: list[Any] = [self._answers[one] for one in range(self._workers)]
+        answers: list[Any] = [self._answers[worker] for worker in range(self._workers)]
         self._answers = {}
         if isinstance(event, CutDone):
             return self._close(answers)
@@ -455,7 +461,7 @@ class Ledger:
         return [AwaitPublished(_outputs_of(answers))]
 
     def _take_published(self, now_us: int) -> list[Action]:
-        """Goes on with what has waited for the epoch in flight."""
+        """Handles the end of a background publication by processing the events that were deferred for it."""
         flight = self._in_flight
         if flight is None:  # a worker was lost, so the epoch is replayed
             return []
@@ -467,7 +473,7 @@ class Ledger:
         return actions + (self._publish(flight.staged, now_us) if flight.staged else self._look(now_us))
 
     def _close(self, answers: list[CutDone]) -> list[Action]:
-        """Has workers close the windows that have ended."""
+        """Determines the epoch's watermark, and returns the actions that close the windows up to it."""
         self._step(CUT)
         self._reports = {}
         if self.is_replaying:
@@ -481,20 +487,20 @@ class Ledger:
         idle = self._partitions.idle
         return [
             Close(
-                one,
+                worker,
                 self.epoch,
                 record.watermark,
-                idle(one),
+                idle(worker),
                 record.is_early,
                 record.parts,
                 record.latest,
                 record.is_ordered,
             )
-            for one in range(self._workers)
+            for worker in range(self._workers)
         ]
 
     def _make_record(self, answers: list[CutDone]) -> Epoch:
-        """Returns what the journal gets of a new epoch, but for its rows."""
+        """Advances the watermark and returns the journal record of a new epoch, still without its outputs."""
         cuts = tuple([cut for answer in answers for cut in answer.cuts])
         silence_us = min([answer.silence_us for answer in answers])
         self._partitions.advance(cuts, self._clock_us(answers), holds_found=self._options.is_paced)
@@ -519,62 +525,63 @@ class Ledger:
         )
 
     def _count(self, answers: Sequence[CutDone | Staged]) -> tuple[tuple[str, int], ...]:
-        """Adds what workers have counted to the totals, and returns these."""
-        for name, count in [one for answer in answers for one in answer.counters]:
+        """Adds the workers' counters to the totals, and returns the totals."""
+        for name, count in [counter for answer in answers for counter in answer.counters]:
             self.counters[name] = self.counters.get(name, 0) + count
         return tuple(sorted(self.counters.items()))
 
     def _publish(self, answers: list[Staged], now_us: int) -> list[Action]:
-        """Journals an epoch whose rows are staged, and shows them."""
+        """Returns the actions that journal and publish a staged epoch, and then checkpoint, stop or continue."""
         self._step(STAGED)
         outputs = _outputs_of(answers)
         record = msgspec.structs.replace(self._record, outputs=outputs)
-        made = list[Action]()
+        actions = list[Action]()
         is_awaited = self.is_replaying or record.is_last or self._is_wanted or self._pauses or self._moves_keys
         journalled = self._replayed.popleft().outputs if self.is_replaying else None
         if journalled is None:
             record = msgspec.structs.replace(record, counters=self._count(answers))
             self._journal.append(record)
             self._losses.clear()
-            made.append(WriteJournal(record))
+            actions.append(WriteJournal(record))
             if record.is_early:
                 self._early_us = now_us
                 self._owes_early = False
         if outputs and self._overlaps and not is_awaited:
             self._in_flight = _InFlight(self.epoch)
-            made.append(BeginPublish(self.epoch, record.outputs))
+            actions.append(BeginPublish(self.epoch, record.outputs))
         elif outputs or journalled:
-            made.append(Publish(self.epoch, record.outputs, journalled))
+            actions.append(Publish(self.epoch, record.outputs, journalled))
         self._cut_us = now_us
-        self._backlog.note_cut(now_us, input_waits=self._had_backlog)  # the time of operators grows with their rows
+        # Commit timing starts after staging, because operator time grows with the rows.
+        self._backlog.note_cut(now_us, input_waits=self._had_backlog)
         if record.is_last:
             self._step(STOPPED)
-            return [*made, End(is_drained=True)]
+            return [*actions, End(is_drained=True)]
         if self._is_wanted:
             self._is_wanted = False
             self._wants_cut = False
-            made.append(TellCut(self.epoch, tuple(self.cuts.values())))
+            actions.append(TellCut(self.epoch, tuple(self.cuts.values())))
         if not self.is_replaying and (self._pauses or self._is_snapshot_due(now_us)):
-            made += self._seal()
-        return made if self._state == SEALING else made + self._pass(PASSED, now_us)
+            actions += self._seal()
+        return actions if self._state == SEALING else actions + self._pass(PASSED, now_us)
 
     @property
     def _moves_keys(self) -> bool:
-        """Whether keys will belong to other workers, because there were more or fewer when the journal was written."""
+        """Whether keys must be rebalanced, because the journal was written with a different number of workers."""
         return self._layout.parts != self._workers
 
     @property
     def _pauses(self) -> bool:
-        """Whether the stream is to end so that it can go on later."""
+        """Whether a resumable stop was requested, as opposed to a drain."""
         return self._stop is not None and not self._stop.drains
 
     @property
     def _drains(self) -> bool:
-        """Whether the stream is to end when all was read, as far as the sources have said what there is."""
+        """Whether a drain was requested and the list of discovered partitions is up to date."""
         return self._stop is not None and self._stop.drains and self._has_looked
 
     def _seal(self) -> list[Action]:
-        """Has workers write down the state of this moment."""
+        """Returns the actions that start a checkpoint of the current state."""
         self._sealing.begin(
             Snapshot(
                 self.epoch,
@@ -592,14 +599,14 @@ class Ledger:
         is_urgent = self._pauses or self._moves_keys
         if is_urgent:
             self._step(HELD)
-        seals = [Seal(one, self.epoch, is_urgent) for one in range(self._workers)]
+        seals = [Seal(worker, self.epoch, is_urgent) for worker in range(self._workers)]
         if self._in_flight is None:
             return [Mark(self.epoch), Keep(self.epoch), *seals]
         self._in_flight.has_snapshot = True
         return [Mark(self.epoch), *seals]
 
     def _take_sealed(self, event: Sealed, now_us: int) -> list[Action]:
-        """Begins the journal anew when all workers have written their state."""
+        """Records a worker's part of a checkpoint, and compacts the journal once the checkpoint is complete."""
         if self._in_flight is not None and self._in_flight.has_snapshot:
             self._in_flight.sealed.append(event)
             return []
@@ -615,7 +622,7 @@ class Ledger:
             self._step(STOPPED)
             return [compact, End(is_drained=False)]
         self._step(SEALED)
-        self._go_back(now_us)  # because keys move
+        self._go_back(now_us)  # restart to rebalance the keys
         return [compact, Restart(), *self._restore(now_us)]
 
     def _pass(self, event: int, now_us: int) -> list[Action]:

@@ -1,13 +1,13 @@
-"""How a stream runs, as far as its ledger has to know."""
+"""The stream options that the ledger needs."""
 
 from typing import NamedTuple
 
 
 class TimedSource(NamedTuple):
-    """A source whose rows have times.
+    """A source whose rows have event times.
 
     Attributes:
-        idle_us: if it has had no row for so long, it holds the other sources up no more; None: it always does.
+        idle_us: the time without rows after which the source stops holding back the watermark; None for never.
     """
 
     number: int
@@ -15,18 +15,18 @@ class TimedSource(NamedTuple):
 
 
 class Options(NamedTuple):
-    """How a stream runs.
+    """The options that control the timing of epochs, checkpoints and watermarks.
 
     Attributes:
-        early_us: how often open windows that have changed give rows; None: never.
-        epoch_us: epochs are at least so long, unless no input waits to be read and a window has ended.
-        snapshot_us: how long after a snapshot the next one begins.
-        idle_us: if no row has come for so long, time goes on with the clock; None: never.
-        is_paced: all epochs are that long, except for those that a stop or a cut ends.
-        sources: those that have times, if the stream has several sources; else none.
-        rests: rows are due nearly all the time, so epochs are ``epoch_us`` apart even if no input waits.
-        cuts_when_full: an epoch ends early if rows would else be spilled while they wait for it. Sinks must be quick.
-        exclude_idle_us: the longest ``exclude_idle=`` of a source; None: no source has one.
+        early_us: the interval at which changed open windows emit rows; None for never.
+        epoch_us: the minimum length of an epoch, unless no input is waiting and a window has ended.
+        snapshot_us: the time from the end of one checkpoint to the start of the next.
+        idle_us: the time without rows after which event time advances with the wall clock; None for never.
+        is_paced: every epoch lasts ``epoch_us``, unless a stop or a request for offsets ends it.
+        sources: the sources that have event times; empty unless the stream has several sources.
+        rests: output is due nearly all the time, so epochs are ``epoch_us`` apart even if no input is waiting.
+        cuts_when_full: an epoch ends early to avoid spilling buffered rows. This requires sinks that commit quickly.
+        exclude_idle_us: the longest ``exclude_idle=`` of any source, or None if no source sets it.
     """
 
     early_us: int | None = None

@@ -1,4 +1,4 @@
-"""The partitions of a stream: who reads each of them, how far it was read, and how far event time has come."""
+"""Tracks the partitions of a stream: the worker that reads each one, its offset, and its watermark."""
 
 from __future__ import annotations
 
@@ -21,22 +21,22 @@ if TYPE_CHECKING:
     from mrcore.streaming.epochs.source_marks import SourceProgress
 
 FUTURE_MAX = 1000
-"""How many runs of future-dated rows are remembered. A file has one, until the wall clock reaches its rows."""
+"""The maximum number of runs of future-dated rows to remember. A file has one run until the wall clock reaches it."""
 
 
 class Partitions:
-    """All partitions that workers read, or have read since the last snapshot.
+    """All partitions that workers are reading, or have read since the latest checkpoint.
 
     Args:
-        snapshot: where to begin.
-        workers: how many there are.
-        sources, exclude_idle_us: as of :class:`mrcore.streaming.epochs.options.Options`.
+        snapshot: the checkpoint to start from.
+        workers: the number of workers.
+        sources, exclude_idle_us: as in :class:`mrcore.streaming.epochs.options.Options`.
         now_us: the ledger's clock.
 
     Attributes:
-        cuts: how far each was read at the last cut.
-        next_number: of the next partition that is found.
-        future: the future-dated rows up to the last cut, oldest first.
+        cuts: each partition's offset at the end of the last epoch.
+        next_number: the number for the next partition that is discovered.
+        future: the future-dated rows up to the end of the last epoch, oldest first.
     """
 
     def __init__(
@@ -53,33 +53,33 @@ class Partitions:
         self._marks = SourceMarks(sources) if sources else Watermarks(is_open=True)
         self.tick(now_us)
         self.cuts = dict[str, PartitionCut]()
-        self._found = dict[str, None]()  # those that nobody reads yet
+        self._found = dict[str, None]()  # discovered, but not yet assigned to a worker
         self.future = list(snapshot.future)
         self._take(snapshot.partitions)
         self._marks.resume(snapshot.watermark)
 
     def tick(self, now_us: int) -> None:
-        """Notes the time of what follows."""
+        """Sets the current time for the calls that follow."""
         self._now_us = now_us
         if isinstance(self._marks, SourceMarks):
             self._marks.now_us = now_us
 
     def of_sources(self) -> list[SourceProgress]:
-        """Returns how far each source is that has times, if the stream has several sources."""
+        """Returns the progress of each source that has event times; empty unless there are several sources."""
         return self._marks.progress() if isinstance(self._marks, SourceMarks) else []
 
     @property
     def watermark(self) -> int:
-        """The watermark of all, at the last cut."""
+        """The combined watermark at the end of the last epoch."""
         return self._marks.combined
 
     def ahead(self, silence_us: int) -> int:
-        """Returns what the watermark of all would be after a cut now."""
+        """Returns the combined watermark that would result from ending the epoch now."""
         return self.watermark if self._waits_for_idle else self._marks.ahead(silence_us)
 
     @property
     def _waits_for_idle(self) -> bool:
-        """Whether a pause has just ended, and a partition or a source has not come back from it yet."""
+        """Whether the whole input has just resumed after a pause, but some partition or source is still idle."""
         if self._pauses is None or not self._pauses.has_just_ended(self._now_us):
             return False
         has_idle_source = any(not source.is_holding for source in self.of_sources())
@@ -95,31 +95,32 @@ class Partitions:
         return cut.number % self._workers
 
     def assign_all(self) -> list[Assign]:
-        """Returns who goes on with the partitions of the snapshot."""
+        """Returns the actions that assign the checkpoint's unfinished partitions to workers."""
         return [Assign(self.owner(cut), cut) for cut in self.cuts.values() if cut.state != "finished"]
 
     # ---- between two cuts ---------------------------------------------------------------------------
 
     def note(self, progress: Iterable[Progress]) -> None:
-        """Takes note of how far workers have come since the last cut."""
-        for one in progress:
-            self._put(one.partition, one.state, one.watermark, one.filtered)
+        """Records the partitions' progress during the current epoch."""
+        for update in progress:
+            self._put(update.partition, update.state, update.watermark, update.filtered)
 
     def find(self, names: Iterable[str]) -> None:
-        """Takes note of partitions that have something to read. Those that are being read need nobody else."""
+        """Queues discovered partitions for assignment, unless a worker is already reading them."""
         for name in names:
             if name not in self.cuts or self._marks.state(name) == "finished":
                 self._found[name] = None
 
     @property
     def has_found(self) -> bool:
-        """Whether there are partitions that nobody reads yet."""
+        """Whether any discovered partition has no worker yet."""
         return bool(self._found)
 
     def assign_found(self) -> list[Assign]:
-        """Returns who begins to read those that were found.
+        """Returns the actions that assign newly discovered partitions to workers.
 
-        One that has finished and is found again waits until an epoch has its end, where it cannot have two places.
+        A finished partition that is discovered again waits until an epoch has recorded its end, because an epoch can
+        hold only one position per partition.
         """
         if not self._found:
             return []
@@ -129,20 +130,22 @@ class Partitions:
         return [self._begin(name, self.next_number) for name in ready]
 
     def assign_again(self, record: Epoch) -> list[Assign]:
-        """Returns who begins to read the partitions that were found before an epoch of the journal."""
-        new = [cut for cut in record.partitions if cut.number >= self.next_number]
-        new.sort(key=lambda cut: cut.number)
-        return [self._begin(cut.name, cut.number)._replace(reached=cut.position) for cut in new]
+        """Returns the actions that assign the partitions which first appear in a replayed epoch."""
+        new_cuts = [cut for cut in record.partitions if cut.number >= self.next_number]
+        new_cuts.sort(key=lambda cut: cut.number)
+        return [self._begin(cut.name, cut.number)._replace(reached=cut.position) for cut in new_cuts]
 
     def _begin(self, name: str, number: int) -> Assign:
+        """Registers a new or rediscovered partition, and returns the action that assigns it."""
         self.next_number = number + 1
         watermark = self.watermark
         greatest = TIME_MIN
         ahead = TIME_MIN
-        before = self.cuts.get(name)
-        if before is not None and before.watermark > watermark:  # else it says nothing, and may be forgotten by now
-            watermark = before.watermark
-            (greatest, ahead, _) = before.times
+        previous = self.cuts.get(name)
+        # Otherwise it adds no information, and may already have been forgotten.
+        if previous is not None and previous.watermark > watermark:
+            watermark = previous.watermark
+            (greatest, ahead, _) = previous.times
         cut = PartitionCut(name, number, b"", (greatest, ahead, self.watermark), 0, "waiting", watermark)
         self._take([cut])
         return Assign(self.owner(cut), cut)
@@ -150,52 +153,56 @@ class Partitions:
     # ---- at a cut -----------------------------------------------------------------------------------
 
     def advance(self, cuts: Sequence[PartitionCut], silence_us: int, *, holds_found: bool = False) -> None:
-        """Takes how far workers have read, and moves the watermark of all on.
+        """Records the offsets at the end of an epoch, and advances the combined watermark.
 
         Args:
-            silence_us: for how long by the clock no row has come; time goes on with it if all partitions are idle.
-            holds_found: partitions that were found again hold windows, although nobody reads them yet.
+            silence_us: the wall-clock time without rows, by which event time advances if all partitions are idle.
+            holds_found: rediscovered partitions hold back the watermark even before they are assigned.
         """
         self._take(cuts)
         self._note_future(cuts)
         for name in self._found if holds_found else ():
-            if name in self.cuts and self.cuts[name].watermark > self.watermark:  # else it might hold them for ever
+            # Otherwise it might block the watermark forever.
+            if name in self.cuts and self.cuts[name].watermark > self.watermark:
                 self._marks.put(name, "waiting", self.cuts[name].watermark)
         if not self._waits_for_idle:
             self._marks.combine(silence_us)
 
     def repeat(self, record: Epoch) -> None:
-        """Takes how far workers have read an epoch of the journal again."""
+        """Applies the offsets and the watermark of a replayed epoch."""
         self._take(record.partitions)
         self._note_future(record.partitions)
         self._marks.resume(record.watermark)
 
     def _note_future(self, cuts: Iterable[PartitionCut]) -> None:
-        """Adds future-dated rows to the last run of their file, if one horizon tells all of them from the others."""
-        for new in [one for cut in cuts for one in cut.future]:
-            at = next((at for at in reversed(range(len(self.future))) if self.future[at].file == new.file), None)
-            if at is not None:
-                last = self.future[at]
-                least = min(last.least, new.least)
-                horizon = max(last.horizon, new.horizon)
-                if horizon < least:
-                    del self.future[at]
-                    new = msgspec.structs.replace(new, rows=last.rows + new.rows, least=least, horizon=horizon)
-            self.future.append(new)
+        """Records future-dated rows, extending their file's last run if one horizon is valid for both runs."""
+        for run in [future_rows for cut in cuts for future_rows in cut.future]:
+            index = next(
+                (index for index in reversed(range(len(self.future))) if self.future[index].file == run.file), None
+            )
+            if index is not None:
+                last = self.future[index]
+                earliest = min(last.least, run.least)
+                horizon = max(last.horizon, run.horizon)
+                if horizon < earliest:
+                    del self.future[index]
+                    run = msgspec.structs.replace(run, rows=last.rows + run.rows, least=earliest, horizon=horizon)
+            self.future.append(run)
             del self.future[:-FUTURE_MAX]
 
     def close(self) -> None:
-        """Moves the watermark of all to the end of time."""
+        """Advances the combined watermark to ``TIME_MAX``, which closes all windows."""
         self._marks.resume(TIME_MAX)
 
     def idle(self, worker: int) -> tuple[str, ...]:
         """Returns the idle partitions of a worker."""
-        return tuple([one.name for one in self.cuts.values() if one.state == "idle" and self.owner(one) == worker])
+        return tuple([cut.name for cut in self.cuts.values() if cut.state == "idle" and self.owner(cut) == worker])
 
     def forget_finished(self) -> tuple[PartitionCut, ...]:
-        """Forgets the partitions that have finished, and returns the others as a snapshot has them.
+        """Drops finished partitions, and returns the remaining ones for a checkpoint.
 
-        One that is ahead of the others is kept, because it still says how far time goes when these have finished, too.
+        A finished partition whose watermark is ahead is kept, because it determines how far event time advances once
+        the others have finished too.
         """
         past = [cut.name for cut in self.cuts.values() if cut.state == "finished" and cut.watermark <= self.watermark]
         for name in past:
@@ -206,7 +213,7 @@ class Partitions:
         return tuple([self._floored(cut) if cut.state == "idle" else cut for cut in self.cuts.values()])
 
     def _floored(self, cut: PartitionCut) -> PartitionCut:
-        """Returns the cut of an idle partition with the floor that it has got since."""
+        """Returns an idle partition's record with its floor and watermark raised to the combined watermark."""
         greatest, ahead, _ = cut.times
         watermark = max(cut.watermark, self.watermark)
         return msgspec.structs.replace(cut, times=(greatest, ahead, self.watermark), watermark=watermark)

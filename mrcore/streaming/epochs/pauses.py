@@ -11,7 +11,7 @@ from mrcore.windowing.times import TIME_MIN
 
 
 class Pauses:
-    """A pause is a time of at least ``timeout_us`` in which no partition's watermark advances."""
+    """Detects pauses: periods of at least ``timeout_us`` in which no partition's watermark advances."""
 
     def __init__(self, timeout_us: int) -> None:
         self._timeout_us = timeout_us
@@ -20,7 +20,7 @@ class Pauses:
         self._ended_us: int | None = None  # when the last pause ended
 
     def note_watermark(self, partition: str, watermark: int, now_us: int) -> None:
-        """Takes the watermark of a partition."""
+        """Records a partition's watermark. An advance ends the current pause, if any."""
         if watermark <= self._watermarks.get(partition, TIME_MIN):
             return
         if self._advanced_us is None or now_us - self._advanced_us >= self._timeout_us:

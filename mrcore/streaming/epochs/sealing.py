@@ -1,7 +1,8 @@
-"""The snapshot that workers are writing.
+"""Tracks the checkpoint that workers are writing ("sealing").
 
-It is the state behind an epoch, and workers write it in slices between rows of the next ones. It counts when the last
-slice of the last worker is written. Until then, the snapshot before it counts, and the journal keeps all epochs since.
+A checkpoint is the state after one epoch. Workers write it in slices while they process later epochs, and it is
+complete when every worker has written its last slice. Until then, recovery uses the previous checkpoint, and the
+journal keeps all epochs since that one.
 """
 
 from __future__ import annotations
@@ -15,10 +16,10 @@ if TYPE_CHECKING:
 
 
 class Sealing:
-    """At most one snapshot at a time.
+    """Collects the workers' parts of the checkpoint in progress. There is at most one at a time.
 
     Attributes:
-        is_compacting: whether the last complete snapshot is not in the journal yet.
+        is_compacting: whether the latest complete checkpoint has yet to be written to the journal.
     """
 
     def __init__(self, workers: int) -> None:
@@ -29,23 +30,23 @@ class Sealing:
 
     @property
     def is_busy(self) -> bool:
-        """Whether the next snapshot should wait."""
+        """Whether a checkpoint is being written or journaled, so that the next one should wait."""
         return self._snapshot is not None or self.is_compacting
 
     def begin(self, snapshot: Snapshot) -> None:
-        """Workers begin to write a snapshot, which has no runs yet. It takes the place of the one before."""
+        """Starts tracking a checkpoint that has no runs yet, superseding any incomplete one."""
         self._snapshot = snapshot
         self._sealed = {}
 
     def take(self, event: Sealed) -> Snapshot | None:
-        """Takes what a worker has written. Returns the snapshot if it is complete."""
+        """Records a worker's runs. Returns the checkpoint once all workers have reported, and otherwise None."""
         if self._snapshot is None or event.epoch != self._snapshot.epoch:
-            return None  # another one has taken its place
+            return None  # a newer checkpoint has superseded it
         self._sealed[event.worker] = event
         if len(self._sealed) < self._workers:
             return None
-        answers = [self._sealed[one] for one in range(self._workers)]
-        runs = tuple([msgspec.structs.replace(run, worker=one.worker) for one in answers for run in one.runs])
+        answers = [self._sealed[worker] for worker in range(self._workers)]
+        runs = tuple([msgspec.structs.replace(run, worker=answer.worker) for answer in answers for run in answer.runs])
         complete = msgspec.structs.replace(self._snapshot, runs=runs)
         self._snapshot = None
         self.is_compacting = True

@@ -1,9 +1,9 @@
 """The watermark of a stream with several sources, each of which holds it back.
 
-Among the partitions of one source, a file that has ended holds nobody up. Across sources that would be wrong: if the
-next file of one side of a join were a little slow, the other side would make all of its rows late. So each source has a
-watermark of its own, also while it has no partition, and that of the stream is the least of them. Only ``idle=`` lets a
-silent source be passed.
+Within one source, a finished file does not hold back the watermark. Across sources that rule would be wrong: if the
+next file on one side of a join were slightly delayed, the other side would make all of its rows late. Each source
+therefore has its own watermark, even while it has no partition, and the stream's watermark is their minimum. Only
+``idle=`` lets the stream advance past a silent source.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ if TYPE_CHECKING:
 
 
 class SourceProgress(NamedTuple):
-    """How far event time has come in a source, and for how many microseconds no row has moved it.
+    """A source's watermark, and the microseconds since a row last advanced it.
 
     Attributes:
-        is_holding: the stream waits for it.
+        is_holding: the source can hold back the stream's watermark.
     """
 
     number: int
@@ -35,10 +35,10 @@ class SourceProgress(NamedTuple):
 
 
 class SourceMarks:
-    """Takes the place of :class:`mrcore.windowing.watermarks.Watermarks`, and has the same methods.
+    """Combines per-source watermarks, with the same methods as :class:`mrcore.windowing.watermarks.Watermarks`.
 
     Attributes:
-        now_us: the ledger's clock, which it sets.
+        now_us: the current time, set by the ledger.
     """
 
     def __init__(self, sources: Sequence[TimedSource]) -> None:
@@ -46,8 +46,8 @@ class SourceMarks:
         self.now_us = 0
         self._sources = sources
         self._marks = {source.number: Watermarks(is_open=True) for source in sources}
-        self._untimed = Watermarks(is_open=True)  # only for the states of their partitions
-        self._moved_us: dict[int, int] = {}  # when each source last had a partition with rows
+        self._untimed = Watermarks(is_open=True)  # only tracks the partition states of sources without event times
+        self._moved_us: dict[int, int] = {}  # when each source's event time last advanced
 
     def _marks_of(self, partition: str) -> Watermarks:
         return self._marks.get(split_partition_name(partition)[0], self._untimed)
@@ -74,21 +74,29 @@ class SourceMarks:
         self.combined = self.ahead(silence)
 
     def ahead(self, silence: int = 0) -> int:
+        """Returns the watermark that :meth:`combine` would set: the minimum over all sources that are not idle.
+
+        If all sources are idle, it is their maximum, taking ``silence`` microseconds without rows into account.
+        """
         holding = [self._marks[source.number].ahead() for source in self._sources if self._is_holding(source)]
         if holding:
             return max(self.combined, min(holding))
         return max([self.combined, *[marks.ahead(silence) for marks in self._marks.values()]])
 
     def progress(self) -> list[SourceProgress]:
-        """Returns how far each source is."""
+        """Returns the event-time progress of each source."""
         return [
             SourceProgress(
-                one.number, self._marks[one.number].ahead(), self._silence_us(one.number), self._is_holding(one)
+                source.number,
+                self._marks[source.number].ahead(),
+                self._silence_us(source.number),
+                self._is_holding(source),
             )
-            for one in self._sources
+            for source in self._sources
         ]
 
     def _is_holding(self, source: TimedSource) -> bool:
+        """Returns whether a source holds back the watermark: it has an active partition or has not timed out."""
         is_silent = source.idle_us is not None and self._silence_us(source.number) >= source.idle_us
         return not is_silent or self._marks[source.number].is_awake
 

@@ -1,4 +1,4 @@
-"""What the journal of a state in a store holds, and the checks of what is read from it.
+"""The layout of a stream's state in an object store, and the encoding and validation of its journal entries.
 
 ::
 
@@ -7,11 +7,12 @@
     PREFIX/journal/000000000042    an entry: the XXH3-64 of the rest in 8 bytes, and an Entry in MessagePack
     PREFIX/files/L-N               the N-th file that the holder of lease L has uploaded; never changed
     PREFIX/skipped/EPOCH.jsonl     the dead letters of an epoch; the user may delete them
-    PREFIX/skipped/EPOCH-N.jsonl   those of the rows that sink N has refused
+    PREFIX/skipped/EPOCH-N.jsonl   the dead letters for rows that sink N rejected
     PREFIX/refused/LOG.L-N         a segment of a log of mrcore/streaming/sinks/refused_rows.py
     PREFIX/resume-N, destination-N the user's answer to an error of sink N; the next start takes and deletes it
 
-Checksums detect damage, not forgery. A state has pickles, so whoever can write the prefix can run code in the stream.
+Checksums detect corruption, not forgery. The state contains pickles, so write access to the prefix allows running code
+in the stream.
 """
 
 from __future__ import annotations
@@ -35,9 +36,9 @@ REFUSED = "refused/"
 ENTRY_BYTES_MAX = 256 << 20
 NOTE_BYTES_MAX = 64 << 10
 NOTE_NAME = r"(?:(?:done|destination)-[0-9]{1,9}|refusals)"
-"""Of the small files in which sinks note how far they are."""
+"""Matches the names of the small files in which sinks record their progress."""
 ANSWER_NAME = r"(?:resume|destination)-[0-9]{1,9}"
-"""Of the small files that an error of a sink asks the user to write."""
+"""Matches the names of the small files that a sink's error message asks the user to write."""
 FILE_KEY = r"([1-9][0-9]{0,17})-[1-9][0-9]{0,17}"
 RESTORE = "restore the prefix from a backup, or start over with a new state and output"
 _FILE_NAME = r"functions|skipped\.jsonl|tables/[0-9]{1,18}\.table|runs/[0-9]{1,18}-[A-Za-z0-9_.-]{1,200}"
@@ -60,10 +61,10 @@ class StoredFile(msgspec.Struct, frozen=True):
     """A file of the state.
 
     Attributes:
-        name: its path in the state's folder.
+        name: the file's path in the state directory.
         key: the name of its object in ``files/``.
-        check: its XXH3-64.
-        modified_ns: the time of its last change, from which the refresh of a table counts.
+        check: its XXH3-64 checksum.
+        modified_ns: its modification time, from which a join table's refresh interval is measured.
     """
 
     name: Annotated[str, msgspec.Meta(pattern=rf"\A(?:{_FILE_NAME})\Z")]
@@ -81,16 +82,16 @@ class Letters(msgspec.Struct, frozen=True):
 
 
 class Contents(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A whole state, or what an entry adds to it.
+    """A complete stream state, or the increment that one journal entry adds to it.
 
     Attributes:
-        identity: ``program.json``; empty: the stream has not begun.
+        identity: the contents of ``program.json``; empty if the stream has never started.
         records: see :mod:`mrcore.storage.epochs.epoch_records`.
-        files: those that the records need.
-        notes: small files by name. Each entry has all of them.
-        letters: of the last entry. They may not be in ``skipped/`` yet.
+        files: the files that the records refer to.
+        notes: the sinks' progress files, by name. Every entry contains all of them.
+        letters: the last entry's dead letters, which may not be in ``skipped/`` yet.
         is_finished: the stream was drained, and its sinks have all rows.
-        checkpoint_at: when its snapshot was stored, in seconds since 1970.
+        checkpoint_at: the Unix time at which the latest checkpoint was stored.
     """
 
     identity: bytes = b""
@@ -105,7 +106,7 @@ class Contents(msgspec.Struct, frozen=True, omit_defaults=True):
     checkpoint_at: Annotated[float, msgspec.Meta(ge=0, le=1e11)] = 0.0
 
     def plus(self, added: Contents) -> Contents:
-        """Returns the state after a further entry."""
+        """Returns the state after applying an incremental entry."""
         return Contents(
             self.identity,
             self.records + added.records,
@@ -118,11 +119,11 @@ class Contents(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Entry(msgspec.Struct, frozen=True):
-    """An object of the journal.
+    """One journal entry, stored as one object.
 
     Attributes:
-        base: the number of the last entry up to this one that has a whole state. No earlier entry is needed.
-        token: of the lease of its writer.
+        base: the number of the latest entry, up to this one, that holds a complete state. No earlier entry is needed.
+        token: the token of the writer's lease.
     """
 
     number: int
@@ -132,12 +133,12 @@ class Entry(msgspec.Struct, frozen=True):
 
 
 def entry_name(number: int) -> str:
-    """Returns the name of an entry below the prefix."""
+    """Returns an entry's object name, relative to the prefix."""
     return f"{JOURNAL}{number:012d}"
 
 
 def entry_number(name: str) -> int:
-    """Undoes :func:`entry_name`; 0: it is no entry."""
+    """Returns the entry number in an object name, or 0 if the object is not a journal entry."""
     return int(name[len(JOURNAL) :]) if re.fullmatch(rf"{JOURNAL}[0-9]{{12}}", name) else 0
 
 
@@ -148,7 +149,7 @@ def encode_entry(entry: Entry) -> bytes:
 
 
 def decode_entry(url: str, number: int, data: bytes) -> Entry:
-    """Returns the entry of a number in the state at a URL, or raises CorruptionError."""
+    """Validates and decodes entry ``number`` of the state at ``url``, or raises ``CorruptionError``."""
     name = entry_name(number)
     if xxh3_64_digest(data[_CHECK_BYTES:]) != data[:_CHECK_BYTES]:
         raise damaged(url + name, "its bytes fail their checksum")
@@ -161,6 +162,6 @@ def decode_entry(url: str, number: int, data: bytes) -> Entry:
     return entry
 
 
-def damaged(url: str, what: str) -> CorruptionError:
-    """Returns the error for an object that is not as it was written."""
-    return CorruptionError(f"the stream's state is damaged: {shown(url)}: {what}: {RESTORE}")
+def damaged(url: str, problem: str) -> CorruptionError:
+    """Returns the error for a missing or corrupt object of the state."""
+    return CorruptionError(f"the stream's state is damaged: {shown(url)}: {problem}: {RESTORE}")

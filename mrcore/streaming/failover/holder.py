@@ -1,4 +1,4 @@
-"""One process's turn with a state in a store: its lease, its journal, and the local folder that caches the state."""
+"""One process's ownership of a stream state in an object store: the lease, the journal and the local cache."""
 
 from __future__ import annotations
 
@@ -35,15 +35,15 @@ if TYPE_CHECKING:
     from mrcore.connectors.outages import Outages
 
 LOOK_S = 0.25
-"""How often a process that waits looks at the lease."""
-_NOTE_AFTER_S = 3.0  # by when a living holder has renewed its lease
+"""The interval at which a waiting process polls the lease."""
+_NOTE_AFTER_S = 3.0  # a live holder renews its lease within this time
 
 
 class Owner(msgspec.Struct, frozen=True):
-    """Who has a lease.
+    """The process that holds a lease.
 
     Attributes:
-        cache: the path of its local folder.
+        cache: the path of its local cache directory.
     """
 
     host: str = "?"
@@ -55,7 +55,7 @@ class Owner(msgspec.Struct, frozen=True):
 
 
 def owner_of(text: str) -> Owner:
-    """Returns what a lease says of its owner."""
+    """Decodes the owner recorded in a lease. Returns a placeholder if the text is invalid."""
     try:
         return msgspec.json.decode(text, type=Owner)
     except (msgspec.MsgspecError, UnicodeError):
@@ -67,14 +67,16 @@ class WaitEndedError(MrcoreError):
 
 
 class Holder:
-    """A context manager, at whose end the lease is free and the cache is gone.
+    """Holds the lease on a state in an object store, and caches the state locally.
+
+    Leaving the context releases the lease and removes the cache.
 
     Args:
-        stopped: is set when the stream is to stop.
+        stopped: set when the stream is asked to stop.
 
     Attributes:
-        cache: the local folder. The next job or stream removes that of a killed process.
-        journal: is there after :meth:`take_over`.
+        cache: the local directory. If the process is killed, the next job or stream removes it.
+        journal: available after :meth:`take_over`.
     """
 
     journal: StoreJournal
@@ -108,15 +110,15 @@ class Holder:
     # ---- the lease ----------------------------------------------------------------------------------
 
     def wait_for_lease(self, *, is_standby: bool) -> None:
-        """Takes the lease when it is free or has expired.
+        """Waits until the lease is free or has expired, and acquires it.
 
         Raises:
-            OutputExistsError: its holder is alive, and this is no standby.
-            WaitEndedError: the stream is to stop.
+            OutputExistsError: the current holder is alive, and this process is not a standby.
+            WaitEndedError: the stream was asked to stop.
         """
         self._objects.ask(self._objects.prepare, math.inf if is_standby else FIRST_CONTACT_S)
         began_s = time.monotonic()
-        is_told = False
+        has_notified = False
         while (turn := self._objects.ask(self._lease.try_to_claim)) is not Turn.TAKEN:
             owner = owner_of(self._lease.seen_owner)
             if turn is Turn.ALIVE and not is_standby:
@@ -124,14 +126,14 @@ class Holder:
                     f"the stream is already running: {shown(self.url)}: {owner} holds its state: stop it, or wait "
                     "for it with standby=True"
                 )
-            if not is_told and (is_standby or time.monotonic() - began_s > _NOTE_AFTER_S):
-                is_told = True
-                what = "standing by for" if is_standby else "waiting for the lease to expire, which belongs to"
-                note(f"{shown(self.url)}: {what} {owner}")
+            if not has_notified and (is_standby or time.monotonic() - began_s > _NOTE_AFTER_S):
+                has_notified = True
+                activity = "standing by for" if is_standby else "waiting for the lease to expire, which belongs to"
+                note(f"{shown(self.url)}: {activity} {owner}")
             self._stopped.wait(LOOK_S)
             self._interrupt()
         self._has_lease = True
-        if is_told and is_standby:
+        if has_notified and is_standby:
             note(f"{shown(self.url)}: taking over from {owner}")
 
     def check(self) -> None:
@@ -140,12 +142,12 @@ class Holder:
             raise self.lost()
 
     def check_recent(self) -> None:
-        """Does what :meth:`check` does, unless the lease was renewed too recently to have expired."""
+        """Checks that the lease is still held, unless it was renewed too recently to have expired."""
         if not self._lease.is_fresh:
             self.check()
 
     def has_lost(self) -> bool:
-        """Returns whether another process has taken over, as far as the store says so at once."""
+        """Returns whether another process is known to have taken over. Does not wait out a store outage."""
         return self._has_lease and self._lease.is_superseded()
 
     def lost(self) -> OutputExistsError:
@@ -157,7 +159,7 @@ class Holder:
 
     @contextlib.contextmanager
     def giving_up(self) -> Iterator[None]:
-        """Lets no thread wait for an outage during a block, because the stream has failed."""
+        """Makes all threads fail instead of waiting out an outage within the block, after the stream has failed."""
         self._has_failed = True
         try:
             yield
@@ -165,19 +167,22 @@ class Holder:
             self._has_failed = False
 
     def _interrupt(self) -> None:
-        """Ends the wait for a request. A store repeats one for a minute, so only the lease tells of an outage soon."""
+        """Raises an error if a pending store request should be abandoned, and reports outages.
+
+        The store client retries a request for a minute, so a stale lease is the only early sign of an outage.
+        """
         if not self._has_lease:
             if self._stopped.is_set() or self._outages.has_given_up:  # the latter after 'mrcore stream stop'
                 raise WaitEndedError(f"stopped while waiting for the state: {shown(self.url)}")
         elif self._lease.is_lost:
             raise self.lost()
         elif not self._lease.is_fresh:
-            what = f"cannot renew the lease: {shown(self.url)}: check the store and the network"
+            message = f"cannot renew the lease: {shown(self.url)}: check the store and the network"
             if self._has_failed:
-                raise MrcoreError(what)
+                raise MrcoreError(message)
             if self._outages.has_given_up:
-                raise Unavailable(what)
-            self._outages.note_down(NAME, Unavailable(what))
+                raise Unavailable(message)
+            self._outages.note_down(NAME, Unavailable(message))
 
     # ---- the state ----------------------------------------------------------------------------------
 
@@ -211,7 +216,10 @@ class Holder:
                     log.write(self._objects.read([name])[0] or b"")
 
     def upload_refusals(self, path: bytes, offset: int) -> None:
-        """Stores a log of refused rows from an offset on. The lease is checked last, so any successor will list it."""
+        """Uploads a log of rejected rows, starting at ``offset``.
+
+        The lease is checked after the upload, so any successor is sure to list the new segments.
+        """
         prefix = f"{REFUSED}{os.path.basename(path).decode()}.{self._lease.number:012d}"
         self.check_recent()
         with writing(path), open(path, "rb") as log:
@@ -226,24 +234,24 @@ class Holder:
         self._objects.delete([name for name in self._objects.names(REFUSED) if name.startswith(prefix)])
 
     def delete_answers(self) -> None:
-        """Deletes what the user has written for this start, so that it does not count for a later one."""
+        """Deletes the user's answers to sink errors, so that they apply only to this start."""
         if self._answers:
             self.check()
             self._objects.delete(self._answers)
             self._answers = []
 
     def upload(self, names: Sequence[str]) -> tuple[StoredFile, ...]:
-        """Returns the objects of some files of the cache, and uploads those that the state does not have yet."""
-        present = {file.key for file in self.journal.contents.files}
+        """Uploads the named cache files that the state does not contain yet, and returns the descriptors of all."""
+        journaled_keys = {file.key for file in self.journal.contents.files}
         statuses = {name: self._status_of(name) for name in names}
-        new = [
+        to_upload = [
             name
             for name, status in statuses.items()
-            if (known := self._stored.get(name)) is None or known[0] != status or known[1].key not in present
+            if (cached := self._stored.get(name)) is None or cached[0] != status or cached[1].key not in journaled_keys
         ]
-        if new:
+        if to_upload:
             self.check_recent()
-        keys = [(name, f"{self._lease.number}-{next(self._upload_numbers)}") for name in new]
+        keys = [(name, f"{self._lease.number}-{next(self._upload_numbers)}") for name in to_upload]
         for file in self._objects.upload(self.cache, keys):
             self._stored[file.name] = statuses[file.name], file
         return tuple([self._stored[name][1] for name in statuses])
@@ -254,13 +262,14 @@ class Holder:
             self._stored.pop(name, None)
 
     def _status_of(self, name: str) -> tuple[int, ...]:
+        """Returns the inode, size and modification time of a cache file, for detecting changes."""
         path = os.path.join(self.cache, name.encode())
         with writing(path):
             status = os.stat(path)
         return status.st_ino, status.st_size, status.st_mtime_ns
 
     def publish_letters(self, letters: Letters) -> None:
-        """Moves the dead letters of an epoch that the journal has from the cache to where users read them."""
+        """Moves a journaled epoch's dead letters from the cache to ``skipped/`` in the store."""
         self.move_letters(letters.file.name.encode(), f"{letters.epoch:012d}")
 
     def move_letters(self, name: bytes, stem: str) -> None:

@@ -1,4 +1,4 @@
-"""The journal of a state in a store: create-only entries, numbered without gaps.
+"""The journal of a stream state in an object store: create-only entries, numbered without gaps.
 
 1. A successor takes the next lease, and only then reads the journal.
 2. The holder creates an entry, then checks the lease, and only then publishes or deletes. Create-only alone is unsafe:
@@ -6,9 +6,10 @@
 3. If the entry exists with the holder's own bytes, a response was lost. Otherwise the holder checks the lease, and
    reads the journal again.
 
-A successor's first entry repeats the whole state. It takes the only number that an earlier holder may still be trying
-to create, so that holder's entry either came before and counts, or never will. If that holder creates the number after
-its deletion, the entry lies below the last whole state, where nobody reads.
+A successor's first entry repeats the whole state, and fences earlier holders. It takes the only number that an earlier
+holder may still be trying to create, so that holder's entry either came first and is part of the state, or never will
+be. If that holder creates the number after it was deleted, the entry precedes the latest complete state and is never
+read.
 """
 
 from __future__ import annotations
@@ -39,21 +40,21 @@ if TYPE_CHECKING:
 
 
 class Objects(Protocol):
-    """The objects of a state, by their names below its URL."""
+    """The object store operations that the journal needs. Names are relative to the state's URL."""
 
     url: str
 
     def names(self, folder: str) -> list[str]:
-        """Returns those in a folder."""
+        """Returns the names of the objects in a directory."""
 
     def read(self, names: Sequence[str]) -> list[bytes | None]:
-        """Returns their bytes; None for each one that does not exist."""
+        """Returns the contents of each object, or None for an object that does not exist."""
 
     def create(self, name: str, data: bytes) -> bool:
         """Creates an object unless it exists; returns whether it has these bytes now."""
 
     def delete(self, names: Sequence[str]) -> None:
-        """Deletes those that exist."""
+        """Deletes the objects, ignoring missing ones."""
 
 
 class JournalChangedError(MrcoreError):
@@ -61,18 +62,18 @@ class JournalChangedError(MrcoreError):
 
 
 def read_journal(objects: Objects) -> tuple[int, Contents]:
-    """Returns the number of the last entry, and the state as of it. A holder may write meanwhile.
+    """Returns the number of the last entry and the state as of that entry. Tolerates a concurrent writer.
 
     Raises:
-        CorruptionError: an entry is damaged or missing.
+        CorruptionError: an entry is corrupt or missing.
     """
     last = _last_number(objects)
     while last:
-        found = _read_up_to(objects, last)
-        if isinstance(found, Contents):
-            return last, found
+        contents_or_missing = _read_up_to(objects, last)
+        if isinstance(contents_or_missing, Contents):
+            return last, contents_or_missing
         if (newest := _last_number(objects)) == last:  # else a checkpoint may have replaced the entry
-            raise damaged(objects.url + entry_name(found), f"it is missing, and entry {last} needs it")
+            raise damaged(objects.url + entry_name(contents_or_missing), f"it is missing, and entry {last} needs it")
         last = newest
     return 0, Contents()
 
@@ -87,7 +88,7 @@ def _read_up_to(objects: Objects, last: int) -> Contents | int:
         return last
     newest = decode_entry(objects.url, last, data)
     entries = []
-    for start in range(newest.base, last, 100):  # so that a wrong base fails soon
+    for start in range(newest.base, last, 100):  # read in batches, so that a wrong base fails early
         numbers = range(start, min(start + 100, last))
         for number, data in zip(numbers, objects.read([*map(entry_name, numbers)]), strict=True):
             if data is None:
@@ -97,15 +98,15 @@ def _read_up_to(objects: Objects, last: int) -> Contents | int:
     contents = entries[0].contents
     for entry in entries:
         if entry.base != newest.base:
-            what = f"it follows entry {entry.base}, but entry {last} follows entry {newest.base}"
-            raise damaged(objects.url + entry_name(entry.number), what)
+            problem = f"it follows entry {entry.base}, but entry {last} follows entry {newest.base}"
+            raise damaged(objects.url + entry_name(entry.number), problem)
         if entry.number != entry.base:
             contents = contents.plus(entry.contents)
     return contents
 
 
 class StoreJournal:
-    """The journal, as the holder of a lease writes it. Several threads may.
+    """Writes the journal on behalf of the lease holder. Thread-safe.
 
     Args:
         lease, token: the number and the token of the lease.
@@ -123,18 +124,18 @@ class StoreJournal:
         self._lock = threading.Lock()
         self._last = 0
         self._base = 0
-        self._keys: list[str] = []  # of the files that the entries from the base on name
+        self._keys: list[str] = []  # the files that the entries since the base refer to
         self._failure: BaseException | None = None
         self.contents = Contents()
 
     def take_over(self) -> None:
-        """Reads the journal, shuts out earlier holders, and deletes what they have left."""
+        """Reads the journal, fences earlier holders, and deletes their obsolete entries and files."""
         while True:
             self._last, contents = read_journal(self._objects)
-            if not self._last and (left := self._objects.names(FILES) or self._objects.names(SKIPPED)):
+            if not self._last and (leftovers := self._objects.names(FILES) or self._objects.names(SKIPPED)):
                 self._check_lease()
-                raise damaged(self._objects.url + JOURNAL, f"it is empty, although there is {shown(left[0])}")
-            self._check_lease()  # or this entry could come in the middle of a successor's
+                raise damaged(self._objects.url + JOURNAL, f"it is empty, although there is {shown(leftovers[0])}")
+            self._check_lease()  # otherwise this entry could land among a successor's entries
             try:
                 self._write(contents, is_whole=True)
                 break
@@ -151,27 +152,27 @@ class StoreJournal:
         self._objects.delete(entries + files)
 
     def append(self, added: Contents, then: Callable[[], None] = lambda: None) -> None:
-        """Adds to the state. When this returns, the caller may publish what it has added.
+        """Appends an incremental entry. Once this returns, the caller may publish the added output.
 
         Args:
-            then: publishes what no later entry will name.
+            then: called before any later entry is written, to publish data that only this entry refers to.
         """
         with self._writing():
             self._write(added, is_whole=False)
             then()
 
     def replace(self, change: Callable[[Contents], Contents]) -> None:
-        """Replaces the whole state with what a function makes of it, and deletes what is no longer needed."""
+        """Replaces the whole state with ``change(state)``, and deletes the entries and files no longer needed."""
         with self._writing():
             entries = range(self._base, self._last + 1)
-            before = self._keys
+            old_keys = self._keys
             self._write(change(self.contents), is_whole=True)
-            kept = set(self._keys)
-        self._objects.delete([*map(entry_name, entries), *[FILES + key for key in before if key not in kept]])
+            live_keys = set(self._keys)
+        self._objects.delete([*map(entry_name, entries), *[FILES + key for key in old_keys if key not in live_keys]])
 
     @contextlib.contextmanager
     def _writing(self) -> Iterator[None]:
-        """Allows one write at a time, and none after a failure: its entry may exist, and may not be published."""
+        """Serializes writes, and rejects all writes after a failed one, whose entry may exist unpublished."""
         with self._lock:
             if self._failure is not None:
                 raise self._failure
@@ -182,6 +183,7 @@ class StoreJournal:
                 raise
 
     def _write(self, contents: Contents, *, is_whole: bool) -> None:
+        """Creates the next entry and checks the lease. ``is_whole`` marks a complete state, not an increment."""
         number = self._last + 1
         base = number if is_whole else self._base
         is_ours = self._objects.create(entry_name(number), encode_entry(Entry(number, base, self._token, contents)))
@@ -196,5 +198,5 @@ class StoreJournal:
         self.contents = contents if is_whole else self.contents.plus(contents)
 
     def _check_created(self) -> None:
-        """The check of rule 2."""
+        """Checks the lease after an entry was created, before anything is published or deleted."""
         self._check_lease()

@@ -1,4 +1,4 @@
-"""Reads a state in a store without its lease, and changes nothing."""
+"""Reads a stream state in an object store without taking its lease."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ def read_contents(url: str) -> Contents:
     """Returns a state as of some moment during the call; an empty one if no stream has begun there.
 
     Raises:
-        MrcoreError: the store is unavailable, or the state is damaged or has an unknown format.
+        MrcoreError: the store is unavailable, or the state is corrupt or has an unknown format.
     """
     access.refresh()
     objects = StateObjects(url, Outages(0))
