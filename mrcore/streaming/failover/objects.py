@@ -1,4 +1,4 @@
-"""The requests for a state in a store: each is repeated for as long as the store is unavailable."""
+"""The object store requests for a stream's state. Each is retried for as long as the store is unavailable."""
 
 from __future__ import annotations
 
@@ -38,19 +38,19 @@ S = TypeVar("S")
 NAME = "the store of the state"
 PIECE_BYTES = 4 << 20
 TRANSFERS = 4
-"""How many files are on their way at once, each with a few pieces in memory."""
+"""The number of concurrent file transfers, each of which buffers a few blocks."""
 _READS = 16
 _MARKER_BYTES_MAX = 1 << 10
 
 
 class StateObjects:
-    """See :class:`mrcore.streaming.failover.journal.Objects`.
+    """Reads and writes a state's objects; implements :class:`mrcore.streaming.failover.journal.Objects`.
 
     Args:
-        url: of the state, with a slash at its end.
+        url: the URL of the state, with a trailing slash.
 
     Attributes:
-        interrupt: is called now and then during a request, and raises an error if the wait is to end.
+        interrupt: called periodically during a request; raises an error to abandon the request.
     """
 
     def __init__(self, url: str, outages: Outages) -> None:
@@ -59,7 +59,7 @@ class StateObjects:
         self._outages = outages
 
     def ask(self, call: Callable[[], T], patience_s: float = math.inf) -> T:
-        """Returns the result of a function that makes requests, and may be repeated."""
+        """Calls an idempotent function and returns its result, retrying during store outages for ``patience_s``."""
 
         def attempt() -> T:
             try:
@@ -78,17 +78,17 @@ class StateObjects:
             else:
                 stop_checks[thread] = outer
 
-    def _each(self, work: Callable[[S], T], items: Sequence[S], at_once: int) -> list[T]:
-        """Returns the result for each item. After an outage, only the unfinished ones are repeated."""
+    def _each(self, work: Callable[[S], T], items: Sequence[S], concurrency: int) -> list[T]:
+        """Applies ``work`` to the items in parallel and returns the results. Only unfinished items are retried."""
         results: dict[int, T] = {}
 
         def work_through(first: int) -> None:
-            for index in range(first, len(items), at_once):
+            for index in range(first, len(items), concurrency):
                 if index not in results and not is_cancelled():
                     results[index] = work(items[index])
 
         if items:
-            self.ask(lambda: list(in_parallel(work_through, range(min(at_once, len(items))))))
+            self.ask(lambda: list(in_parallel(work_through, range(min(concurrency, len(items))))))
         return [results[index] for index in range(len(items))]
 
     # ---- the prefix ---------------------------------------------------------------------------------
@@ -100,10 +100,10 @@ class StateObjects:
             UsageError: its format is unknown.
         """
         url = self.url + MARKER
-        if (found := access.head(url)) is None:
+        if (metadata := access.head(url)) is None:
             return False
         try:
-            marker = msgspec.json.decode(access.read_small(found, _MARKER_BYTES_MAX), type=Marker)
+            marker = msgspec.json.decode(access.read_small(metadata, _MARKER_BYTES_MAX), type=Marker)
         except msgspec.MsgspecError:
             marker = Marker("", 0)
         if marker.format != FORMAT:
@@ -129,15 +129,19 @@ class StateObjects:
 
         access.check_writable(self.url)
         if getattr(access.store_of(self.url), "archives", False):
-            what = f"a stream cannot read its state from an archive: {shown(self.url)}"
-            raise UsageError(f"{what}: remove storage_class from the settings of this prefix")
-        others = access.list_folder(self.url, deep=False, most=1, writes=True)
-        is_new = not self.has_state()  # after the listing, which may show what another stream has just made
-        if is_new and others:
-            there = shown(others[0].url[len(self.url) :])
-            raise OutputExistsError(f"not a stream state: {shown(self.url)}: it contains {there}: choose a new prefix")
+            problem = f"a stream cannot read its state from an archive: {shown(self.url)}"
+            raise UsageError(f"{problem}: remove storage_class from the settings of this prefix")
+        existing = access.list_folder(self.url, deep=False, most=1, writes=True)
+        # Check after listing, which may include objects that another stream has just created.
+        is_new = not self.has_state()
+        if is_new and existing:
+            existing_name = shown(existing[0].url[len(self.url) :])
+            raise OutputExistsError(
+                f"not a stream state: {shown(self.url)}: it contains {existing_name}: choose a new prefix"
+            )
         if is_new:
             create()
+        # The marker exists by now, so a store that honours conditional writes must reject this one.
         if create():
             access.delete([self.url + MARKER] if is_new else [])
             raise OutputExistsError(
@@ -148,32 +152,33 @@ class StateObjects:
     # ---- entries ------------------------------------------------------------------------------------
 
     def names(self, folder: str) -> list[str]:
-        """Returns the names of the objects in a folder."""
-        found = self.ask(lambda: access.list_folder(self.url + folder, deep=False))
-        return [one.url[len(self.url) :] for one in found]
+        """Returns the names of the objects in a directory."""
+        listing = self.ask(lambda: access.list_folder(self.url + folder, deep=False))
+        return [entry.url[len(self.url) :] for entry in listing]
 
     def read(self, names: Sequence[str]) -> list[bytes | None]:
         """Returns the bytes of entries; None for each one that does not exist."""
         return self._each(self._read, names, _READS)
 
     def _read(self, name: str) -> bytes | None:
+        """Returns an object's contents, or None if it is absent or was deleted or replaced during the read."""
         url = self.url + name
-        if (found := access.head(url)) is None:
+        if (metadata := access.head(url)) is None:
             return None
-        if found.size > ENTRY_BYTES_MAX:
-            raise damaged(url, f"it has {found.size:,} bytes, and an entry has at most {ENTRY_BYTES_MAX:,}")
+        if metadata.size > ENTRY_BYTES_MAX:
+            raise damaged(url, f"it has {metadata.size:,} bytes, and an entry has at most {ENTRY_BYTES_MAX:,}")
         try:
-            return access.read_small(found, found.size)
+            return access.read_small(metadata, metadata.size)
         except InputError as error:
-            if isinstance(error, StoreUnavailableError) or access.head(url) == found:
+            if isinstance(error, StoreUnavailableError) or access.head(url) == metadata:
                 raise
             return None
 
     def create(self, name: str, data: bytes) -> bool:
         """Creates an entry unless it exists; returns whether it has these bytes now."""
         if len(data) > ENTRY_BYTES_MAX:
-            what = f"{len(data):,} bytes, the limit is {ENTRY_BYTES_MAX:,}"
-            raise OutputExistsError(f"journal entry too large: {shown(self.url + name)}: {what}: lower snapshot=")
+            sizes = f"{len(data):,} bytes, the limit is {ENTRY_BYTES_MAX:,}"
+            raise OutputExistsError(f"journal entry too large: {shown(self.url + name)}: {sizes}: lower snapshot=")
         return self.ask(lambda: access.put_new(self.url + name, data, is_fence=True))
 
     def delete(self, names: Sequence[str]) -> None:
@@ -183,7 +188,7 @@ class StateObjects:
     # ---- files --------------------------------------------------------------------------------------
 
     def upload(self, folder: bytes, keys: Sequence[tuple[str, str]]) -> list[StoredFile]:
-        """Uploads files of a folder, given pairs of a name and a new key."""
+        """Uploads files from a local directory, given (file name, new object key) pairs."""
 
         def upload_one(pair: tuple[str, str]) -> StoredFile:
             name, key = pair
@@ -204,19 +209,19 @@ class StateObjects:
             self.ask(lambda: access.put(self.url + name, file))
 
     def download(self, folder: bytes, files: Sequence[StoredFile]) -> None:
-        """Writes files into a folder.
+        """Downloads files into a local directory, verifying their sizes and checksums.
 
         Raises:
-            CorruptionError: one is missing or damaged.
+            CorruptionError: a file is missing or corrupt.
         """
         self._each(lambda file: self._download(os.path.join(folder, file.name.encode()), file), files, TRANSFERS)
 
     def _download(self, path: bytes, stored: StoredFile) -> None:
         url = self.url + FILES + stored.key
-        if (found := access.head(url)) is None:
+        if (metadata := access.head(url)) is None:
             raise damaged(url, f"it is missing, and holds {stored.name}")
-        if found.size != stored.size:
-            raise damaged(url, f"it has {found.size:,} bytes, expected {stored.size:,}")
+        if metadata.size != stored.size:
+            raise damaged(url, f"it has {metadata.size:,} bytes, expected {stored.size:,}")
         check = xxh3_64()
         with writing(path):
             os.makedirs(os.path.dirname(path), 0o700, exist_ok=True)
@@ -224,7 +229,7 @@ class StateObjects:
                 for start in range(0, stored.size, PIECE_BYTES):
                     if is_cancelled():
                         return
-                    piece = access.read_range(found, start, min(stored.size, start + PIECE_BYTES))
+                    piece = access.read_range(metadata, start, min(stored.size, start + PIECE_BYTES))
                     check.update(piece)
                     file.write(piece)
             os.utime(path, ns=(stored.modified_ns, stored.modified_ns))

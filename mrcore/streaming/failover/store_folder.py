@@ -1,4 +1,4 @@
-"""The open state of a stream whose folder is only a cache: it counts when the store has it."""
+"""A stream's state directory that only caches an object store. A change is committed once the store has it."""
 
 from __future__ import annotations
 
@@ -32,14 +32,14 @@ if TYPE_CHECKING:
     from mrcore.streaming.runner.state_folder import Identity
 
 NOTES_S = 2.0
-"""After how long the notes of sinks get an entry of their own, if no epoch takes them along."""
+"""The time after which the sinks' progress files get their own journal entry, if no epoch's entry has included them."""
 
 
 def checked_state(url: str, contents: Contents) -> tuple[Identity, list[Record]]:
-    """Returns what a state in a store says, which has begun.
+    """Validates the stored state of a stream that has started, and returns its identity and journal records.
 
     Raises:
-        CorruptionError: it names a file that it does not have, which might be any path.
+        CorruptionError: the ID is invalid, or a record names a file that the state lacks, which could be any path.
     """
     identity = decode_identity(url.encode(), contents.identity)
     if not re.fullmatch("[0-9a-f]{16}", identity.id):
@@ -58,7 +58,7 @@ def counters_of(url: str, contents: Contents, last: Record) -> dict[str, int]:
 
 
 def fill_cache(holder: Holder) -> None:
-    """Makes the cache a state folder with what the store has."""
+    """Builds a local state directory in the holder's cache from the contents of the store."""
     contents = holder.journal.contents
     if not contents.identity:
         return
@@ -75,7 +75,7 @@ def fill_cache(holder: Holder) -> None:
 
 
 def _files_of(records: Sequence[Record]) -> list[str]:
-    """Returns the paths in the state of the files that records need."""
+    """Returns the paths, relative to the state directory, of the files that the records refer to."""
     names = [table_path(TABLES, version).decode() for record in records for version in record.tables]
     for snapshot in [record for record in records if isinstance(record, Snapshot)]:
         names += [f"{RUNS.decode()}/{name}" for name in (*[run.file for run in snapshot.runs], *snapshot.kept)]
@@ -83,32 +83,32 @@ def _files_of(records: Sequence[Record]) -> list[str]:
 
 
 class StoreFolder(StateFolder):
-    """See :class:`mrcore.streaming.runner.state_folder.StateFolder`.
+    """A :class:`mrcore.streaming.runner.state_folder.StateFolder` that commits every change to an object store.
 
-    A first start and an upgrade change only the cache. :meth:`commit` then gives the store all of that in one entry.
+    A first start or an upgrade changes only the cache. :meth:`commit` then stores all of those changes in one entry.
     """
 
     def __init__(self, holder: Holder, identity: Identity) -> None:
         super().__init__(holder.cache, identity, "epoch")
         self._holder = holder
-        self._opened_with = list(self.records)  # a recovery replaces the attribute
-        self._notes_lock = threading.Lock()  # or one thread's older notes could follow another's newer ones
+        self._opened_with = list(self.records)  # a copy, because recovery replaces self.records
+        self._notes_lock = threading.Lock()  # keeps one thread's stale notes from overwriting another's newer ones
         self._noted_s = time.monotonic()
 
     def commit(self) -> None:
-        """Stores the program and the journal with which the folder was opened."""
+        """Stores the program and the journal with which the directory was opened."""
         has_functions = os.path.exists(os.path.join(self.path, FUNCTIONS))
-        before = self._holder.journal.contents
-        whole = Contents(
+        stored = self._holder.journal.contents
+        contents = Contents(
             read_own_file(os.path.join(self.path, PROGRAM)) or b"",
             tuple(map(encode, self._opened_with)),
             self._holder.upload([*_files_of(self._opened_with), *([FUNCTIONS.decode()] if has_functions else [])]),
             self._notes(),
-            is_finished=before.is_finished,
-            checkpoint_at=before.checkpoint_at,
+            is_finished=stored.is_finished,
+            checkpoint_at=stored.checkpoint_at,
         )
-        if whole != before:
-            self._holder.journal.replace(lambda _: whole)
+        if contents != stored:
+            self._holder.journal.replace(lambda _: contents)
         self._holder.delete_answers()
 
     def check_held(self) -> None:
@@ -116,15 +116,18 @@ class StoreFolder(StateFolder):
         self._holder.check()
 
     def check_recent(self) -> None:
-        """Does the same, but trusts a lease that cannot have expired."""
+        """Checks that the lease is still held, unless it was renewed too recently to have expired."""
         self._holder.check_recent()
 
     def finish(self) -> None:
-        """Tells standbys that nothing is left to do."""
+        """Marks the stream as finished, so that standbys know that nothing is left to do."""
         self._holder.journal.append(Contents(notes=self._notes(), is_finished=True))
 
     def look_after(self, sync_output: Callable[[], None]) -> bool:
-        """See the base class. It waits while the lease cannot be renewed."""
+        """Checks the lease and stores the sinks' progress before the base class's periodic maintenance.
+
+        Blocks while the lease cannot be renewed.
+        """
         self.check_recent()
         if time.monotonic() - self._noted_s >= NOTES_S:
             self._store_notes()
@@ -138,18 +141,22 @@ class StoreFolder(StateFolder):
         self._holder.move_letters(dead_letters.NAME, stem)
 
     def remove_refusal_log(self, path: bytes) -> None:
-        self._store_notes()  # which say that the epoch is settled
+        self._store_notes()  # they record that the epoch is settled
         self._holder.delete_refusals(path)
         super().remove_refusal_log(path)
 
     def _notes(self) -> dict[str, bytes]:
+        """Returns the contents of the sinks' progress files, by name."""
         with reading(self.path):
             names = sorted([name for name in os.listdir(os.fsdecode(self.path)) if re.fullmatch(NOTE_NAME, name)])
         notes = {name: read_own_file(os.path.join(self.path, name.encode())) for name in names}
-        assert all(len(text or b"") <= NOTE_BYTES_MAX for text in notes.values()), "sinks keep() what is larger"
+        assert all(len(text or b"") <= NOTE_BYTES_MAX for text in notes.values()), (
+            "a sink's progress file is too large: use keep()"
+        )
         return {name: text for name, text in notes.items() if text is not None}
 
     def _store_notes(self) -> None:
+        """Appends a journal entry with the sinks' progress files, if they have changed."""
         self._noted_s = time.monotonic()
         with self._notes_lock:
             stored = self._holder.journal.contents
@@ -157,6 +164,7 @@ class StoreFolder(StateFolder):
                 self._holder.journal.append(Contents(notes=notes, is_finished=stored.is_finished))
 
     def _write_epoch(self, record: Epoch) -> None:
+        """Commits an epoch to the store, with its new join tables and dead letters, and then to the local journal."""
         holder = self._holder
         holder.check_recent()
         present = {file.name for file in holder.journal.contents.files}
@@ -171,21 +179,22 @@ class StoreFolder(StateFolder):
         self._journal.append(added.records, sync=False)
 
     def _write_snapshot(self, snapshot: Snapshot, position: Position, sync_output: Callable[[], None]) -> None:
+        """Uploads a checkpoint's runs, and compacts first the store's journal and then the local one."""
         holder = self._holder
         sync_output()
         holder.check_recent()
         runs = holder.upload(_files_of([replace(snapshot, tables=())]))
 
         def with_snapshot(before: Contents) -> Contents:
-            later = [record for record in map(decode, before.records) if record.epoch > snapshot.epoch]
-            records = [snapshot, *later]
+            later_epochs = [record for record in map(decode, before.records) if record.epoch > snapshot.epoch]
+            records = [snapshot, *later_epochs]
             files = {file.name: file for file in (*before.files, *runs)}
-            kept = [files.pop(name) for name in (*_files_of(records), FUNCTIONS.decode()) if name in files]
+            needed_files = [files.pop(name) for name in (*_files_of(records), FUNCTIONS.decode()) if name in files]
             holder.forget(list(files))
             return replace(
                 before,
                 records=tuple(map(encode, records)),
-                files=tuple(kept),
+                files=tuple(needed_files),
                 notes=self._notes(),
                 letters=None,
                 checkpoint_at=time.time(),

@@ -1,1 +1,4 @@
-"""Followed files and ``listen()`` as sources of streams; see :class:`mrcore.StreamSource`."""
+"""Adapts followed files (``files``) and ``listen()`` (``listening``) to :class:`mrcore.StreamSource`.
+
+The file following and the listener themselves are in :mod:`mrcore.connectors`.
+"""

@@ -1,4 +1,7 @@
-"""Followed files as a source. Their partitions are lineages, and positions name inodes instead of offsets."""
+"""Followed files as a stream source.
+
+Each partition is a lineage: a log file together with its rotations. Positions identify files by inode.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class FileSource(StreamSource):
-    """Files that grow; the arguments are those of :class:`mrcore.connectors.files.followed.Followed`."""
+    """A source of growing files. Takes the arguments of :class:`mrcore.connectors.files.followed.Followed`."""
 
     is_local = True
 
@@ -49,7 +52,7 @@ class _FileEnumerator(PartitionEnumerator):
     def __init__(self, followed: Followed) -> None:
         self._followed = followed
         self._delegator = LineageDelegator(followed.files)
-        self._found: dict[str, Lineage] = {}  # that no worker has yet
+        self._found: dict[str, Lineage] = {}  # discovered, but not yet assigned to a worker
 
     def fileno(self) -> int:
         return self._followed.fileno()
@@ -101,12 +104,12 @@ class FileOpener(PartitionOpener):
 
     def open(self, handle: Any, position: bytes, records: int, *, is_first_cut: bool) -> PartitionReader[Any]:
         start = msgspec.msgpack.decode(position, type=Position) if position else None
-        if start is not None and is_first_cut:  # somebody may have renamed the file since
+        if start is not None and is_first_cut:  # the file may have been renamed since
             start = start.began
         return self._open(handle if self._proxy is None else self._proxy.receive(handle), start, records)
 
     def hear(self, message: bytes) -> None:
-        """Has the lineage of a path end where its files end now."""
+        """Handles the coordinator's request to stop following a path at the current end of its files."""
         assert self._proxy is not None
         self._proxy.finish(message)
 
@@ -118,5 +121,5 @@ class FileOpener(PartitionOpener):
             self._wake_up.take()
 
     def rest(self) -> None:
-        if self._proxy is not None:  # else copies of files that were read would count as new
+        if self._proxy is not None:  # otherwise copies of files that were already read would be treated as new
             self._proxy.tell_reached()

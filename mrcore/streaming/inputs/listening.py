@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class ListeningSource(StreamSource):
-    """What other programs send; the arguments are those of its enumerator."""
+    """A source of lines sent by other programs. The arguments are passed to its enumerator."""
 
     is_local = True
 

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from mrcore.windowing.watermarks import PartitionClock
 
     Lines = tuple[int, Buffer]
-    """Text for a sink, and how many rows are new in it."""
+    """A row count and the text of those rows, for a sink."""
 
     Take = Callable[[Any, int, int], None]
     """Takes a batch of rows, lines or text, with the numbers of its partition and of its first record."""
@@ -31,53 +31,54 @@ if TYPE_CHECKING:
     TakeKeys = Callable[[list[bytes]], None]
     """Takes the sort keys of the next rows."""
 
-ROW_BITS = 40  # of the number of a row in its partition, as of mrcore.kernels.streaming.windows.Numbers
+ROW_BITS = 40  # the bits of a row's number within its partition, as in mrcore.kernels.streaming.windows.Numbers
 
 
 class StatefulOperator:
-    """Takes rows at any time, and makes rows at the end of an epoch.
+    """An operator that receives rows at any time and emits rows at the end of an epoch.
 
-    Several workers may have rows of the same key. At the end of an epoch each one closes its part, and the records of a
-    key go to the worker that makes its rows.
+    Several workers may receive rows with the same key. At the end of an epoch each worker calls :meth:`close`, and the
+    resulting records are shuffled to the worker that emits their key's rows.
 
     The defaults are those of an operator that ignores its rows and has no state.
     """
 
     keeps_keys: bool = False
-    """Whether the worker that makes the rows of a key also keeps what it has of it. Otherwise state may be anywhere.
+    """Whether a key's state lives on the worker that emits its rows. Otherwise the state may be on any worker.
 
-    A worker with several parts (:class:`mrcore.storage.epochs.epoch_records.Layout`) then has an operator for each.
+    If so, a worker that owns several key groups (the parts of a :class:`mrcore.storage.epochs.epoch_records.Layout`)
+    has one operator per group.
     """
 
     is_in_first_part: bool = False
     """Whether part 0 has all keys. The other workers get its runs through :meth:`restore_types`."""
 
     key_columns: int = -1
-    """How many columns of a record's key decide which worker makes its rows; -1: all bytes of the key."""
+    """The number of leading key columns that determine a record's worker, or -1 for the whole key."""
 
     record_kind: str = "states"
-    """Of the records, as :mod:`mrcore.storage.intermediate.runfile` names kinds."""
+    """The kind of the records, as defined by :mod:`mrcore.storage.intermediate.runfile`."""
 
     block_bytes: int = BLOCK_SIZE
     compresses: bool = True
-    """How its runs are written again for another number of workers."""
+    """The block size and compression with which the runs are rewritten when the number of workers changes."""
 
     source: str = ""
     """The name of the partition that is being read, for messages. It is set if the operator reads a source itself."""
 
     @property
     def clock(self) -> Clock | PartitionClock | None:
-        """Gives the rows their times, if the operator runs that step itself."""
+        """The clock that assigns event times to rows, if the operator runs that step itself."""
         return None
 
     @property
     def due(self) -> int:
-        """The least watermark at which rows may come out; ``TIME_MAX``: none will."""
+        """The lowest watermark at which the operator may emit rows, or ``TIME_MAX`` if none are pending."""
         return TIME_MAX
 
     @property
     def size(self) -> int | None:
-        """About how many bytes of state it has; None: only its checkpoints tell."""
+        """The approximate bytes of state, or None if the size is known only from checkpoints."""
         return None
 
     @property
@@ -86,65 +87,67 @@ class StatefulOperator:
         return False
 
     def take(self, batch: Any, partition: int, first: int) -> None:
-        """Takes a batch of rows, or lines of text.
+        """Consumes a batch of rows or lines of text.
 
         Args:
-            partition, first: numbers of the partition and of the first record, by which values are in order.
+            partition, first: the numbers of the partition and of the batch's first record, which define the row order.
         """
 
     def counters(self) -> dict[str, int]:
-        """Returns what was counted since the last call, such as ``rows_late``."""
+        """Returns the counts since the last call, such as ``rows_late``."""
         return {}
 
     def close(self, watermark: int, *, is_early: bool) -> Sequence[Iterable[Any]]:
-        """Closes what ends up to a watermark. Returns what :meth:`rows` makes rows of.
+        """Closes everything that ends by the watermark, and returns the records to pass to :meth:`rows`.
 
-        These are one or several *strands*. Without Python functions, a strand has blocks of records that are sorted by
-        key (``csrc/shuffle/mr_record.h``). Each need only be valid until the next one is taken. All of them are taken,
-        one strand after the other.
+        The result is one or more record streams, called *strands*. For native operators, a strand consists of blocks of
+        records sorted by key (``csrc/shuffle/mr_record.h``). Each block need only be valid until the next is requested.
+        The caller consumes all strands completely and in order.
 
         Args:
-            is_early: open windows that have changed give rows, too.
+            is_early: open windows that have changed also emit rows.
         """
         return ()
 
     def divide(self, block: Buffer, parts: int, segment_partition: int | None = None) -> tuple[bytes, list[int]]:
-        """Divides records by their keys; see :func:`mrcore.kernels.shuffle.merge.divide`.
+        """Partitions a block of records by key; see :func:`mrcore.kernels.shuffle.merge.divide`.
 
         Args:
-            segment_partition: that of the run of a checkpoint which has them; None: they come from :meth:`close`.
+            segment_partition: the partition of the checkpoint run that holds the records, or None if they come from
+                :meth:`close`.
         """
         return divide(block, parts, self.key_columns, kind=self.record_kind)
 
     def rows(self, closed: Sequence[Sequence[Iterable[Any]]]) -> Iterator[Columns] | Iterator[Lines]:
-        """Yields the rows that are due, each batch valid until the next one. Some operators make a sink's lines.
+        """Yields the epoch's results as batches, each valid until the next. Some operators yield a sink's lines.
 
         Args:
-            closed: of each strand, what :meth:`close` has returned in the workers that have something of the same keys.
+            closed: for each strand that :meth:`close` returns, the records for this worker's keys from all workers.
         """
         return iter(())
 
     def sort_keys(self) -> SortKeys:
-        """Returns a function that must then get each batch of :meth:`rows`. The keys ascend within an epoch.
+        """Returns a function that computes sort keys, and that must be called on every batch from :meth:`rows`.
 
-        Only operators that several workers share need it. Those of aggregates follow from the program.
+        The keys ascend within an epoch. Only operators that run on several workers need this method. The sort keys of
+        aggregates are derived from the program instead.
         """
         raise NotImplementedError
 
     def write(self, path: bytes) -> Iterable[StateRun | None]:
-        """Writes the state into a new run file, in slices, so that no row waits for all of it.
+        """Checkpoints the state to a new run file, in slices, so that processing never waits for the whole write.
 
-        Whoever calls this takes the first slice at once, and then has the state of that moment.
+        The caller must request the first slice immediately. The checkpoint holds the state as of that moment.
 
         Returns:
-            All runs that have the state: of the new file, if there is one, and of older ones that still count.
-            :meth:`restore` gets them in this order. None ends a slice: rows may come and windows close before the next
-            one is asked for. All slices must be taken before the next call.
+            All runs that make up the state: those in the new file, if any, and older ones that are still needed.
+                :meth:`restore` receives them in this order. None marks the end of a slice, after which rows may arrive
+                and windows may close. All slices must be consumed before the next call.
         """
         return ()
 
     def restore(self, path: bytes, segment: int, watermark: int) -> None:
-        """Takes back what :meth:`write` wrote, when everything up to a watermark had closed."""
+        """Loads one run that :meth:`write` wrote when everything up to ``watermark`` was closed."""
 
     def restore_types(self, path: bytes) -> None:
-        """Takes from a run of another worker only the types that later rows must have."""
+        """Loads only the types that later rows must have from a run that belongs to another worker."""

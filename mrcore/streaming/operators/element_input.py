@@ -1,8 +1,8 @@
-"""Runs what partitions have through Python functions, one element after the other, as map tasks of batch jobs do.
+"""Runs a partition's elements through Python functions one at a time, as the map tasks of batch jobs do.
 
-A careful worker (:mod:`mrcore.streaming.worker.bad_rows`) goes on behind a row on which a function fails. If the
-functions may make several elements of a row or line, it runs one at a time, and holds these back until all functions
-have returned. A function of batches gets halves of a batch on which it has failed, down to single rows.
+A worker in careful mode (:mod:`mrcore.streaming.worker.bad_rows`) continues after a row on which a function fails. If
+the functions can produce several elements from a row or line, it runs one row at a time and buffers the elements until
+all functions have returned. If a batch function fails, the batch is bisected down to single rows.
 """
 
 from __future__ import annotations
@@ -34,17 +34,17 @@ if TYPE_CHECKING:
     from mrcore.engine.spec import KeyExtraction, RowSource
 
 WORDS_MAX = 100
-"""If functions fail on more words of a line, all of it is skipped."""
+"""If functions fail on more than this many words of a line, the whole line is skipped."""
 _LINE = re.compile(rb"[^\n]*\n|[^\n]+")
 
 
 class Reading(NamedTuple):
-    """What is read, and the functions that get it.
+    """Describes a source's input and the functions that receive it.
 
     Attributes:
-        program: of a stage of a batch job.
-        keys: of the text; None: rows are read.
-        source: of the rows.
+        program: the functions, as the program of a batch stage.
+        keys: how text is tokenized, or None if the input consists of rows.
+        source: the format and columns of the rows, if the input is not text.
     """
 
     program: Program
@@ -53,22 +53,22 @@ class Reading(NamedTuple):
 
 
 class _Batch(NamedTuple):
-    """What stands for the reader of a batch; see :meth:`mrcore.engine.python.row_batches.RowBatches.take`."""
+    """A stand-in for the reader argument of :meth:`mrcore.engine.python.row_batches.RowBatches.take`."""
 
     begin: int
     batch: None = None
 
 
 class ElementInput:
-    """Takes batches of text or rows.
+    """Feeds batches of text or rows through a chain of Python functions.
 
     Args:
-        sink: takes what the functions make.
-        memory: bytes; an element may take a part of them.
-        last: steps behind the functions that belong to the sink.
+        sink: receives the functions' results.
+        memory: the memory budget in bytes, which limits the size of an element.
+        last: the sink's own steps, which run after the functions.
 
     Attributes:
-        ctx: of the functions.
+        ctx: the context passed to the functions.
     """
 
     def __init__(self, reading: Reading, sink: Sink, memory: int, last: tuple[Step, ...] = ()) -> None:
@@ -77,13 +77,13 @@ class ElementInput:
         self._reading = reading
         self._sink = sink
         self._last = last
-        # the number of the element whose results go on, if they were held back
         self._name = ""
+        # The number of the element whose buffered results are being passed to the sink, or -1.
         self._passing = -1
         self._names = () if reading.source is None else tuple([column.name for column in reading.source.columns])
         self._made: list[Any] = []
-        self._rest: Chain | None = None  # takes what was held back; None: nothing is
-        self._retried: tuple[int, int] | None = None  # the last line that ran again without some words
+        self._rest: Chain | None = None  # receives the buffered results; None until buffering starts
+        self._retried: tuple[int, int] | None = None  # the last line that was retried without its failing words
         self._feed: Any
         self._keys: KeyFeed | None = None
         program = reading.program
@@ -93,7 +93,7 @@ class ElementInput:
         self._connect(Chain((*record_steps(reading.program, self.ctx), *last), sink, self.ctx))
 
     def _connect(self, chain: Chain) -> None:
-        """Makes what feeds a chain."""
+        """Creates the feed that converts the input to elements and pushes them into ``chain``."""
         self._chain = chain
         (program, keys, source) = self._reading
         if keys is not None:
@@ -109,20 +109,20 @@ class ElementInput:
 
     @property
     def number(self) -> int:
-        """Of the element at work in its partition: its first byte, or the number of rows before it."""
-        found: int = self._feed.offset if self._passing < 0 else self._passing
-        return found
+        """The position of the current element in its partition: its byte offset or its row index."""
+        position: int = self._feed.offset if self._passing < 0 else self._passing
+        return position
 
     def where(self) -> str:
-        """Names the element at work, for an error message."""
+        """Describes the location of the current element, for an error message."""
         return f"{self._name}, byte {self.number:,}" if self._keys else f"{self._name}, row {self.number + 1:,}"
 
     def take(self, batch: Any, name: str, first: int) -> None:
-        """Runs a batch of a partition. A careful worker skips the rows on which functions fail, or stops before one.
+        """Runs the functions on a batch. In careful mode, skips the rows on which they fail, or stops before one.
 
         Args:
-            name: of the partition.
-            first: number of the first byte or row.
+            name: the name of the partition.
+            first: the position of the batch's first byte or row.
 
         Raises:
             UserCodeError: a function failed.
@@ -147,50 +147,54 @@ class ElementInput:
             feed.take(_Batch(first), batch)
             feed.finish()
 
-    # ---- with care ----------------------------------------------------------------------------------
+    # ---- careful mode: isolating bad rows
 
     def _hold_back(self) -> Chain:
-        """Ends the chain with a list, and returns what takes the elements in it."""
+        """Redirects the functions' results to a buffer, and returns the chain that passes them on to the sink."""
         steps = record_steps(self._reading.program, self.ctx)
-        hold = (lambda made: self._made.append(_copied(made))) if self._yields else self._made.append
+        hold = (lambda element: self._made.append(_copied(element))) if self._yields else self._made.append
         self._connect(Chain((*steps, ("filter", hold)), Sink(), self.ctx))
         return Chain(self._last, self._sink, self.ctx)
 
     def _take_carefully(self, batch: Any, first: int, bad: bad_rows.BadRows) -> None:
+        """Runs the functions on a batch so that a row on which they fail can be skipped without partial output."""
         rows = self._rows_of(batch)
         if not (self._rest or self._yields or self._has_words) and (rows is not None or self._keys is not None):
             self._take_around(batch if rows is None else rows, first, bad)
             return
-        rest = self._rest or self._hold_back()
-        self._rest = rest
-        # A piece is a range of rows or lines, of which these are the places in the batch.
-        places: Sequence[int] = range(batch.rows + 1) if self._keys is None else _places_of_lines(batch)
-        left = self._pieces(places, first, bad.history.known)
-        again = list[tuple[int, int]]()
+        sink_chain = self._rest or self._hold_back()
+        self._rest = sink_chain
+        # A piece is a range of rows or lines. These are the offsets of the rows or lines in the batch.
+        offsets: Sequence[int] = range(batch.rows + 1) if self._keys is None else _places_of_lines(batch)
+        pieces = self._pieces(offsets, first, bad.history.known)
+        retry_stack = list[tuple[int, int]]()
         feed = self._feed
-        made = self._made
+        results = self._made
         while True:
             try:
                 with UserCode(self.where, self._memory):
-                    while piece := again.pop() if again else next(left, None):
-                        start = places[piece[0]]
-                        stop = places[piece[1]]
+                    while piece := retry_stack.pop() if retry_stack else next(pieces, None):
+                        start = offsets[piece[0]]
+                        stop = offsets[piece[1]]
                         self._passing = -1
-                        made.clear()
+                        results.clear()
                         if rows is None:
                             self._run_piece(batch, start, stop, first)
                         else:
                             feed.feed([rows[start]], [first + start])
                         self._passing = first + start
-                        rest.push_all(made, "flat_map")
+                        sink_chain.push_all(results, "flat_map")
                 return
             except UserCodeError as error:
                 assert piece is not None
-                if not self._recover(error, piece, again, first + start - bad.first, bad):
+                if not self._recover(error, piece, retry_stack, first + start - bad.first, bad):
                     return
 
     def _take_around(self, batch: Any, first: int, bad: bad_rows.BadRows) -> None:
-        """Runs a list of rows, or lines, of which each gives one element at most: a failure leaves nothing behind."""
+        """Runs a list of rows, or lines of text, resuming after each one that fails.
+
+        Each row must produce at most one element, so that a failure leaves no partial output.
+        """
         feed = self._feed
         start = 0
         feed.skip = bad.history.known or None
@@ -205,33 +209,40 @@ class ElementInput:
             except UserCodeError as error:
                 if not bad.skip_failed(feed.offset - bad.first, error, self._reason_of(error)):
                     break
-                at = feed.offset - first
-                start = at + 1 if self._keys is None else next(_LINE.finditer(batch, at)).end()
+                failed_offset = feed.offset - first
+                start = failed_offset + 1 if self._keys is None else next(_LINE.finditer(batch, failed_offset)).end()
         feed.skip = None
 
     def _reason_of(self, error: UserCodeError) -> str:
-        """Returns why the element at work has failed, or raises the error if that is not to blame."""
+        """Returns why the current element failed, or re-raises the error if the element is not its cause."""
         reason = bad_rows.reason_of(error, self.where())
         if not bad_rows.is_of_row(error) or reason == str(error):  # the sink may run a function on many rows
             raise error
         return reason
 
-    def _pieces(self, places: Sequence[int], first: int, known: frozenset[int]) -> Iterator[tuple[int, int]]:
-        """Yields what to run at a time, without the rows that are known to fail."""
-        count = len(places) - 1
+    def _pieces(self, offsets: Sequence[int], first: int, known_bad: frozenset[int]) -> Iterator[tuple[int, int]]:
+        """Returns the (start, stop) row ranges to run one at a time, omitting the rows that are known to fail."""
+        count = len(offsets) - 1
         if self._reading.program.batches is None:
-            return ((at, at + 1) for at in range(count) if not known or first + places[at] not in known)
-        gaps = [-1, *[at for at in range(count if known else 0) if first + places[at] in known], count]
+            return (
+                (index, index + 1) for index in range(count) if not known_bad or first + offsets[index] not in known_bad
+            )
+        gaps = [
+            -1,
+            *[index for index in range(count if known_bad else 0) if first + offsets[index] in known_bad],
+            count,
+        ]
         return ((before + 1, stop) for before, stop in itertools.pairwise(gaps) if before + 1 < stop)
 
     def _rows_of(self, batch: Any) -> list[dict[str, Any]] | None:
-        """Returns the rows as functions take them one by one; None if they do not, or if a value is no JSON."""
+        """Returns the rows as dicts, or None if the functions do not take single rows or a value is invalid JSON."""
         try:
             return batch.dicts(self._names) if isinstance(self._feed, ElementFeed) else None
         except msgspec.DecodeError:
             return None
 
     def _run_piece(self, batch: Any, start: int, stop: int, first: int) -> None:
+        """Runs the functions on the rows or bytes of a batch from ``start`` to ``stop``."""
         if self._keys is not None:
             self._records.open(b"%d" % (first + start))  # so that the offsets of words depend on their line alone
             self._run(batch[start:stop], first + start)
@@ -248,33 +259,37 @@ class ElementInput:
         self,
         error: UserCodeError,
         piece: tuple[int, int],
-        again: list[tuple[int, int]],
+        retry_stack: list[tuple[int, int]],
         index: int,
         bad: bad_rows.BadRows,
     ) -> bool:
-        """Skips the row that has failed, or adds to the pieces to run again. Returns False to stop before the piece."""
+        """Handles a failure in a range of rows: bisects the range, or skips its single row or failing word.
+
+        Ranges to run again are pushed onto ``retry_stack``. Returns False if reading must stop before this range.
+        """
         (start, stop) = piece
         keys = self._reading.keys
-        is_passed = self._passing >= 0 and len(self._made) > 1  # the sink has refused one of several elements
+        sink_failed = self._passing >= 0 and len(self._made) > 1  # the sink has refused one of several elements
         reason = self._reason_of(error)
-        words = self._feed.skip or set()
-        if is_passed and stop - start > 1:
+        skipped_words = self._feed.skip or set()
+        if sink_failed and stop - start > 1:
             raise error
         retries = self._has_words and self._passing < 0 and self._reading.program.batches is None
-        failed = {*words, self._feed.offset}
+        failed_words = {*skipped_words, self._feed.offset}
         if keys is not None:
             self._connect(self._chain)  # the expanders may hold a part of the line
         if stop - start > 1:
-            again += [((start + stop) // 2, stop), (start, (start + stop) // 2)]
+            retry_stack += [((start + stop) // 2, stop), (start, (start + stop) // 2)]
             return True
-        if piece is not self._retried and not bad.skip_failed(index, error, reason, is_partial=retries or is_passed):
-            if is_passed:
+        if piece is not self._retried and not bad.skip_failed(index, error, reason, is_partial=retries or sink_failed):
+            if sink_failed:
                 raise error
             return False
-        if retries and len(failed) <= WORDS_MAX and failed != words:  # as in a batch job, the other words count
-            self._feed.skip = failed
+        # As in a batch job, the line's other words are kept.
+        if retries and len(failed_words) <= WORDS_MAX and failed_words != skipped_words:
+            self._feed.skip = failed_words
             self._retried = piece
-            again.append(piece)
+            retry_stack.append(piece)
         return True
 
 
@@ -286,5 +301,5 @@ def _places_of_lines(text: memoryview) -> list[int]:
 def _copied(element: Any) -> Any:
     """Returns a shallow copy, because a generator may change an element after it has yielded it."""
     if type(element) is tuple:
-        return tuple([one.copy() if type(one) in (dict, list) else one for one in element])
+        return tuple([item.copy() if type(item) in (dict, list) else item for item in element])
     return element.copy() if type(element) in (dict, list) else element

@@ -1,7 +1,7 @@
 """Runs :class:`mrcore.streaming.program.Functions`: Python functions that get one element at a time.
 
-They get what a source reads, or the rows of another operator. They make rows of known columns, which go on through
-native code, or the lines of a sink.
+Their input is a source's elements or another operator's rows. Their output is either rows with known columns, which
+continue through native code, or a sink's lines.
 """
 
 from __future__ import annotations
@@ -37,13 +37,15 @@ if TYPE_CHECKING:
     from mrcore.streaming.operators.sort_keys import PendingKeys
 
 SURPLUS = b".surplus"
-"""Ends the name of a file in a snapshot that has a count of rows, from which the numbers of later rows follow.
+"""The suffix of a checkpoint file that holds a row count, from which later rows are numbered.
 
-Numbers need only rise within a partition. So each worker restores the greatest count, whichever partitions it gets."""
+Row numbers need only increase within a partition, so every worker restores the highest count, regardless of its
+partitions.
+"""
 
 
 def write_count(path: bytes, count: int) -> list[StateRun]:
-    """Writes such a count, unless it is 0, beside the run of a path."""
+    """Writes a non-zero row count to a checkpoint file next to ``path``, and returns the runs to list for it."""
     if not count:
         return []
     name = os.path.splitext(path)[0] + SURPLUS
@@ -52,28 +54,28 @@ def write_count(path: bytes, count: int) -> list[StateRun]:
 
 
 class Encoder(Protocol):
-    """Makes the values of hidden columns of rows whose types are not known.
+    """Encodes rows of unknown types as the values of hidden columns.
 
     Attributes:
-        columns: in the order of the values.
+        columns: the hidden columns, in the order of the values.
     """
 
     columns: tuple[Column, ...]
 
     def encode(self, row: Any, number: int) -> tuple[Any, ...]:
-        """Returns the values of a row that is to meet the clock. Its number rises in the order of the input."""
+        """Encodes a row, extracting its event time and id. ``number`` increases in input order."""
 
     def encode_timed(self, time: int | None, event: bytes | None, row: Any, number: int) -> tuple[Any, ...]:
-        """The same of a time, an id, and the row that windows get; None: they get none."""
+        """Encodes a row with a given event time and id. ``row`` is None if it must not reach the windows."""
 
 
 class SourceFunctions(NamedTuple):
-    """The functions that get what a source reads.
+    """The functions that run on a source's elements.
 
     Attributes:
-        reading: has them.
-        encoder: makes columns of their results; None: these are rows that have the columns by name, or lines.
-        types: of the columns of lines, if the first values of an epoch are not to decide.
+        reading: the input and the functions.
+        encoder: encodes the results as columns. None if they are lines, or rows with named columns.
+        types: the column types of output lines. If empty, the first values of each epoch determine them.
     """
 
     reading: Reading
@@ -82,12 +84,12 @@ class SourceFunctions(NamedTuple):
 
 
 class ResultFunctions(NamedTuple):
-    """The functions that get the rows of another operator.
+    """The functions that run on another operator's rows.
 
     Attributes:
-        run: returns what becomes of a row.
-        line: makes the text of one of these results; None: they are rows of known columns.
-        panes: names of columns that the functions do not get, and that each result gets back.
+        run: returns the results for one row.
+        line: formats one result as text. None if the results are rows with known columns.
+        panes: the columns that are hidden from the functions and added back to each result.
     """
 
     run: Callable[[Any], Iterable[Any]]
@@ -96,15 +98,18 @@ class ResultFunctions(NamedTuple):
 
 
 class _Changed(Named):
+    """Converts values to their column types, with an error message that blames a filter for a mismatch."""
+
     remedy = "a filter must not change the type of a value: do that in map()"
 
 
 class ColumnFeed:
-    """Makes batches of the rows that functions return.
+    """Collects the rows that functions return into column batches.
 
     Args:
-        keys: under which a row has the value of each column.
-        flush: gets each batch. What it raises comes out of :meth:`finish`, or it would count as a function's error.
+        keys: the key or index of each column's value in a row.
+        flush: receives each batch. Its exceptions are deferred to :meth:`finish`, so that they are not blamed on a user
+            function.
     """
 
     def __init__(self, columns: Sequence[Column], keys: Sequence[str | int], flush: Callable[[Columns], None]) -> None:
@@ -128,7 +133,7 @@ class ColumnFeed:
                 self._error = error
 
     def finish(self) -> None:
-        """Flushes the rows that it holds."""
+        """Flushes the buffered rows, and raises any deferred error."""
         self.sink.finish()
         error = self._error
         self._error = None
@@ -137,19 +142,20 @@ class ColumnFeed:
 
 
 class FedRows:
-    """Makes batches of columns of what a source reads.
+    """Runs Python functions on a source's elements and forwards the results as column batches.
 
     Args:
-        columns: of these batches.
-        forward: takes them.
-        memory: bytes, of which an element that is read may take a part.
-        numbers_rows: each row gets a number of its own, as aggregates need it. Where a function makes several rows of
-            one, all later numbers move up. Otherwise all batches get the number of the record that was read first.
+        columns: the columns of the output batches.
+        forward: receives the output batches.
+        memory: the memory budget in bytes, which limits the size of an element.
+        numbers_rows: give each row a unique number, as aggregates require. When a function expands one row into
+            several, all later numbers shift up. If False, every output batch gets the number of the input batch's first
+            record.
 
     Attributes:
         source: the name of the partition that is being read.
-        surplus: by how much the numbers have moved up.
-        base: plus the rows that the feed has taken: the partition and the number of the next row.
+        surplus: the total shift of the row numbers.
+        base: added to the feed's row count, gives the packed partition and number of the next row.
     """
 
     def __init__(
@@ -171,22 +177,22 @@ class FedRows:
         self._input = ElementInput(functions.reading, sink, memory, last)
 
     def take(self, batch: Any, partition: int, first: int) -> None:
-        """Takes a batch of a partition."""
-        before = self.feed.sink.rows
+        """Runs the functions on a batch of a partition and forwards the resulting rows."""
+        rows_before = self.feed.sink.rows
         self._place = (partition, first)
-        self.base = (partition << ROW_BITS) + first + self.surplus - before
+        self.base = (partition << ROW_BITS) + first + self.surplus - rows_before
         self._input.take(batch, self.source, first)
         self.feed.finish()
         if self._numbers_rows:
-            given = batch.rows if isinstance(batch, Columns) else bytes(batch).count(b"\n")
-            self.surplus += max(0, self.feed.sink.rows - before - given)
+            input_rows = batch.rows if isinstance(batch, Columns) else bytes(batch).count(b"\n")
+            self.surplus += max(0, self.feed.sink.rows - rows_before - input_rows)
 
     def _flush(self, batch: Columns) -> None:
         number = self.base + self.feed.sink.rows - batch.rows
         self._forward(batch, *(divmod(number, 1 << ROW_BITS) if self._numbers_rows else self._place))
 
     def write(self, path: bytes) -> list[StateRun]:
-        """See :class:`mrcore.streaming.operators.base.StatefulOperator`, as for the next method."""
+        """Writes the shift of the row numbers to a checkpoint."""
         return write_count(path, self.surplus)
 
     def restore(self, path: bytes, segment: int, watermark: int) -> None:
@@ -194,7 +200,10 @@ class FedRows:
 
 
 class PassedLines:
-    """Makes the lines of a sink of what a source reads. Arguments and ``source`` are as of :class:`FedRows`."""
+    """Runs Python functions on a source's elements and forwards the results as a sink's lines.
+
+    The arguments and ``source`` are as in :class:`FedRows`.
+    """
 
     def __init__(self, functions: SourceFunctions, forward: Take, memory: int) -> None:
         self.source = ""
@@ -204,7 +213,7 @@ class PassedLines:
         self._partitions: dict[int, _PartitionLines] = {}
 
     def take(self, batch: Any, partition: int, first: int) -> None:
-        """Takes a batch of a partition."""
+        """Runs the functions on a batch of a partition and forwards the resulting lines."""
         lines = self._partitions.get(partition)
         if lines is None:
             lines = _PartitionLines(self._functions, self._memory)
@@ -217,12 +226,12 @@ class PassedLines:
             lines.text.clear()
 
     def end_epoch(self) -> None:
-        """Begins anew, because the first values of each file may decide what its text is."""
+        """Resets the formatters, because the first values of each output file may determine its formatting."""
         self._partitions = {}
 
 
 class _PartitionLines:
-    """What makes the text of a partition in an epoch."""
+    """The function chain and the output buffer of one partition during one epoch."""
 
     def __init__(self, functions: SourceFunctions, memory: int) -> None:
         self.text = list[bytes]()
@@ -240,11 +249,12 @@ class MappedResults:
     """Runs functions on the rows of another operator.
 
     Args:
-        given, made: the columns of these rows, and those of the results; None: the results are lines.
-        forward: takes the results.
+        given: the columns of the operator's rows.
+        made: the columns of the results, or None if the results are lines.
+        forward: receives the results.
 
     Attributes:
-        keys: the sort keys of the rows; None: no sink needs them.
+        keys: the sort keys of the rows, or None if no sink needs them.
     """
 
     def __init__(
@@ -258,7 +268,7 @@ class MappedResults:
         self._feed = None if made is None else ColumnFeed(made, [column.name for column in made], self._flush)
 
     def take(self, batch: Columns, partition: int, first: int) -> None:
-        """Takes a batch."""
+        """Runs the functions on a batch, and forwards the results and their sort keys."""
         if self.keys is None:
             results = self._results_of(batch, None)
         else:
@@ -282,29 +292,29 @@ class MappedResults:
         """Returns the results of a batch, without those of rows that fail and may be skipped.
 
         Args:
-            origins: gets for each result the index of its row.
+            origins: if given, receives the index of each result's input row.
         """
         bad = bad_rows.current()
-        before = bad.results
+        results_before = bad.results
         rows = enumerate(batch.dicts(self._names))
         results: list[Any] = []
-        at = 0
+        index = 0
 
         def failed() -> dict[str, Any]:
-            return batch.dicts(self._names, at, at + 1)[0]  # as it was before the functions
+            return batch.dicts(self._names, index, index + 1)[0]  # as it was before the functions
 
         while True:
             try:
                 with UserCode(lambda: _where(failed())):
-                    for at, row in rows:
+                    for index, row in rows:
                         results += self._results_of_row(row)
                         if origins is not None:
-                            origins += [at] * (len(results) - len(origins))
+                            origins += [index] * (len(results) - len(origins))
             except UserCodeError as error:
-                bad.results = before + at + 1
+                bad.results = results_before + index + 1
                 bad.skip_result(failed(), error, bad_rows.reason_of(error, _where(failed())))
             else:
-                bad.results = before + batch.rows
+                bad.results = results_before + batch.rows
                 return results
 
     def _results_of_row(self, row: dict[str, Any]) -> Iterable[Any]:
@@ -312,10 +322,11 @@ class MappedResults:
         if line is None:
             return run(row)
         panes = {name: row.pop(name) for name in pane_names}
-        return [line({**made, **panes} if panes else made) for made in run(row)]
+        return [line({**result, **panes} if panes else result) for result in run(row)]
 
 
 def _where(row: dict[str, Any]) -> str:
+    """Describes an operator's result row for an error message, by its window if it has one."""
     bounds = [row[name].isoformat() for name in BOUNDS if hasattr(row.get(name), "isoformat")]
     if len(bounds) == len(BOUNDS):
         return "the row of a window from {} to {}".format(*bounds)
