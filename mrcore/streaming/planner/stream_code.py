@@ -1,4 +1,4 @@
-"""Plans a stream: makes its program, and the functions of its operators, out of the plans of its ends."""
+"""Plans a stream: builds its program and its operators' functions from the plans of its outputs ("ends")."""
 
 from __future__ import annotations
 
@@ -50,11 +50,12 @@ if TYPE_CHECKING:
 
 
 class SourceCode(NamedTuple):
-    """What a stream must know of a source besides its program.
+    """The details of a source that are not part of the stored program.
 
     Attributes:
-        leaf: the node that follows its files.
-        step, clock: what gives its rows their times, and what workers know of that; None: no step needs them.
+        leaf: the plan node that follows the source's files.
+        step, clock: the step that assigns event times, and the workers' settings for it. None if no step needs event
+            times.
     """
 
     leaf: nodes.Table | nodes.Scan
@@ -63,40 +64,40 @@ class SourceCode(NamedTuple):
 
     @property
     def idle_us(self) -> int | None:
-        """How long a partition is silent before it is idle; None: it never is."""
+        """The time without rows after which a partition becomes idle, or None for never."""
         return None if self.step is None or self.step.idle < 0 else self.step.idle
 
     @property
     def listener(self) -> Listener | None:
-        """Where the rows come from, if others send them."""
+        """The listener that receives the rows, if the source is ``listen()``."""
         return listener_of(self.leaf)
 
     @property
     def messages(self) -> MessageInput | None:
         """The source and the format, if the rows are messages."""
-        found: MessageInput | None = messages_of(self.leaf.paths)
-        return found
+        message_input: MessageInput | None = messages_of(self.leaf.paths)
+        return message_input
 
     @property
     def follows_files(self) -> bool:
-        """Whether it reads files that other programs write."""
+        """Whether the source reads files that other programs write."""
         return self.listener is None and self.messages is None
 
     @property
     def is_local(self) -> bool:
-        """Whether only this machine can read it."""
+        """Whether the source can be read only on this machine."""
         return self.messages is None or self.messages.source.is_local
 
 
 class StreamCode(NamedTuple):
-    """What a stream does.
+    """A planned stream: its program, and the code and settings that cannot be stored in the program.
 
     Attributes:
-        functions: what its operators call, by their names.
-        sources: by their numbers.
-        tables: of its joins, by their numbers.
-        early: how often there are rows although no window has ended, in microseconds; 0: never.
-        renamed: as of :class:`mrcore.streaming.planner.operator_names.OperatorNames`.
+        functions: the Python code of each operator, by operator name.
+        sources: the sources, by number.
+        tables: the join tables, by number.
+        early: the interval in microseconds at which rows are emitted although no window has closed; 0 for never.
+        renamed: as in :class:`mrcore.streaming.planner.operator_names.OperatorNames`.
     """
 
     program: Program
@@ -108,19 +109,19 @@ class StreamCode(NamedTuple):
 
     @property
     def listener(self) -> Listener | None:
-        """That of a source, if one has any."""
+        """The listener of the stream's ``listen()`` source, if it has one."""
         return next(filter(None, [source.listener for source in self.sources.values()]), None)
 
     @property
     def single_worker_reason(self) -> str:
-        """See :attr:`mrcore.streaming.program.Program.single_worker_reason`."""
+        """A message that explains why the stream needs a single worker, with the remedy; else empty."""
         if self.listener is not None:
             return "listen() receives in one process: send the lines to several files or to a Kafka topic instead"
         return self.program.single_worker_reason
 
 
 def is_passing(end: Node) -> bool:
-    """Whether the rows of an end come out as they are read. A stream has such ends behind its others."""
+    """Whether an output is stateless, so that its rows are written as they are read. Such outputs are ordered last."""
     stateful = nodes.GroupBy | nodes.Group | nodes.Distinct | nodes.Keyed | nodes.LateForSessions
     return not any(isinstance(node, stateful) and not node.is_bounded for node in walk(end))
 
@@ -133,21 +134,22 @@ def plan_stream(
     is_upgrade: bool = False,
     reads_fields: bool = True,
 ) -> StreamCode:
-    """Returns what a stream does.
+    """Lowers the plans of a stream's outputs to a program and its functions.
 
     Args:
-        stored: the program with which it began, whose state it takes over if it can.
-        number_of: numbers its sources; None: in their order.
+        stored: the program in the stream's state, which the new program stays compatible with if it can.
+        number_of: assigns source numbers. By default, sources are numbered in order.
         reads_fields: see :func:`mrcore.streaming.planner.stream_reading.reading_of`.
 
     Raises:
-        UsageError: streams do not have a step.
+        UsageError: a step is not supported in streams.
     """
     writes = [check_end(end, needs_rows=False) for end in ends]
     groups = sharing_groups(writes, stored)
     common = [_prepared(common_end(group)) for group in groups]
     has_fixed_types = any(end.format in COLUMNAR for end in common)
-    # Pickles move the steps behind a join into Python. Only the whole graph tells whether any step needs their columns.
+    # Pickling a table's nested columns moves the steps after the join into Python, so try without it first. Only
+    # building the whole graph shows whether any step needs those columns.
     for pickles_tables in (False, True):
         names = OperatorNames(common, stored)
         builder = GraphBuilder(
@@ -169,23 +171,29 @@ def plan_stream(
             if pickles_tables or not builder.has_nested_tables:
                 raise
     every_node = walk(nodes.Ends(tuple(ends)))
-    followed = [node for node in every_node if not node.is_bounded]
-    called = [getattr(node, name, None) for node in followed for name in ("code", "aggregate", "combine", "reduce")]
-    digest = fingerprint_of(tuple([one for one in called if one is not None])) if builder.functions else ""
+    unbounded_nodes = [node for node in every_node if not node.is_bounded]
+    user_functions = [
+        getattr(node, name, None) for node in unbounded_nodes for name in ("code", "aggregate", "combine", "reduce")
+    ]
+    digest = (
+        fingerprint_of(tuple([function for function in user_functions if function is not None]))
+        if builder.functions
+        else ""
+    )
     needs_watermark = any(isinstance(node, nodes.Clocked) for node in every_node)
     sources = {}
     for source in builder.sources.sources:
         clocked = source.clocked
         clock = None if clocked is None else clock_of(clocked, needs_watermark=needs_watermark)
         sources[source.number] = SourceCode(source.leaf, None if clocked is None else clocked.step, clock)
-    early = min(filter(None, map(_early_of, followed)), default=0)
+    early = min(filter(None, map(_early_of, unbounded_nodes)), default=0)
     program = Program(operators, digest)
     tables = tuple([builder.tables[number] for number in sorted(builder.tables)])
     return StreamCode(program, builder.functions, sources, tables, early, names.renamed)
 
 
 def _prepared(end: Node) -> Write:
-    """Returns an end after the rewrites that streams have. Others would move the steps on which their state depends."""
+    """Applies the plan rewrites that are safe for streams. Others would move steps on which the state depends."""
     if any(isinstance(node, nodes.Explode) for node in walk(end)):
         from mrcore.plan.lists import read_fields
 
@@ -195,15 +203,16 @@ def _prepared(end: Node) -> Write:
 
 
 def _early_of(node: Node) -> int:
+    """Returns a node's interval for early results in microseconds, or 0 if it has none."""
     if isinstance(node, nodes.InWindows):
         return node.step.early
     return node.every if isinstance(node, nodes.Changes) else node.early if isinstance(node, nodes.InSessions) else 0
 
 
 def _sink_of(builder: GraphBuilder, end: Write, name: str) -> tuple[tuple[Input, ...], Output]:
-    """Adds the operators before a sink, and returns its inputs and its files."""
-    if (made := add_python_aggregate(builder, end)) is not None:
-        return (Input(made[0]),), made[1]
+    """Adds the operators upstream of a sink, and returns the sink's inputs and output format."""
+    if (name_and_output := add_python_aggregate(builder, end)) is not None:
+        return (Input(name_and_output[0]),), name_and_output[1]
     branches = branches_of(end.input)
     in_python = builder.keeps_program and functions_name(name) in builder.stored
     inputs: list[Input] = []
@@ -213,8 +222,8 @@ def _sink_of(builder: GraphBuilder, end: Write, name: str) -> tuple[tuple[Input,
         if not base.inputs and not base.is_bounded and (in_python or _needs_objects(end, steps, base)):
             reading = reading_of(as_lines(replace(end, input=branch)), reads_fields=builder.reads_fields)
             functions = SourceFunctions(reading, types=TYPED if end.format in OF_OBJECTS else ())
-            given = builder.read(branch, reading, None, is_whole=True)
-            inputs.append(Input(builder.add_functions(name, given, functions, None)))
+            edge = builder.read(branch, reading, None, is_whole=True)
+            inputs.append(Input(builder.add_functions(name, edge, functions, None)))
             continue
         for flow in builder.base_flows(base, name):
             if flow.panes is not None and len(branches) > 1:
@@ -225,10 +234,10 @@ def _sink_of(builder: GraphBuilder, end: Write, name: str) -> tuple[tuple[Input,
 
 
 def _needs_objects(end: Write, steps: list[Node], leaf: Node) -> bool:
-    """Whether what a source reads has to go through Python on its way to a sink."""
+    """Whether a source's elements must pass through Python on their way to a sink."""
     if not isinstance(leaf, nodes.Table) or not all(isinstance(step, EXPRESSION_STEPS) for step in steps):
         return True
-    if isinstance(leaf.form, Csv):  # whose steps may have made lists
+    if isinstance(leaf.form, Csv):  # the steps may have created lists
         return any(column.type == "json" for column in end.columns) or not all(map(native_step, steps))
     return _has_known_keys(steps[-1] if steps else leaf) and not (
         can_materialize(end.columns) and all(map(native_step, steps))
@@ -236,7 +245,7 @@ def _needs_objects(end: Write, steps: list[Node], leaf: Node) -> bool:
 
 
 def _has_known_keys(rows: Node) -> bool:
-    """Whether rows have no keys besides their columns. Functions of a stream would not get the others."""
+    """Whether rows have no keys other than their columns. A stream's functions would not receive other keys."""
     leaf = nodes.first_source(rows)
     return has_all_columns(rows) or (
         isinstance(leaf, nodes.Table) and isinstance(leaf.form, JsonLines) and leaf.form.is_closed
@@ -245,19 +254,19 @@ def _has_known_keys(rows: Node) -> bool:
 
 def unknown_columns(sampled: Sequence[Column]) -> UsageError:
     """Returns the error for a sink that needs all columns, given those that were inferred."""
-    known = ", ".join([repr(column.name) for column in sampled[:20]])
+    names = ", ".join([repr(column.name) for column in sampled[:20]])
     return UsageError(
         "the stream has columns that are unknown or hold objects: choose columns with select()"
         + (
-            f", as in select({known}), or state schema=. Later rows may have keys that were not sampled"
-            if known
+            f", as in select({names}), or state schema=. Later rows may have keys that were not sampled"
+            if names
             else ""
         )
     )
 
 
 def _with_columns(end: Write, rows: Node, base: Node) -> Write:
-    """Returns an end that names its columns if they are known. Behind a join, rows of JSON have no other keys."""
+    """Returns the write node with its columns filled in, if known. After a join, JSON rows have no other keys."""
     columns = end.columns or columns_of(end.input) or ()
     if any(not column.name for column in columns):
         raise UsageError("the stream has a column without a name: name it, as with rename({'': 'id'}), or drop('')")
@@ -270,21 +279,21 @@ def _with_columns(end: Write, rows: Node, base: Node) -> Write:
 def _rows_for_sink(
     builder: GraphBuilder, flow: Flow, rows: Node, output: Output, name: str, *, in_python: bool
 ) -> Input:
-    """Returns the input of a sink that gets a flow after the last steps of some rows."""
+    """Applies the trailing steps of ``rows`` to a flow, natively if possible, and returns the sink's input."""
     steps, base = steps_above(rows)
     is_grouped = isinstance(base, nodes.GroupBy | nodes.Changes)
-    written = [column for column in output.columns if column not in (flow.panes or ())]
-    carried = [*written, *(columns_of(base) or ())] if is_grouped else written
-    has_objects = not can_materialize(carried) and not (
+    data_columns = [column for column in output.columns if column not in (flow.panes or ())]
+    needed_columns = [*data_columns, *(columns_of(base) or ())] if is_grouped else data_columns
+    has_objects = not can_materialize(needed_columns) and not (
         is_grouped and not steps
     )  # the lists of aggregates are text already
-    in_python |= not written  # the branches of a union have different columns
+    in_python |= not data_columns  # the branches of a union have different columns
     if flow.decode is None and not in_python and not has_objects and all(map(native_step, steps)):
         return builder.input_of(with_steps(flow, steps), [column.name for column in output.columns], is_exact=True)
-    count = 0 if is_grouped or flow.pickled else len(list(itertools.takewhile(native_step, steps)))
-    flow = with_steps(flow, steps[:count])
-    names = [column.name for column in columns_of(steps[count - 1] if count else base) or ()]
-    given = builder.input_of(flow, flow.names if is_grouped else names, is_exact=True)
+    native_count = 0 if is_grouped or flow.pickled else len(list(itertools.takewhile(native_step, steps)))
+    flow = with_steps(flow, steps[:native_count])
+    names = [column.name for column in columns_of(steps[native_count - 1] if native_count else base) or ()]
+    edge = builder.input_of(flow, flow.names if is_grouped else names, is_exact=True)
     panes = tuple([column.name for column in flow.panes or ()])
-    functions = ResultFunctions(run_of(steps[count:], flow.decode), line_for(output), panes)
-    return Input(builder.add_functions(name, given, functions, None))
+    functions = ResultFunctions(run_of(steps[native_count:], flow.decode), line_for(output), panes)
+    return Input(builder.add_functions(name, edge, functions, None))

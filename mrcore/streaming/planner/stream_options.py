@@ -1,10 +1,11 @@
-"""The options of streams: one table for Python, the command and the service.
+"""The options of streams, defined once for Python, the command line and the service.
 
-An option is a field of :class:`StreamSettings` and a row of :data:`OPTIONS`. For type checkers and the reference, it
-is also a key of :class:`mrcore.dataflow.streams.StreamOptions`. Ends and ``submit`` then take it as an argument, and
-the command as a flag, from which the service learns it. An executor's field of the same name sets it, too.
+An option is a field of :class:`StreamSettings` and an entry of :data:`OPTIONS`. For type checkers and the reference, it
+is also a key of :class:`mrcore.dataflow.streams.StreamOptions`. The write methods and ``submit`` then accept it as an
+argument, and the command line as a flag, through which it reaches the service. An executor field of the same name also
+sets it.
 
-Messages name an option as Python has it, as in ``on_gap='skip'``; :func:`as_flags` rewrites them for the command.
+Messages spell an option as in Python, such as ``on_gap='skip'``; :func:`as_flags` rewrites them for the command line.
 """
 
 from __future__ import annotations
@@ -29,10 +30,10 @@ class StreamSettings(NamedTuple):
     """The parsed options of a stream; see :class:`mrcore.dataflow.streams.StreamOptions`.
 
     Attributes:
-        epoch, snapshot: microseconds. None: the user has not chosen one.
-        compact: bytes. 0: files are not merged.
-        skipped: an absolute path. None: the dead-letter file is in the state.
-        olddir: an absolute path.
+        epoch, snapshot: intervals in microseconds. ``epoch`` is None if the user has not set it.
+        compact: the target size of merged files in bytes, or 0 for no merging.
+        skipped: the absolute path of the dead-letter file, or None to keep it in the state.
+        olddir: the absolute path of the directory into which logs are rotated.
     """
 
     sync: str = "interval"
@@ -53,9 +54,9 @@ class Option(NamedTuple):
     """An option of streams.
 
     Attributes:
-        help: of its flag.
-        metavar: of its flag. Without it and without ``choices``, the option is a switch.
-        parse: takes what the user wrote, which is text in the command, and raises a ``UsageError`` if that is invalid.
+        help: the help text of the option's flag.
+        metavar: the placeholder for the flag's value. Without it and without ``choices``, the option is a switch.
+        parse: converts the user's value, which is a string on the command line, or raises ``UsageError``.
     """
 
     help: str
@@ -65,6 +66,8 @@ class Option(NamedTuple):
 
 
 def _duration(name: str, least: int = 0) -> Callable[[Any], int]:
+    """Returns a parser that converts the duration option ``name`` to microseconds."""
+
     def parse(value: Any) -> int:
         from mrcore.windowing.times import parse_duration
 
@@ -85,6 +88,8 @@ def _skip_bad(value: object) -> SkipLimit:
 
 
 def _path(name: str, kind: str) -> Callable[[Any], bytes]:
+    """Returns a parser that converts the path option ``name`` to an absolute path."""
+
     def parse(value: object) -> bytes:
         if not isinstance(value, str | bytes | os.PathLike) or not os.fspath(value):
             raise UsageError(f"{name}={value!r}: write the path of a {kind}")
@@ -118,7 +123,7 @@ OPTIONS = {
     "drop_state": Option("upgrade, and discard the state of these operators (a,b)", "NAMES", _names),
     "skip_bad": Option("skip up to N malformed or failing rows; a total or a percentage", "N", _skip_bad),
     "skipped": Option("dead-letter file (default: skipped.jsonl in --state)", "FILE", _path("skipped", "file")),
-    "olddir": Option("directory into which logs are rotated", "DIR", _path("olddir", "folder")),
+    "olddir": Option("directory into which logs are rotated", "DIR", _path("olddir", "directory")),
     "standby": Option("wait while another process runs the stream, then take over"),
 }
 
@@ -132,21 +137,23 @@ def parse_settings(sources: Iterable[tuple[str, Mapping[str, object]]]) -> Strea
     """Merges the options that a stream was given in several places.
 
     Args:
-        sources: for each place, how a message names it, and its options. None stands for no value.
+        sources: (description for messages, options) pairs. An option whose value is None is unset.
 
     Raises:
         UsageError: a value is invalid, or two places give an option different values.
     """
     parsed: dict[str, Any] = {}
-    first: dict[str, str] = {}
+    first_descriptions: dict[str, str] = {}
     for place, options in sources:
         for name, value in options.items():
             if name in OPTIONS and value is not None:
-                found = _parse(name, value)
-                given = f"{value!r} {place}"
-                if parsed.setdefault(name, found) != found:
-                    raise UsageError(f"two values for {name}: {first[name]}, and {given}: remove one of them")
-                first.setdefault(name, given)
+                parsed_value = _parse(name, value)
+                description = f"{value!r} {place}"
+                if parsed.setdefault(name, parsed_value) != parsed_value:
+                    raise UsageError(
+                        f"two values for {name}: {first_descriptions[name]}, and {description}: remove one of them"
+                    )
+                first_descriptions.setdefault(name, description)
     settings = StreamSettings(**parsed)
     return settings._replace(upgrade=True) if settings.drop_state else settings
 
@@ -164,17 +171,17 @@ def _parse(name: str, value: object) -> object:
 def as_flags(text: str) -> str:
     """Returns a message with flags in place of Python's arguments: ``on_gap='skip'`` becomes ``--on-gap skip``."""
 
-    def flag(found: re.Match[str]) -> str:
-        value = found[2].strip("'\"")
-        return flag_of(found[1]) + ("" if value in ("", "True") else f" {value}")
+    def flag(match: re.Match[str]) -> str:
+        value = match[2].strip("'\"")
+        return flag_of(match[1]) + ("" if value in ("", "True") else f" {value}")
 
-    # The value must end a word, so that a folder such as "epoch=5/" in a path stays as it is.
+    # The value must end a word, so that a directory such as "epoch=5/" in a path is left unchanged.
     return re.sub(rf"""(?<!\S)({"|".join(OPTIONS)})=('[^']*'|"[^"]*"|[\w.]*?)(?=[.,:;]?(?:\s|$))""", flag, text)
 
 
 @contextlib.contextmanager
 def spelled(*, is_command: bool) -> Iterator[None]:
-    """Makes the errors of a block name options as the user can type them."""
+    """Rewrites errors raised in the block to name options as the user types them: as flags or as arguments."""
     from mrcore.plan.reader_flags import naming_arguments
 
     try:

@@ -1,4 +1,4 @@
-"""Decides what text a sink of a stream makes, and what the files of its ends are."""
+"""Chooses the line format of each sink of a stream, and the file format of each of its outputs ("ends")."""
 
 from __future__ import annotations
 
@@ -25,25 +25,25 @@ if TYPE_CHECKING:
 
 
 def check_end(end: Node, *, needs_rows: bool = True) -> Write:
-    """Checks that streams can write an end, and returns it."""
+    """Returns an output's write node, or raises ``UsageError`` if streams do not support it."""
     is_written = isinstance(end, Write) and not end.single and not end.folders and not end.partitions
     if not isinstance(end, Write) or not is_written or (needs_rows and end.format not in (*ROW_FORMATS, *OF_OBJECTS)):
         raise UsageError(
             "a stream must be written with write_csv(), write_tsv(), write_jsonl(), write_parquet() or write_ipc(), to "
-            "a folder without partition_by"
+            "a directory without partition_by"
         )
     return end
 
 
 def sharing_groups(ends: Sequence[Write], stored: Program | None) -> list[list[Write]]:
-    """Returns the runs of ends that one sink serves: those with the same rows, if its lines suit them all.
+    """Groups consecutive outputs that can share a sink: they have the same rows, and one line format suits all.
 
-    Shared lines are CSV, which does not tell the string ``"1"`` from the number in a column of type ``json``. A stream
-    that began with such a sink keeps it.
+    Shared lines are CSV, which cannot distinguish the string ``"1"`` from the number in a ``json`` column. A stream
+    that was started with such a sink keeps it.
     """
 
     def rows_and_form(end: Write) -> tuple[object, str]:
-        if end.format in COLUMNAR and _has_joined_objects(end):  # in lines that also suit text, they lose their types
+        if end.format in COLUMNAR and _has_joined_objects(end):  # lines shared with a text output would lose the types
             return end.input.digest, "table"
         has_json = any(column.type == "json" and not column.arrow for column in end.columns)  # else its type is known
         return end.input.digest, end.format if has_json and end.format in ("jsonl", "elements") else ""
@@ -55,16 +55,16 @@ def sharing_groups(ends: Sequence[Write], stored: Program | None) -> list[list[W
 
 
 def _has_joined_objects(end: Write) -> bool:
-    """Whether an end may write nested values of a joined table."""
+    """Whether an output may contain nested values from a joined table."""
     joined = [column for node in walk(end) if isinstance(node, Join) for column in columns_of(node.right) or ()]
     return all(any(column.type == "json" for column in columns) for columns in (joined, end.columns))
 
 
 def common_end(ends: Sequence[Write]) -> Node:
-    """Returns the end whose lines all of these get, which have the same rows.
+    """Returns one write node whose lines can serve all these outputs, which have the same rows.
 
     Raises:
-        UsageError: there is none.
+        UsageError: no line format suits them all.
     """
     tables = [end for end in ends if end.format in COLUMNAR]
     forms = dict.fromkeys([end.format for end in ends])
@@ -79,11 +79,11 @@ def common_end(ends: Sequence[Write]) -> Node:
         return first
     if "tsv" in forms or not first.columns:
         raise UsageError(f"cannot write unknown columns as {' and as '.join(forms)}: use one format for all sinks")
-    return replace(first, format="csv")  # native code makes all other files of rows of CSV
+    return replace(first, format="csv")  # native code converts CSV lines to all other formats
 
 
 def shared_output(output: Output, ends: Sequence[Write]) -> Output:
-    """Returns the files of some ends, given those of their :func:`common_end`."""
+    """Returns the formats of outputs that share a sink, given the ``output`` of their :func:`common_end`."""
     are_made_of_csv = output.form == "csv" and len(ends) > 1
     files = [
         replace(_files_of(end.format, output.columns) if are_made_of_csv else output, text=end.text) for end in ends
@@ -92,13 +92,14 @@ def shared_output(output: Output, ends: Sequence[Write]) -> Output:
 
 
 def _files_of(form: str, columns: tuple[Column, ...]) -> Output:
+    """Returns the description of files in format ``form`` that are written from CSV lines."""
     if form == "csv":
         return Output(columns, "csv", head_of(form, columns))
     return Output(columns, "csv", b"", TableForm(form, columns))
 
 
 def output_of(end: Write, panes: tuple[Column, ...] = ()) -> Output:
-    """Returns the files of an end, whose rows may have further columns."""
+    """Returns the output format for a write node, with the pane columns appended."""
     columns = (*end.columns, *panes)
     if end.format in COLUMNAR:
         return _files_of(end.format, columns)
@@ -106,10 +107,10 @@ def output_of(end: Write, panes: tuple[Column, ...] = ()) -> Output:
 
 
 def element_output_of(end: Write) -> Output:
-    """Returns the files of an end whose elements are made by functions. Their lines may need no columns."""
+    """Returns the output format for elements that functions produce, without columns if the format needs none."""
     return Output((), end.format, b"") if end.format in ("tsv", "text", "jsonl", *OF_OBJECTS) else output_of(end)
 
 
 def line_for(output: Output) -> Callable[[Any], bytes]:
-    """Returns the function that makes a line of a row, for some files."""
+    """Returns the function that formats a row as a line of ``output``."""
     return line_of(output.form if output.table is None else output.table.form, output.columns)

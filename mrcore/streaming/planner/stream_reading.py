@@ -1,4 +1,4 @@
-"""Finds what Python functions of a stream read, and the functions themselves, in the stage of a batch job."""
+"""Derives a stream's Python functions and their input by planning the same steps as the stage of a batch job."""
 
 from __future__ import annotations
 
@@ -32,11 +32,11 @@ if TYPE_CHECKING:
 
 _JSON_TYPES = ("bool", "int", "float", "string", "json")
 _SKIPS_MAX = 1 << 62
-"""Faulty rows that a stream leaves out if others send them, because nobody can mend these."""
+"""The limit on skipped malformed rows for ``listen()``: effectively none, since received rows cannot be fixed."""
 
 
 def check_source(form: RowForm, columns: tuple[Column, ...]) -> None:
-    """Checks that streams can read these files."""
+    """Raises ``UsageError`` if streams cannot read files of this format."""
     if isinstance(form, JsonLines) and form.has_documents:
         raise UsageError(
             "a stream needs one JSON object per line, but a file has an array or multi-line objects: read it without "
@@ -50,32 +50,32 @@ def check_source(form: RowForm, columns: tuple[Column, ...]) -> None:
 
 
 def listener_of(source: Node) -> Listener | None:
-    """Returns where the text or the rows come from, if others send them."""
+    """Returns the listener of a ``listen()`` source, or None for any other node."""
     return source.listener if isinstance(source, FollowedScan | FollowedTable) else None
 
 
 def skips_of(source: Node) -> int:
-    """Returns how many faulty rows of a source are left out."""
+    """Returns how many malformed rows a source's reader may skip."""
     return 0 if listener_of(source) is None else _SKIPS_MAX
 
 
 def as_lines(end: Write) -> Node:
-    """Returns an end with the same lines that batch jobs have, too."""
+    """Returns a write node that produces the same lines as ``end``, in a format that batch jobs support."""
     if end.format not in OF_OBJECTS:
         return end
-    made = Apply(end.input, "map", alone) if end.format == "elements" else end.input
-    return msgspec.structs.replace(end, input=made, format="tsv")
+    elements = Apply(end.input, "map", alone) if end.format == "elements" else end.input
+    return msgspec.structs.replace(end, input=elements, format="tsv")
 
 
 def reading_of(plan: Node, *, reads_fields: bool, has_keys: bool = False) -> Reading:
-    """Returns what is read for the elements of a plan, or for an end.
+    """Returns the input and the Python functions that compute a plan's elements or write its lines.
 
     Args:
-        reads_fields: expressions get the fields inside objects with their types; else as JSON has them.
-        has_keys: equal keys come together in it, once.
+        reads_fields: expressions see nested fields with their column types, instead of as plain JSON values.
+        has_keys: the plan groups by key exactly once.
 
     Raises:
-        UsageError: a stream cannot do it at once.
+        UsageError: the plan does not fit into a single stage.
     """
     if any(isinstance(node, Clocked) and node.step.ids for node in walk(plan)):
         raise UsageError("distinct(within=...) of a stream must directly precede window() or group_by()")
@@ -113,9 +113,10 @@ def reading_of(plan: Node, *, reads_fields: bool, has_keys: bool = False) -> Rea
 def _with_typed_fields(
     program: Program, operators: Sequence[Operator], inner: Sequence[Column]
 ) -> tuple[Program, list[Column]]:
-    """Returns the program, and the fields that its first expressions need as columns, which later steps do not see.
+    """Returns the program, and the nested fields that its leading expressions must read as typed columns.
 
-    An expression prefers a column ``a.b`` to the field in ``a``, where a decimal or a time is only text.
+    An expression prefers a column ``a.b`` to the field in ``a``, where a decimal or a time is only text. The returned
+    program hides these extra columns from later steps.
     """
     typed = [field for field in inner if field.type not in _JSON_TYPES]
     used: set[str] = set()

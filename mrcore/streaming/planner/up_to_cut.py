@@ -1,4 +1,4 @@
-"""Makes the program of a batch job out of that of a stream: over what the stream had read when an epoch ended."""
+"""Converts a stream's plan to a batch plan that reads the same input up to a cut (an epoch's source offsets)."""
 
 from __future__ import annotations
 
@@ -30,28 +30,29 @@ if TYPE_CHECKING:
 
 
 def up_to_cut(plan: Node, cut: Cut) -> Node:
-    """Returns a plan that reads files up to a cut, in the place of those that grow.
+    """Returns a plan that reads its files up to the offsets in ``cut`` instead of following them.
 
-    It has the names that they had then. Each run looks for those that they have by now.
+    The plan has the file names as of the cut. Each run finds the files under their current names.
     """
 
     def change(node: Node) -> Node:
         if isinstance(node, FollowedTable | FollowedScan):
-            own = cut.of_source(node.paths)
-            paths = tuple([position.path for position in own.files if position.offset])
-            data = own.encode()
-            headers = {position.header for position in own.files if position.header}
+            source_cut = cut.of_source(node.paths)
+            paths = tuple([position.path for position in source_cut.files if position.offset])
+            encoded_cut = source_cut.encode()
+            headers = {position.header for position in source_cut.files if position.header}
         if isinstance(node, FollowedTable) and messages_of(node.paths) is not None:
-            return Table(node.paths, node.form, node.columns, node.raw, node.inner, node.steps, cut=data)
+            return Table(node.paths, node.form, node.columns, node.raw, node.inner, node.steps, cut=encoded_cut)
         if isinstance(node, FollowedTable):
             form = node.form
-            if isinstance(form, Csv) and len(headers) == 1:  # with several, nobody knows which one a file lacks
+            # With several headers, the one that a file lacks is ambiguous.
+            if isinstance(form, Csv) and len(headers) == 1:
                 form = replace(form, implied_header=min(headers))
-            return Table(paths, form, node.columns, node.raw, node.inner, node.steps, cut=data)
+            return Table(paths, form, node.columns, node.raw, node.inner, node.steps, cut=encoded_cut)
         if isinstance(node, FollowedScan):
-            read = copied_paths(paths, all_files=True)
-            read.decoding = options_of(node.paths).decoding
-            return Scan(read if read.decoding else paths, node.encoding, node.raw, cut=data)
+            text_paths = copied_paths(paths, all_files=True)
+            text_paths.decoding = options_of(node.paths).decoding
+            return Scan(text_paths if text_paths.decoding else paths, node.encoding, node.raw, cut=encoded_cut)
         if isinstance(node, EventTime):
             return replace(node, clock=with_horizons(node.clock, cut))
         if isinstance(node, Clocked):
@@ -71,19 +72,20 @@ def with_close_delay(plan: Node, close_delay: int) -> Node:
 
 
 def with_horizons(clock: Clock, cut: Cut) -> Clock:
-    """Returns a clock for which the same rows are future-dated as for the stream, whenever the job runs.
+    """Returns a clock that treats the same rows as future-dated as the stream did, whenever the job runs.
 
-    The horizon at the cut tells them from the others, except in files with rows that it has reached since.
+    Usually the horizon at the time of the cut separates those rows from the rest. Files with future-dated rows that the
+    horizon had since overtaken get their own list of horizons.
     """
     if cut.time is None or clock.max_ahead < 0:
         return clock
     horizon = cut.time + clock.max_ahead
     runs = dict[int, list["FutureRows"]]()
     horizons = []
-    for one in cut.future:
-        runs.setdefault(one.file[0], []).append(one)
-    for inode, found in runs.items():
-        if any(one.least <= horizon for one in found):
-            counts = itertools.accumulate([one.rows for one in found], initial=0)
-            horizons.append((inode, tuple(zip(counts, [*[one.horizon for one in found], horizon], strict=True))))
+    for run in cut.future:
+        runs.setdefault(run.file[0], []).append(run)
+    for inode, file_runs in runs.items():
+        if any(run.least <= horizon for run in file_runs):
+            counts = itertools.accumulate([run.rows for run in file_runs], initial=0)
+            horizons.append((inode, tuple(zip(counts, [*[run.horizon for run in file_runs], horizon], strict=True))))
     return replace(clock, horizon=horizon, horizons=tuple(horizons))

@@ -1,9 +1,9 @@
-"""Decides what a view in a folder holds of a program, and whether its batch part and its live part can be merged.
+"""Decides what a view in a directory stores, and whether its batch part and its live part can be merged.
 
-There are two exact ways. Counts, and aggregates whose states can be merged in any order, are *added*: the batch part
-has the states of the input up to the cut, and the live part those of what came since. For all else, the stream gives
-the whole value of a key whenever that changes, and the *newest* value counts. That is exact only if both parts are made
-by the same steps, and if a key that the stream has given stays the key of its row.
+There are two exact strategies. Counts, and aggregates whose states can be merged in any order, are *added*: the batch
+part has the states for the input up to the cut, and the live part has the states for later input. In all other cases,
+the stream emits a key's whole value whenever it changes, and the *newest* value wins. That is exact only if both parts
+are computed by the same steps, and if an emitted row never changes its key.
 """
 
 from __future__ import annotations
@@ -50,10 +50,10 @@ if TYPE_CHECKING:
 
 
 class Batch(NamedTuple):
-    """The job that makes a batch part.
+    """The job that computes the batch part of a view.
 
     Attributes:
-        lines: what its files have: ``records``, ``csv`` or ``tsv``.
+        lines: the format of its output files: ``records``, ``csv`` or ``tsv``.
     """
 
     form: Form
@@ -62,7 +62,7 @@ class Batch(NamedTuple):
 
 
 def key_of(plan: Node) -> tuple[str, ...]:
-    """Returns the columns that name a row unless the user says otherwise: those of the last groups."""
+    """Returns a view's default key columns: the key of the plan's last grouping, without the window end."""
     groups = _groups_of(plan)
     names = (groups.shown or groups.by) if isinstance(groups, GroupBy) else ()
     return tuple([name for name in names if name != BOUNDS[1]])
@@ -74,17 +74,23 @@ def has_groups(plan: Node) -> bool:
 
 
 def newest_form(plan: Node, key: tuple[str, ...]) -> Form:
-    """Returns the form of a view that has finished values."""
+    """Returns the form of a view that stores final values, in which the newest value of a key wins."""
     columns = columns_of(plan)
-    return Form("pairs") if columns is None else Form("rows", tuple([(one.name, one.type) for one in columns]), key)
+    return (
+        Form("pairs")
+        if columns is None
+        else Form("rows", tuple([(column.name, column.type) for column in columns]), key)
+    )
 
 
 def added_form(program: Program, end: int, key: tuple[str, ...]) -> Form | None:
-    """Returns the form of the view at an end if what the stream's epochs add to a key can be merged; else None."""
-    given = program.sink_of(end).inputs[0]
-    operator = program.named[given.origin]
-    readers = [its for one in program.operators for its in one.inputs if its.origin == given.origin]
-    if given.steps or len(readers) > 1:
+    """Returns the form of the view at output ``end`` if its per-epoch increments can be merged; else None."""
+    edge = program.sink_of(end).inputs[0]
+    operator = program.named[edge.origin]
+    readers = [
+        other_edge for other in program.operators for other_edge in other.inputs if other_edge.origin == edge.origin
+    ]
+    if edge.steps or len(readers) > 1:
         return None
     if isinstance(operator, Count):
         return Form("counts", least=operator.least)
@@ -94,7 +100,10 @@ def added_form(program: Program, end: int, key: tuple[str, ...]) -> Form | None:
 
 
 def refusal_of(plan: Node, key: tuple[str, ...]) -> str:
-    """Returns why the newest value of a key would not be exact behind a batch part, with the remedy; empty: it is."""
+    """Returns why overriding a batch part with the stream's newest values would be inexact, with the remedy.
+
+    Returns an empty string if the result is exact.
+    """
     groups = _groups_of(plan)
     if key != key_of(plan) or not isinstance(groups, GroupBy | Group):
         return "its key is not the grouping key: write group_by(KEY).agg(...).changes(), and remove key="
@@ -108,7 +117,7 @@ def refusal_of(plan: Node, key: tuple[str, ...]) -> str:
     )
     while plan is not groups:
         if isinstance(plan, Select):
-            if any(name in (*key, BOUNDS[1]) and made != Col(name) for name, made in plan.columns):
+            if any(name in (*key, BOUNDS[1]) and expression != Col(name) for name, expression in plan.columns):
                 return "a transformation after agg() changes the key: compute the key before group_by()"
         elif may_change and not isinstance(plan, Changes):
             return "a filter after the aggregation may drop a row that it passed before: filter query results instead"
@@ -124,21 +133,22 @@ def steps_of(plan: Node) -> str:
             return Scan((), node.encoding) if isinstance(node, Scan) else Table((), node.form, ())
         return node
 
-    plan = with_begun_periods(without_changes(plan))  # a stream may have that form, which its batch jobs have not
+    # Normalize, because an old stream may use the legacy time arithmetic.
+    plan = with_begun_periods(without_changes(plan))
     nodes = walk(plan)
     functions = [getattr(node, name, None) for node in nodes for name in ("code", "aggregate", "combine", "reduce")]
     return fingerprint_of((show_chain(rebuild(plan, unnamed), is_whole=True), *filter(None, functions)))
 
 
 def keeps_open_windows(plan: Node) -> bool:
-    """Whether the stream of a program gives rows of windows that have not closed, or has no windows."""
+    """Whether the plan's stream emits rows for windows that are still open, or has no windows."""
     groups = _groups_of(plan)
     windows = groups.input if isinstance(groups, GroupBy) else None
     return bool(windows.step.early) if isinstance(windows, InWindows) else not isinstance(windows, InSessions)
 
 
 def closed_until(plan: Node, watermark: int) -> int:
-    """Returns the last time of the windows that a batch part holds, given the watermark at its cut."""
+    """Returns the event time up to which a batch part holds windows, given the watermark at its cut."""
     if keeps_open_windows(plan) or watermark == TIME_MAX:
         return TIME_MAX
     windows = _groups_of(plan).inputs[0]
@@ -146,7 +156,7 @@ def closed_until(plan: Node, watermark: int) -> int:
 
 
 def without_changes(plan: Node) -> Node:
-    """Returns a plan without the step that does nothing in a batch job."""
+    """Returns the plan without ``changes()``, which has no effect in a batch job."""
     return rebuild(plan, lambda node: node.input if isinstance(node, Changes) else node)
 
 
@@ -156,14 +166,14 @@ def cuts_of(plan: Node) -> list[bytes]:
 
 
 def added_batch(plan: Node, options: Options, *, natively: bool) -> Batch | None:
-    """Returns the job that writes what a plan's input adds to each key; None: it has no such states.
+    """Returns the job that writes each key's mergeable aggregate state, or None if the plan has no such states.
 
     Args:
-        natively: Python functions may not count, because nobody knows whether their keys are words.
+        natively: reject counts that need Python functions, whose keys are not known to be words.
     """
     if isinstance(plan, Group) and isinstance(plan.aggregate, Counting):
         form = Form("counts", least=plan.aggregate.least)
-        plan = msgspec.structs.replace(plan, aggregate=Counting())  # a word that is too rare may come again
+        plan = msgspec.structs.replace(plan, aggregate=Counting())  # a word below the minimum count may reach it later
         graph = job_graph(Write(plan, "tsv"), options)
         if is_native(plan) and not graph.stages[-1].kind.may_run_python:
             return Batch(form, _with_records(graph), "records")
@@ -173,43 +183,50 @@ def added_batch(plan: Node, options: Options, *, natively: bool) -> Batch | None
         return None
     graph = job_graph(Write(plan, "csv", columns=columns), options)
     aggregation = aggregation_of(graph.stages[-1])
-    found = None if aggregation is None or aggregation.grouping.by != plan.by else _form_of_groups(aggregation.grouping)
-    is_same = found is not None and [name for name, _ in found.columns] == [one.name for one in columns]
-    return Batch(found, _with_records(graph), "records") if found is not None and is_same else None
+    group_form = (
+        None if aggregation is None or aggregation.grouping.by != plan.by else _form_of_groups(aggregation.grouping)
+    )
+    has_same_columns = group_form is not None and [name for name, _ in group_form.columns] == [
+        column.name for column in columns
+    ]
+    return Batch(group_form, _with_records(graph), "records") if group_form is not None and has_same_columns else None
 
 
 def newest_batch(plan: Node, key: tuple[str, ...], options: Options) -> Batch:
-    """Returns the job that writes the finished values of a plan."""
+    """Returns the job that writes the final values of a plan."""
     columns = columns_of(plan)
     end = Write(plan, "tsv") if columns is None else Write(plan, "csv", columns=columns)
     return Batch(newest_form(plan, key), job_graph(end, options), end.format)
 
 
 def _groups_of(plan: Node) -> Node:
+    """Returns the plan's last grouping or keyed node, or its source if it has none."""
     while plan.inputs and not isinstance(plan, GroupBy | Group | Keyed):
         plan = plan.inputs[0]
     return plan
 
 
 def _form_of_groups(grouping: Grouping) -> Form | None:
-    """Returns the form of groups whose states can be merged in any order.
+    """Returns the view form for a grouping whose states can be merged in any order, or None.
 
-    Medians, numbers of different values and lists have no state. The first and the last value have one, but a batch job
-    and a stream number the rows of several files in different ways.
+    Medians, distinct counts and lists have no mergeable state. ``first`` and ``last`` have one, but batch jobs and
+    streams number the rows of several files differently.
     """
-    if has_series(grouping.aggregates) or any(one.definition.is_order_sensitive for one in grouping.aggregates):
+    if has_series(grouping.aggregates) or any(
+        aggregate.definition.is_order_sensitive for aggregate in grouping.aggregates
+    ):
         return None
     layout = layout_of(grouping)
     return Form(
         "groups",
         tuple([(column.name, column.type) for column in grouping.results]),
         grouping.by,
-        states=tuple([(kind, of, limit) for kind, of, _, _, limit in layout.states]),
-        results=tuple([(one.kind, one.source, one.nulls, one.more) for one in layout.results]),
+        states=tuple([(kind, source, limit) for kind, source, _, _, limit in layout.states]),
+        results=tuple([(result.kind, result.source, result.nulls, result.more) for result in layout.results]),
     )
 
 
 def _with_records(graph: StageGraph) -> StageGraph:
-    """Returns a job whose last reduce tasks write the records that they have merged, and do not finish them."""
+    """Returns the job with its last reduce tasks writing merged aggregate states instead of final values."""
     last = msgspec.structs.replace(graph.stages[-1], emit=Lines("records"))
     return msgspec.structs.replace(graph, stages=(*graph.stages[:-1], last))

@@ -1,6 +1,6 @@
-"""Gives the rows that wait for a ``process()`` the columns of an upgraded program, so that its state can stay.
+"""Converts the rows buffered for a ``process()`` to the columns of an upgraded program, so that its state survives.
 
-These are the rows of the last ``disorder``. They were made by the old steps, so a column that is new is null in them.
+These rows lie within the last ``disorder`` interval. The old steps produced them, so any new column is null in them.
 """
 
 from __future__ import annotations
@@ -25,22 +25,22 @@ if TYPE_CHECKING:
 
 
 def columns_of_rows(program: Program, name: str) -> tuple[Column, ...] | None:
-    """Returns the columns of the rows that an operator gets, if it is a ``process()``."""
+    """Returns an operator's input columns if it is a ``process()``, and otherwise None."""
     operator = program.named.get(name)
     is_process = isinstance(operator, Keyed) and isinstance(operator.step, Process)
     return operator.step.sides[LEFT].columns if isinstance(operator, Keyed) and is_process else None
 
 
 def with_new_columns(run: StateRun, folder: bytes, old: tuple[Column, ...], new: tuple[Column, ...]) -> StateRun:
-    """Returns a run of a ``process()`` for other columns. If it has rows, that is a new file beside the old one."""
+    """Returns a ``process()`` run converted to new columns. A run of buffered rows is rewritten to a new file."""
     file = RunFile(os.path.join(folder, run.file.encode()), is_named=True)
     if file.segment.partition != ARRIVED:
         return run
     path = b"%s-c.run" % os.path.splitext(file.path)[0]
-    with contextlib.suppress(FileNotFoundError):  # of an upgrade that was killed
+    with contextlib.suppress(FileNotFoundError):  # left by a killed upgrade
         os.unlink(path)
-    places = [old.index(column) if column in old else -1 for column in new]
-    blocks = (with_columns(bytes(block), [column.type for column in old], places) for block in file.blocks())
+    old_indexes = [old.index(column) if column in old else -1 for column in new]
+    blocks = (with_columns(bytes(block), [column.type for column in old], old_indexes) for block in file.blocks())
     RunFolder(lambda: path, is_lasting=True).write(ARRIVED, blocks, BLOCK_BYTES_MAX)
     with writing(folder):
         sync_file(path)

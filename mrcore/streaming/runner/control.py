@@ -1,7 +1,7 @@
-"""Lets other processes ask a running stream how far it is, and end it.
+"""The control socket through which other processes query, stop or drain a running stream.
 
-The stream listens on a Unix socket in the folder of its state, for processes of the same user. A connection brings one
-request, and gets one answer, each a line of JSON::
+The stream listens on a Unix socket in its state directory, for processes of the same user. Each connection carries one
+request and one response, each a line of JSON::
 
     {"ask": "status"}    {"state": "running", "epoch": 12, ...}
     {"ask": "stop"}      {"outcome": "stopped", "error": ""}      when the stream has ended, and its state is free
@@ -13,10 +13,10 @@ request, and gets one answer, each a line of JSON::
                          {"data": "..."}                          the pickle of the plan that makes the view's rows
     anything else        {"error": "..."}
 
-:class:`mrcore.streaming.runner.status.StreamStatus` says what a status has.
+:class:`mrcore.streaming.runner.status.StreamStatus` defines the fields of a status.
 
-A thread answers. The loop of the stream could do it where it waits for input, but while there is some it never waits,
-and a slow client must not delay an epoch.
+A separate thread serves the requests. The stream's loop could do so only while it waits for input, which never happens
+under load, and a slow client must not delay an epoch.
 """
 
 from __future__ import annotations
@@ -55,17 +55,17 @@ ANSWER_BYTES_MAX = 4 << 20
 PATIENCE_S = 1.0
 """How long a client may take to send its request, and to read the answer."""
 WAITING_MAX = 100
-"""How many clients may wait for the end of the stream. One more, and the first of them is let go."""
+"""The maximum number of clients waiting for the stream to end. Above it, the oldest is disconnected."""
 ANSWER_S = 10.0
-"""How long a client waits for a status, and for a stream that has just been started and does not listen yet."""
+"""How long a client waits for a status, and for a newly started stream to begin listening."""
 _AGAIN_S = 0.05
 
 
 class Request(msgspec.Struct, frozen=True):
-    """What a client wants.
+    """A client's request on the control socket.
 
     Attributes:
-        view: name of the view that is to answer ``request``; empty: the only one.
+        view: the name of the view that ``request`` queries. May be empty if there is only one.
     """
 
     ask: Literal["status", "stop", "drain", "view", "cut", "plan"]
@@ -74,14 +74,14 @@ class Request(msgspec.Struct, frozen=True):
 
 
 class ViewAnswered(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What a view says. Without answer and error, it is not whole yet."""
+    """The response to a view query. If it has neither answer nor error, the view is still being rebuilt."""
 
     answer: ViewAnswer | None = None
     error: str = ""
 
 
 class Given(msgspec.Struct, frozen=True, omit_defaults=True):
-    """What a batch job needs of a stream, or why it does not get that."""
+    """The response to a ``cut`` or ``plan`` request: the encoded data, or an error message."""
 
     data: bytes = b""
     error: str = ""
@@ -95,11 +95,11 @@ class Ended(msgspec.Struct, frozen=True):
 
 
 class StreamControl:
-    """The door of a stream for others; a context manager around the time in which the stream has its state open.
+    """Serves a stream's control socket. Use it as a context manager around the time that the state is open.
 
     Args:
-        state: path of its folder.
-        output: where its rows go, as text.
+        state: the path of the state directory.
+        output: a description of the stream's output, for its history record.
     """
 
     def __init__(self, state: bytes, output: str) -> None:
@@ -113,19 +113,19 @@ class StreamControl:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, tb: TracebackType | None) -> None:
-        """Tells those who wait that the stream has ended. By now another process may go on with the state."""
+        """Notifies waiting clients that the stream has ended. By now, another process may open the state."""
         if error is not None:
             self._ended = _ended_by(error)
-        if self._publisher is not None:  # only now is the last snapshot on the disk
+        if self._publisher is not None:  # the final checkpoint is on disk only now
             self._publisher.publish()
         for peer in self._waiting:
-            with contextlib.suppress(OSError):  # it has left
+            with contextlib.suppress(OSError):  # the client has disconnected
                 _send(peer, self._ended)
             peer.close()
 
     @contextlib.contextmanager
     def attend(self, loop: StreamLoop, views: Mapping[str, ServedSink]) -> Iterator[None]:
-        """Answers requests while the body runs the stream, and keeps its record."""
+        """Serves requests while the block runs the stream, and records its start and outcome in the job history."""
         self._views = views
         record = begin_record(self._state, self._output)
         publisher = Publisher(loop)
@@ -140,7 +140,7 @@ class StreamControl:
         finally:
             publisher.stop()
             if listener is not None:
-                with contextlib.suppress(OSError):  # somebody has removed the folder
+                with contextlib.suppress(OSError):  # the directory was removed
                     os.unlink(os.path.join(self._state, SOCKET))
                 listener.shutdown(socket.SHUT_RDWR)  # wakes the thread
                 self._thread.join()
@@ -148,9 +148,10 @@ class StreamControl:
             end_record(record, self._ended.outcome, self._ended.error)
 
     def _listen(self, loop: StreamLoop) -> socket.socket | None:
+        """Opens the control socket and starts its thread. Returns None if the socket cannot be created."""
         try:
             listener = listen(self._state)
-        except (OSError, MrcoreError):  # some file systems have no sockets: signals end the stream all the same
+        except (OSError, MrcoreError):  # some file systems do not support sockets; signals can still stop the stream
             return None
         listener.setblocking(True)
         serve = with_decimal_context(self._serve)  # it pickles the plans of views
@@ -159,26 +160,27 @@ class StreamControl:
         return listener
 
     def _serve(self, listener: socket.socket, loop: StreamLoop) -> None:
+        """Accepts and handles connections until the listener is shut down."""
         while True:
             try:
                 peer, _ = listener.accept()
             except OSError as error:
                 if error.errno == errno.EINVAL:  # it was shut down
                     return
-                time.sleep(_AGAIN_S)  # no descriptor is free just now
+                time.sleep(_AGAIN_S)  # temporarily out of file descriptors
                 continue
-            is_to_wait = False
-            with contextlib.suppress(OSError):  # the client has left, or takes too long
+            awaits_end = False
+            with contextlib.suppress(OSError):  # the client disconnected or timed out
                 peer.settimeout(PATIENCE_S)
-                is_to_wait = is_ours(peer) and self._is_to_wait(peer, loop)
-            if is_to_wait:
+                awaits_end = is_ours(peer) and self._is_to_wait(peer, loop)
+            if awaits_end:
                 self._waiting.append(peer)
-            if not is_to_wait or len(self._waiting) > WAITING_MAX:
-                (self._waiting.pop(0) if is_to_wait else peer).close()
+            if not awaits_end or len(self._waiting) > WAITING_MAX:
+                (self._waiting.pop(0) if awaits_end else peer).close()
 
     def _is_to_wait(self, peer: socket.socket, loop: StreamLoop) -> bool:
-        """Answers a request, unless the end of the stream is the answer."""
-        line = peer.recv(REQUEST_BYTES_MAX)  # so small a message comes in one piece
+        """Handles one request. Returns True if the response is deferred until the stream ends."""
+        line = peer.recv(REQUEST_BYTES_MAX)  # a message this small arrives in one piece
         try:
             request = msgspec.json.decode(line, type=Request)
         except msgspec.MsgspecError as error:
@@ -194,24 +196,26 @@ class StreamControl:
         return True
 
     def _give(self, request: Request, loop: StreamLoop) -> Given:
+        """Returns the response to a request for the source offsets or for a view's pickled plan."""
         from mrcore.engine.udf.pickling import dump_program
 
         try:
             if request.ask == "plan":
                 return Given(dump_program(view_of(self._views, request.view).end.plan))
             return Given(loop.cut().result(ANSWER_S / 2).encode())
-        except TimeoutError:  # others wait for this thread
+        except TimeoutError:  # do not block other clients any longer
             return Given(error=f"the stream is too busy to end an epoch: {shown(self._state)}: try again later")
         except MrcoreError as error:
             return Given(error=plain_text(str(error)))
 
     def _answer(self, request: Request) -> ViewAnswered:
+        """Returns the response to a query of an in-memory view."""
         try:
-            found = view_of(self._views, request.view)
+            sink = view_of(self._views, request.view)
         except UsageError as error:
             return ViewAnswered(error=str(error))
-        if (view := found.memory) is None:
-            return ViewAnswered(error=f"the view is in a folder: {shown(found.end.at)}: read it with mr.serve()")
+        if (view := sink.memory) is None:
+            return ViewAnswered(error=f"the view is in a directory: {shown(sink.end.at)}: read it with mr.serve()")
         if not view.is_whole:
             return ViewAnswered()
         answer = view.ask(request.request)
@@ -222,88 +226,89 @@ class StreamControl:
 
 
 def ask_status(state: bytes) -> StreamStatus | None:
-    """Returns how far a running stream is; None: it does not run.
+    """Returns the status of a stream, or None if it is not running.
 
     Args:
-        state: path of the folder of its state.
+        state: the path of the stream's state directory.
 
     Raises:
-        MrcoreError: it does not answer.
+        MrcoreError: the stream does not respond.
     """
     answer = _ask(state, Request("status"), ANSWER_S)
     return _decode(answer, StreamStatus) if answer else None
 
 
 def ask_to_end(state: bytes, *, drains: bool) -> Ended | None:
-    """Has a running stream stopped or drained, and waits for its end; None: it does not run, or was killed meanwhile.
+    """Stops or drains a stream and waits for its outcome. Returns None if it is not running or gets killed.
 
     Raises:
-        MrcoreError: it does not listen.
+        MrcoreError: the stream is not listening.
     """
     answer = _ask(state, Request("drain" if drains else "stop"), None)
     return _decode(answer, Ended) if answer else None
 
 
-def ask_for(state: bytes, what: Literal["cut", "plan"], view: str = "") -> bytes:
-    """Returns a new cut of a running stream, or the plan of one of its views; see the module.
+def ask_for(state: bytes, kind: Literal["cut", "plan"], view: str = "") -> bytes:
+    """Returns a running stream's new source offsets (``cut``) or the pickled ``plan`` of one of its views.
 
     Raises:
-        MrcoreError: it does not run, does not answer, or says why it cannot.
+        MrcoreError: the stream is not running, does not respond, or reports an error.
     """
-    answer = _ask(state, Request(what, view), 6 * ANSWER_S)
-    given = _decode(answer, Given) if answer else Given(error=f"stream not running: {shown(state)}: start it again")
-    if given.error:
-        raise MrcoreError(given.error)
-    return given.data
+    answer = _ask(state, Request(kind, view), 6 * ANSWER_S)
+    response = _decode(answer, Given) if answer else Given(error=f"stream not running: {shown(state)}: start it again")
+    if response.error:
+        raise MrcoreError(response.error)
+    return response.data
 
 
 def ask_view(state: bytes, view: str, request: ViewRequest) -> ViewAnswer:
-    """Returns what a view of a running stream answers.
+    """Queries a view of a running stream, retrying while the view is being rebuilt.
 
     Args:
-        view: its name; empty: the only one.
+        view: the view's name. May be empty if there is only one.
 
     Raises:
-        UsageError: there is no such view, the request or its answer is too large, or the stream does not run.
-        MrcoreError: it does not answer.
+        UsageError: there is no such view, the request or response is too large, or the stream is not running.
+        MrcoreError: the stream does not respond.
     """
     if len(request.key or b"") + len(request.start or b"") + len(request.stop or b"") > REQUEST_BYTES_MAX // 2:
         raise UsageError(f"key longer than {REQUEST_BYTES_MAX // 4:,} bytes: look it up in the stream's own process")
-    until_s = time.monotonic() + ANSWER_S
+    deadline_s = time.monotonic() + ANSWER_S
     while is_stream_running(state):
-        found = _exchange(state, Request("view", view, request), ANSWER_S)
-        answered = _decode(found, ViewAnswered) if found else ViewAnswered()  # it was killed, and runs again
-        if answered.error:
-            raise UsageError(answered.error)
-        if answered.answer is not None:
-            return answered.answer
-        if time.monotonic() > until_s:
+        raw_response = _exchange(state, Request("view", view, request), ANSWER_S)
+        # Empty if the stream was killed; retry in case it restarts.
+        response = _decode(raw_response, ViewAnswered) if raw_response else ViewAnswered()
+        if response.error:
+            raise UsageError(response.error)
+        if response.answer is not None:
+            return response.answer
+        if time.monotonic() > deadline_s:
             raise MrcoreError(f"the stream is still replaying its input: {shown(state)}: try again later")
         time.sleep(_AGAIN_S)
     raise UsageError(f"the stream of this view is not running: {shown(state)}: start it again to resume")
 
 
-def _ask(state: bytes, request: Request, patience_s: float | None) -> bytes:
-    """Returns the answer of a stream; empty: it does not run any more."""
-    until_s = None
-    while not (answer := _exchange(state, request, patience_s)) and is_stream_running(state):
-        if until_s is None:  # it is about to end, or took us for somebody who says nothing
-            until_s = time.monotonic() + ANSWER_S
-        elif time.monotonic() > until_s:
+def _ask(state: bytes, request: Request, timeout_s: float | None) -> bytes:
+    """Sends a request, retrying if the connection is dropped. Returns the response; empty if the stream has ended."""
+    deadline_s = None
+    while not (answer := _exchange(state, request, timeout_s)) and is_stream_running(state):
+        if deadline_s is None:  # the stream is about to end, or timed out waiting for the request
+            deadline_s = time.monotonic() + ANSWER_S
+        elif time.monotonic() > deadline_s:
             raise _silent(state)
         time.sleep(_AGAIN_S)
     return answer
 
 
-def _exchange(state: bytes, request: Request, patience_s: float | None) -> bytes:
-    """Sends a request and returns the answer; empty: the stream has ended meanwhile."""
+def _exchange(state: bytes, request: Request, timeout_s: float | None) -> bytes:
+    """Sends a request once. Returns the response, which is empty if the stream ended or dropped the connection."""
     answer = b""
     peer = _connect(state)
     if peer is None:
         return answer
     with peer, contextlib.suppress(ConnectionError):
         try:
-            peer.settimeout(patience_s)
+            peer.settimeout(timeout_s)
             _send(peer, request)
             while len(answer) < ANSWER_BYTES_MAX and (piece := peer.recv(ANSWER_BYTES_MAX)):
                 answer += piece
@@ -313,12 +318,13 @@ def _exchange(state: bytes, request: Request, patience_s: float | None) -> bytes
 
 
 def _connect(state: bytes) -> socket.socket | None:
-    until_s = time.monotonic() + ANSWER_S
+    """Connects to a stream's control socket, waiting for it to open. Returns None if the stream is not running."""
+    deadline_s = time.monotonic() + ANSWER_S
     while is_stream_running(state):
         try:
             return connect(state)
-        except OSError as error:  # it does not listen yet
-            if time.monotonic() > until_s:
+        except OSError as error:  # the stream is not listening yet
+            if time.monotonic() > deadline_s:
                 raise _silent(state) from error
             time.sleep(_AGAIN_S)
     return None
@@ -339,7 +345,8 @@ def _silent(state: bytes) -> MrcoreError:
 
 
 def _ended_by(error: BaseException) -> Ended:
-    if isinstance(error, BrokenPipeError):  # the reader of its rows has had enough
+    """Returns the outcome of a stream that ended with an exception."""
+    if isinstance(error, BrokenPipeError):  # the consumer of the output closed the pipe
         return Ended("stopped")
     return Ended(outcome_of(error), plain_text(str(error) if isinstance(error, MrcoreError) else repr(error)))
 

@@ -1,4 +1,4 @@
-"""Undoes the first start of a stream that fails before it runs, because its state would refuse the corrected start."""
+"""Rolls back a stream's first start if it fails before running, since its state would reject a corrected start."""
 
 from __future__ import annotations
 
@@ -15,14 +15,16 @@ if TYPE_CHECKING:
 
 
 class FirstStart:
-    """Notes what is there before a stream makes anything. As a context manager, it must be inside the state's lock.
+    """A context manager that removes the files of a failed first start. Enter it while holding the state's lock.
+
+    Create it before the stream writes anything, so that it can record which files already exist.
 
     Args:
-        stream: the ID that a new state gets.
-        outputs: the folders of its epochs.
+        stream: the ID for a new state.
+        outputs: the output directories.
 
     Attributes:
-        is_kept: whether an error leaves everything as it is: the stream has run, now or earlier.
+        is_kept: set once the stream has run, now or earlier. An error then removes nothing.
     """
 
     def __init__(self, stream: str, state: bytes, outputs: Sequence[bytes]) -> None:
@@ -49,6 +51,6 @@ class FirstStart:
             for name in sorted(added, key=lambda name: name == b"journal.lock"):  # the lock goes last
                 path = os.path.join(self._state, name)
                 (remove_tree if os.path.isdir(path) else os.unlink)(path)
-        for folder in sorted(self._new, reverse=True):  # one may lie in another
+        for folder in sorted(self._new, reverse=True):  # subdirectories first
             with contextlib.suppress(OSError):
                 remove_empty(folder)

@@ -1,4 +1,4 @@
-"""The handle of a stream, with which a program follows it, stops it and ends it."""
+"""The handle with which a program monitors, stops or drains a stream."""
 
 from __future__ import annotations
 
@@ -47,12 +47,12 @@ class StreamHandle(JobHandle[StreamResult]):
         super().__init__(self._work_on)
         self._plan = plan
         self._loop: StreamLoop | None = None
-        self._wanted: bool | None = None  # whether the stream is to be drained, if it is to end before it has begun
+        self._wanted: bool | None = None  # a request that may precede the start: True to drain, False to stop
         self._starting = threading.Lock()
         self._stopped = threading.Event()  # ends the wait for the state
         self._views: Mapping[str, ServedSink] = {}
-        self._served: dict[bytes, ServedView] = {}  # by their folders
-        self._is_open = threading.Event()  # whether the views are there, or will never be
+        self._served: dict[bytes, ServedView] = {}  # by directory
+        self._is_open = threading.Event()  # set once the stream has started or can no longer start
 
     def _work_on(self, control: JobControl) -> StreamResult:
         try:
@@ -69,6 +69,7 @@ class StreamHandle(JobHandle[StreamResult]):
             self.cancel()
 
     def _began(self, loop: StreamLoop, views: Mapping[str, ServedSink]) -> None:
+        """Records the running loop and its views, and applies any stop or drain that was requested earlier."""
         with self._starting:
             self._loop = loop
             self._views = views
@@ -77,6 +78,7 @@ class StreamHandle(JobHandle[StreamResult]):
         self._is_open.set()
 
     def _waits(self) -> None:
+        """Clears the loop and its views when the stream goes back to waiting for its state."""
         self._is_open.clear()
         with self._starting:
             self._loop = None
@@ -120,9 +122,10 @@ class StreamHandle(JobHandle[StreamResult]):
         return self._begun_loop().state.path
 
     def _begun_loop(self) -> StreamLoop:
+        """Waits until the stream has started and returns its loop, or raises if it ends without starting."""
         while (loop := self._loop) is None:
             if self._is_open.wait() and self._loop is None and self._is_open.is_set():
-                self.wait()  # raises why it has not begun
+                self.wait()  # raises the error that prevented the start
                 raise UsageError("the stream has ended as a standby: ask the process that ran it")
         self._is_open.wait()
         return loop
@@ -155,14 +158,14 @@ class StreamHandle(JobHandle[StreamResult]):
     def view_named(self, name: str) -> StreamView | ServedView:
         """Returns the view of this name; see :attr:`view`."""
         self.begun_state()
-        found = view_of(self._views, name)
-        if found.memory is not None:
-            return StreamView(found.memory)
+        sink = view_of(self._views, name)
+        if sink.memory is not None:
+            return StreamView(sink.memory)
         from mrcore.views.reader import ServedView
 
-        if found.end.at not in self._served:
-            self._served[found.end.at] = ServedView(found.end.at)
-        return self._served[found.end.at]
+        if sink.end.at not in self._served:
+            self._served[sink.end.at] = ServedView(sink.end.at)
+        return self._served[sink.end.at]
 
     @short_tracebacks
     def stop(self) -> StreamResult:
@@ -206,14 +209,15 @@ class StreamHandle(JobHandle[StreamResult]):
         self.ask_to_end(drains=False)
 
     def _interrupt(self) -> None:
-        """Ends the stream as :meth:`stop` does, because it would never end. A second Ctrl-C waits no more."""
+        """Handles Ctrl-C by stopping the stream, which would otherwise never end. A second Ctrl-C ends the wait."""
         try:
             self.ask_to_end(drains=False)
             self._done.wait()
         except KeyboardInterrupt as interrupt:
-            raise interrupt from None  # the first one has only frames of ours
+            raise interrupt from None  # the first interrupt's traceback has only mrcore frames
 
     def _check_outside(self, name: str, remedy: str) -> None:
+        """Raises ``UsageError`` if a blocking method was called from one of the stream's own functions."""
         if stream_thread() is self._thread:
             raise UsageError(f"{name}() would deadlock in a function of the stream itself: {remedy}")
 
