@@ -206,7 +206,9 @@ def _early_of(node: Node) -> int:
     """Returns a node's interval for early results in microseconds, or 0 if it has none."""
     if isinstance(node, nodes.InWindows):
         return node.step.early
-    return node.every if isinstance(node, nodes.Changes) else node.early if isinstance(node, nodes.InSessions) else 0
+    if isinstance(node, nodes.Changes):
+        return node.every
+    return node.early if isinstance(node, nodes.InSessions) else 0
 
 
 def _sink_of(builder: GraphBuilder, end: Write, name: str) -> tuple[tuple[Input, ...], Output]:
@@ -284,9 +286,8 @@ def _rows_for_sink(
     is_grouped = isinstance(base, nodes.GroupBy | nodes.Changes)
     data_columns = [column for column in output.columns if column not in (flow.panes or ())]
     needed_columns = [*data_columns, *(columns_of(base) or ())] if is_grouped else data_columns
-    has_objects = not can_materialize(needed_columns) and not (
-        is_grouped and not steps
-    )  # the lists of aggregates are text already
+    # Lists that come directly from an aggregate are already text.
+    has_objects = not can_materialize(needed_columns) and not (is_grouped and not steps)
     in_python |= not data_columns  # the branches of a union have different columns
     if flow.decode is None and not in_python and not has_objects and all(map(native_step, steps)):
         return builder.input_of(with_steps(flow, steps), [column.name for column in output.columns], is_exact=True)
