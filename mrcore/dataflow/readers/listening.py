@@ -1,4 +1,4 @@
-"""The source of datasets that other programs send: over sockets, or into standard input."""
+"""``mr.listen``: a streaming source for lines that other programs send over a socket or standard input."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def listen(
     *,
     spool: Path | None = None,
     keep: Path | None = None,
-    format: str = "jsonl",  # noqa: A002  as users call it
+    format: str = "jsonl",  # noqa: A002 - the name that users expect
     schema: Schema | None = None,
     anyone: bool = False,
     line: int | str = "1MiB",
@@ -39,9 +39,10 @@ def listen(
     While the stream runs, it appends incoming data to files in a directory, the *spool*. A line that has reached the
     spool is processed exactly once, despite stops and crashes. One stream at a time can use a spool.
 
-    A sender connects and writes lines. If its first line is ``mrcore-resume NAME``, it is told how many of its lines
-    the spool has, and can resume after a disconnect: see docs/reference/formats/spool.md. A malformed line is skipped,
-    as is an unterminated last line of a connection. The ``counters`` of the stream's result count both.
+    A sender connects and writes lines. If its first line is ``mrcore-resume NAME``, the stream replies with the number
+    of its lines in the spool, so that it can resume after a disconnect: see docs/reference/formats/spool.md. A
+    malformed line is skipped, as is an unterminated last line of a connection. The ``counters`` of the stream's result
+    count both.
 
     All senders form one partition, so ``disorder`` must cover the skew between them. Senders also block while the disk
     is full.
@@ -54,8 +55,8 @@ def listen(
             part when it is complete: at 64 MiB, after an hour, or when the stream stops.
         format: ``jsonl``; ``csv``, whose senders send no header, and where each line is a row; or ``text``.
         schema: the columns of ``jsonl`` and ``csv``, as for :func:`mrcore.read_csv`.
-        anyone: other machines or users may send, too. By default, TCP is for this machine, and a Unix socket for this
-            user.
+        anyone: also accept connections from other machines or users. By default, TCP is limited to this machine, and a
+            Unix socket to this user.
         line: the maximum line size; longer lines are skipped.
         connections: the maximum number of concurrent connections.
         rate: the rate limit per connection, in bytes per second.
@@ -81,8 +82,8 @@ def listen(
         raise UsageError("listen() needs one directory for incoming data: spool=DIR, or keep=DIR to retain everything")
     if format not in _ENDINGS:
         raise UsageError(f"format={format!r}: write 'jsonl', 'csv' or 'text'")
-    kind, _, place = str(address).partition(":")
-    if address != "-" and (kind not in ("tcp", "unix") or not place):
+    scheme, _, endpoint = str(address).partition(":")
+    if address != "-" and (scheme not in ("tcp", "unix") or not endpoint):
         raise UsageError(f"not an address: {address!r}: write 'tcp:127.0.0.1:7000', 'unix:events.sock' or '-'")
     sizes = {"line": line, "rate": rate, "backlog": backlog}
     line_bytes, rate_bytes, unread_bytes = [whole_number(parse_bytes(size), 1, name) for name, size in sizes.items()]
@@ -103,6 +104,7 @@ def listen(
 
 
 def _node(listener: Listener, form: str, schema: Schema | None) -> Node:
+    """Returns the plan node that follows a listener's spool as text, CSV or JSON lines."""
     import msgspec
 
     from mrcore.formats.csv.csv_dialect import CsvOptions
@@ -117,11 +119,11 @@ def _node(listener: Listener, form: str, schema: Schema | None) -> Node:
         return FollowedScan(paths, None, True, listener=listener)
     if schema is None:
         raise UsageError("listen() cannot infer columns: give a schema, such as schema={'ts': int, 'user': str}")
-    given: Any = types_of(schema) if isinstance(schema, dict) else schema
+    declared_schema: Any = types_of(schema) if isinstance(schema, dict) else schema
     if form == "csv":
-        table = csv_table(paths, CsvOptions(delimiter=",", detect=False), {}, True, given, may_grow=True)
+        table = csv_table(paths, CsvOptions(delimiter=",", detect=False), {}, True, declared_schema, may_grow=True)
         head = encode_row([column.name for column in table.columns])
         listener = msgspec.structs.replace(listener, head=head, quoting=(b",", b'"'))
     else:
-        table = json_table(paths, {}, True, given, may_grow=True)
+        table = json_table(paths, {}, True, declared_schema, may_grow=True)
     return FollowedTable(table.paths, table.form, table.columns, table.raw, table.inner, listener=listener)

@@ -1,4 +1,4 @@
-"""Makes the table of a source of messages: its columns are stated, or inferred from a sample."""
+"""Builds the table for a message source, with columns that are declared or inferred from a sample."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _EXAMPLE = "schema={'ts': int, 'user': str}"
 
 
 class MessageTable:
-    """The arguments are those of :func:`mrcore.read_source`, after their checks."""
+    """Builds the dataset for a message source from the validated arguments of :func:`mrcore.read_source`."""
 
     def __init__(
         self, source: StreamSource, message_format: MessageFormat, key_types: Mapping[str, str], delimiter: str
@@ -50,43 +50,46 @@ class MessageTable:
         self._paths.reader = "table"
 
     def dataset(self, schema: Any, types: Any, *, follow: bool) -> Dataset[dict[str, Any]]:
-        """Returns the dataset, or for a stream with inferred columns what stands in for it."""
-        stated = {**self._key_types, **({} if types is None else types_translated(types))}
-        given = schema if isinstance(schema, str | bytes | os.PathLike | None) else types_translated(schema)
-        if self._format.name == "text" and given is not None:
+        """Returns the dataset, or a ``Deferred`` for a stream whose columns are inferred."""
+        declared_types = {**self._key_types, **({} if types is None else types_translated(types))}
+        declared_schema = schema if isinstance(schema, str | bytes | os.PathLike | None) else types_translated(schema)
+        if self._format.name == "text" and declared_schema is not None:
             raise UsageError("format='text' has the one column value: remove schema=, or use another format")
-        if self._format.name == "csv" and given is None:
+        if self._format.name == "csv" and declared_schema is None:
             raise UsageError(f"messages of CSV have no header: {self._name}: name their columns, as in {_EXAMPLE}")
-        make = functools.partial(self._table, given, stated)
+        build_table = functools.partial(self._table, declared_schema, declared_types)
         if not follow:
-            return Dataset(make())
+            return Dataset(build_table())
         from mrcore.dataflow.readers.followed_tables import InferredTable, followed
 
         self._paths.is_followed = True
         rules = self._format.rules
         options = filter(None, [rules.key_format, rules.tombstones, rules.schemas])
-        arguments = repr([*sorted(stated.items()), *rules.metadata, *options])
-        if given is None and self._format.name != "text":
-            return InferredTable(self._paths, make, "jsonl", stated, arguments).deferred()
-        table = make()
+        arguments = repr([*sorted(declared_types.items()), *rules.metadata, *options])
+        if declared_schema is None and self._format.name != "text":
+            return InferredTable(self._paths, build_table, "jsonl", declared_types, arguments).deferred()
+        table = build_table()
         return followed(table, {column.name: column.type for column in table.columns}, arguments)
 
     def _table(self, schema: Any, types: Mapping[str, str]) -> Table:
+        """Builds the table: the columns of the message value, plus key, metadata, header and tombstone columns."""
         rules = self._format.rules
-        usual = {name: self._source.metadata_columns.get(own, "string") for name, own in rules.metadata}
-        added = {name: types.get(name) or usual.get(name, "bool") for name in rules.added}
-        own_types = {name: kind for name, kind in types.items() if name not in added}
+        default_types = {
+            name: self._source.metadata_columns.get(source_name, "string") for name, source_name in rules.metadata
+        }
+        added = {name: types.get(name) or default_types.get(name, "bool") for name in rules.added}
+        value_types = {name: kind for name, kind in types.items() if name not in added}
         if self._format.name == "text":
-            schema = {"value": own_types.pop("value", "string")}
-        table = self._inferred(own_types) if schema is None else self._stated(schema, own_types)
+            schema = {"value": value_types.pop("value", "string")}
+        table = self._inferred(value_types) if schema is None else self._stated(schema, value_types)
         names = [column.name for column in table.columns]
-        if taken := next((name for name in names if name in added and name not in rules.key_columns), None):
-            what = f"the messages have a column {taken!r}, which"
-            if dict(rules.metadata).get(taken, HEADER).startswith(HEADER):
-                option = "tombstones=" if taken == rules.tombstones else "headers="
-                raise UsageError(f"{what} {option} adds too: {self._name}: give the added column another name")
+        if conflict := next((name for name in names if name in added and name not in rules.key_columns), None):
+            problem = f"the messages have a column {conflict!r}, which"
+            if dict(rules.metadata).get(conflict, HEADER).startswith(HEADER):
+                option = "tombstones=" if conflict == rules.tombstones else "headers="
+                raise UsageError(f"{problem} {option} adds too: {self._name}: give the added column another name")
             remedy = "give the added columns a prefix, as with metadata='kafka_'"
-            raise UsageError(f"{what} metadata=True adds too: {self._name}: {remedy}")
+            raise UsageError(f"{problem} metadata=True adds too: {self._name}: {remedy}")
         if added:
             table = self._with_added(table, added)
         if isinstance(table.form, Csv):
@@ -95,18 +98,23 @@ class MessageTable:
         return replace(table, paths=self._paths, size=None)
 
     def _with_added(self, table: Table, added: Mapping[str, str]) -> Table:
-        """A column of the key takes the place of the value's column. A dot, as in a header's name, is no path."""
+        """Returns the table with the ``added`` columns.
+
+        A key column replaces the value's column of the same name. A dot in a name, as in a header's, does not denote a
+        nested field.
+        """
         columns = {column.name: column for column in table.columns}
         form: Any = table.form
-        formats = {name: text for name, text in form.formats if name not in added}
+        formats = {name: time_format for name, time_format in form.formats if name not in added}
         for name, kind in added.items():
             (column,) = self._stated({"added": kind}, {}).columns
             columns[name] = replace(column, name=name, path=(name,) if column.path else ())
-            if text := split_type(kind)[1]:
-                formats[name] = text
+            if time_format := split_type(kind)[1]:
+                formats[name] = time_format
         return replace(table, columns=tuple(columns.values()), form=replace(form, formats=tuple(formats.items())))
 
     def _stated(self, schema: Any, types: Mapping[str, str]) -> Table:
+        """Returns a table with the columns of a declared schema, without reading any messages."""
         if self._format.name not in ("csv", "text"):
             return json_table(Paths(), types, True, schema, may_grow=True)
         delimiter = self._delimiter if self._format.name == "csv" else ","
@@ -114,6 +122,7 @@ class MessageTable:
         return csv_table(Paths(), options, types, True, schema, may_grow=True)
 
     def _inferred(self, types: Mapping[str, str]) -> Table:
+        """Returns a table whose columns are inferred from sampled messages, through a temporary JSON lines file."""
         values = sample_of(self._source)
         try:
             lines = Outages(FIRST_CONTACT_S).retry(self._name, lambda: lines_of_sample(values, self._format))

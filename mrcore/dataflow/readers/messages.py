@@ -26,7 +26,7 @@ def read_kafka(
     brokers: str | Sequence[str],
     topic: str | Sequence[str],
     *,
-    format: str = "jsonl",  # noqa: A002  as users call it
+    format: str = "jsonl",  # noqa: A002 - the name that users expect
     schema: Schema | None = None,
     types: Mapping[str, str | type] | None = None,
     follow: bool = False,
@@ -64,36 +64,38 @@ def read_kafka(
 
     Args:
         brokers: ``host:port``, or a list of these.
-        topic: its name, or a list of topics with the same columns.
+        topic: the name of a topic, or a list of topics with the same columns.
         format: ``jsonl``, a JSON object; ``csv``, one row without a header; ``text``, for one column ``value``; or
             ``avro``, in Confluent's wire format.
         schema: the columns, as for :func:`mrcore.read_csv`; CSV needs it. By default they are inferred from about
             2,000 messages, and a stream keeps them in its state.
         types: types by column, overriding inference, as for :func:`mrcore.read_jsonl`.
         follow: read without end, as a stream. By default a job reads the messages that are there when it starts.
-        start: where a job or a new stream begins: ``earliest``, ``latest``, or at a time, which is UTC unless it has
-            a zone. A stream that resumes ignores it, and reads partitions that were added later from their beginning.
-            ``latest`` is the last stable offset, before any open transaction; ``high_watermark`` is behind it.
-        partitions: the numbers of those to read; by default all. Several streams can divide a topic this way.
+        start: where a job or a new stream begins: ``earliest``, ``latest``, or at a time, which is UTC unless it has a
+            zone. A stream that resumes ignores it, and reads partitions that were added later from their beginning.
+            ``latest`` is the last stable offset, before any open transaction; ``high_watermark`` starts after the
+            messages of open transactions.
+        partitions: the numbers of the partitions to read; by default all. Several streams can divide a topic this way.
         metadata: add the columns ``key``, ``timestamp``, ``partition`` and ``offset``, and ``topic`` if there are
-            several. A string is a prefix for these names. The key is text, unless ``types`` makes it ``binary``.
-            They hide a message's fields of the same names, which must not be columns.
-        decode: returns a dict for the bytes of a message, in any other format, such as Protobuf. If it raises, the
-            message is malformed; but after :class:`mrcore.Unavailable` or a connection error it is called again.
-        delimiter: of CSV.
+            several topics. A string is a prefix for these names. The key is text, unless ``types`` makes it ``binary``.
+            These columns hide message fields of the same names, which must not be columns themselves.
+        decode: a function that converts the bytes of a message to a dict, for other formats such as Protobuf. If it
+            raises, the message is malformed, except that :class:`mrcore.Unavailable` and connection errors are retried.
+        delimiter: the field delimiter for CSV.
         group: a consumer group under which a stream commits its offsets at each checkpoint, only for lag monitors.
         config: settings of librdkafka, such as ``security.protocol`` and ``sasl.password``. They override those in
             the file that the variable ``MRCORE_KAFKA_CONFIG`` names, and are never stored.
         registry: the URL of the schema registry for Avro, or a dict with ``url`` and any of ``basic.auth.user.info``,
             ``bearer.auth.token``, ``ssl.ca.location``, ``ssl.certificate.location``, ``ssl.key.location`` and
-            ``ssl.key.password``. That file may have them too, behind ``schema.registry.``; they then hold only for its
-            ``schema.registry.url``, which is the default. An outage of the registry is waited for.
-        headers: the names of headers to add as columns, or a dict of these by column. Each has the header's last value
-            or null, as text unless ``types`` says otherwise. The name ``*`` gives all headers as JSON text, such as
-            ``[{"key":"a","value":"text"},{"key":"b","base64":"/w=="}]``, which ``write_kafka(headers=)`` writes
-            unchanged. True means ``{"headers": "*"}``.
-        tombstones: the name of a bool column to add. A message without a value is then a row with true there, and with
-            null in the columns of the value. By default it is skipped and counted.
+            ``ssl.key.password``. The ``MRCORE_KAFKA_CONFIG`` file may also set these, with the prefix
+            ``schema.registry.``. They then apply only to the file's ``schema.registry.url``, which is the default
+            registry. The reader waits out an outage of the registry.
+        headers: the names of headers to add as columns, or a dict from column names to header names. Each column has
+            the header's last value or null, as text unless ``types`` overrides that. The name ``*`` gives all headers
+            as JSON text, such as ``[{"key":"a","value":"text"},{"key":"b","base64":"/w=="}]``, which
+            ``write_kafka(headers=)`` writes unchanged. True means ``{"headers": "*"}``.
+        tombstones: the name of a bool column to add. A message without a value then becomes a row with true in that
+            column, and null in the value's columns. By default such a message is skipped and counted.
         key_schema: columns to read from each message's key, such as ``"id int"``. They replace the value's columns of
             the same names. A message is malformed if its key is missing or lacks one of them.
         key_format: ``json``, an object or the value of the only column; ``text``, that value without quotes; or
@@ -149,7 +151,7 @@ def read_kafka(
 
 
 def _headers_of(headers: Any) -> dict[str, str]:
-    """Returns the names of headers by column."""
+    """Validates the ``headers`` argument, and returns a dict from column names to header names."""
     if headers is True or not headers:
         return {"headers": "*"} if headers else {}
     names = headers if isinstance(headers, list | tuple) else [headers]
@@ -160,16 +162,17 @@ def _headers_of(headers: Any) -> dict[str, str]:
 
 
 def _numbers_of(partitions: Iterable[int] | None) -> list[int] | None:
+    """Validates the ``partitions`` argument, and returns the sorted partition numbers, or None for all."""
     if partitions is None:
         return None
-    given = list(partitions) if hasattr(partitions, "__iter__") else [partitions]
-    if not given:
+    numbers = list(partitions) if hasattr(partitions, "__iter__") else [partitions]
+    if not numbers:
         raise UsageError("partitions= is empty: name at least one, or remove it to read all")
-    return sorted({whole_number(number, 0, "partitions") for number in given})
+    return sorted({whole_number(number, 0, "partitions") for number in numbers})
 
 
 def _start_of(start: object) -> str | int:
-    """Returns ``earliest``, ``latest``, ``high_watermark``, or milliseconds since 1970."""
+    """Parses the ``start`` argument to ``earliest``, ``latest``, ``high_watermark``, or milliseconds since 1970."""
     if isinstance(start, str) and start in ("earliest", "latest", "high_watermark"):
         return start
     try:
@@ -185,7 +188,7 @@ def read_source(
     source: StreamSource,
     *,
     format: str = "jsonl",  # noqa: A002
-    schema: Schema | None = None,  # as users call it
+    schema: Schema | None = None,
     types: Mapping[str, str | type] | None = None,
     follow: bool = False,
     metadata: bool | str = False,
@@ -242,7 +245,7 @@ def read_source(
     if isinstance(source, KafkaSource):
         source.fetched = rules.fetched
     message_format = MessageFormat(format_name, None if decode is None else function_of("decode", decode), rules)
-    table = MessageTable
+    table_class = MessageTable
     if reader_schema is not None and format_name != "avro":
         raise UsageError("reader_schema= is only for Avro: add format='avro', or remove it")
     if "avro" in (format_name, key_format):
@@ -255,13 +258,14 @@ def read_source(
         message_format = message_format._replace(decode_key=decoder.key_of)
         if format_name == "avro":
             message_format = message_format._replace(decode=decoder, rules=with_reader_schema(rules, reader_schema))
-            table = AvroTable
+            table_class = AvroTable
     elif registry is not None:
         raise UsageError("registry= is only for Avro: add format='avro', or remove it")
-    return table(source, message_format, key_types, delimiter).dataset(schema, types, follow=follow)
+    return table_class(source, message_format, key_types, delimiter).dataset(schema, types, follow=follow)
 
 
 def _key_types(key_schema: Any) -> dict[str, str]:
+    """Returns the type of each column in a ``key_schema`` argument. None gives an empty dict."""
     from mrcore.dataflow.readers.reader_arguments import types_translated
     from mrcore.formats.schemas.schema import read_schema
 
@@ -272,6 +276,7 @@ def _key_types(key_schema: Any) -> dict[str, str]:
 
 
 def _check_rules(source: StreamSource, rules: MessageRules) -> None:
+    """Raises ``UsageError`` if the key options are inconsistent, or two added columns have the same name."""
     if rules.key_format not in ("", "json", "text", "avro"):
         raise UsageError(f"key_format={rules.key_format!r}: write 'json', 'text' or 'avro'")
     if rules.key_format and not rules.key_columns:
@@ -280,5 +285,5 @@ def _check_rules(source: StreamSource, rules: MessageRules) -> None:
         raise UsageError("key_format='text' gives one column: remove the others from key_schema=")
     if rules.key_columns and "key" not in source.metadata_columns:
         raise UsageError(f"{type(source).__name__} has no 'key' in its metadata_columns: remove key_schema=")
-    if twice := next((name for name in rules.added if rules.added.count(name) > 1), None):
-        raise UsageError(f"the reader adds the column {twice!r} twice: rename one, as with metadata='kafka_'")
+    if duplicate := next((name for name in rules.added if rules.added.count(name) > 1), None):
+        raise UsageError(f"the reader adds the column {duplicate!r} twice: rename one, as with metadata='kafka_'")

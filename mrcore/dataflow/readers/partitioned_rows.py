@@ -1,6 +1,6 @@
-"""The rows of a partitioned table in a store, whose objects are looked at only when somebody needs its columns.
+"""Reads a partitioned table in an object store, and postpones schema inference until the columns are needed.
 
-So a filter that follows the reader can keep the samples away from other partitions
+A filter that follows the reader can then restrict sampling to the matching partitions
 (:mod:`mrcore.plan.partition_filter`).
 """
 
@@ -27,11 +27,11 @@ if TYPE_CHECKING:
     from mrcore.formats.discovery.paths import Paths
     from mrcore.plan.nodes import Node, Table
 
-LISTING_S = 5.0  # for so long, the listing that has found the partitions serves the samples, too
+LISTING_S = 5.0  # for this many seconds, sampling reuses the object listing that found the partitions
 
 
 def read_objects(paths: Paths, infer: Callable[[Paths], Table], types: Mapping[str, str]) -> Dataset[Any]:
-    """Returns the dataset of a reader whose paths are URLs."""
+    """Returns the dataset for paths that are all URLs. For a partitioned table, schema inference is postponed."""
     listing: list[ObjectListing] = []
     paths.listing = listing
     try:
@@ -43,7 +43,7 @@ def read_objects(paths: Paths, infer: Callable[[Paths], Table], types: Mapping[s
 
 
 class _Source(NamedTuple):
-    """A reader, and the filters behind it."""
+    """A partitioned table whose schema is not inferred yet, with the filters applied to it so far."""
 
     paths: Paths
     infer: Callable[[Paths], Table]
@@ -54,6 +54,7 @@ class _Source(NamedTuple):
     conditions: tuple[Expression, ...] = ()  # the terms of the filters that need only partition columns
 
     def plan(self) -> Node:
+        """Infers the schema from the partitions that pass the filters, and returns the filtered plan."""
         paths = like(self.paths, self.paths)
         paths.listing = self.listing if time.monotonic() - self.listed_at < LISTING_S else []
         with naming_arguments():
@@ -66,7 +67,7 @@ class _Source(NamedTuple):
 
 
 class PartitionedRows(Dataset[Any]):
-    """A dataset whose plan is made when it is first used. Its filters do not depend on whether that has happened."""
+    """A dataset that builds its plan on first use. Its filters behave the same before and after that."""
 
     __slots__ = ("_source",)
     _source: _Source
@@ -82,7 +83,7 @@ class PartitionedRows(Dataset[Any]):
 
     @explains_calls()
     def where(self, condition: Expr | Callable[[Any], object]) -> Dataset[Any]:
-        """See :meth:`mrcore.Dataset.where`."""
+        """Filters as :meth:`mrcore.Dataset.where` does, and prunes partitions before the schema is inferred."""
         source = getattr(self, "_source", None)
         # An aggregate or a window in a condition needs the rows of all partitions.
         if source is None or not isinstance(condition, Expr) or placeholders_in(condition.unresolved):
@@ -97,6 +98,7 @@ class PartitionedRows(Dataset[Any]):
 
 
 def _deferred(source: _Source) -> PartitionedRows:
+    """Returns a dataset over ``source`` whose plan is not built yet."""
     rows = object.__new__(PartitionedRows)
     rows._source = source
     return rows

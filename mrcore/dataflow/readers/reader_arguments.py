@@ -1,6 +1,6 @@
-"""Translates the arguments that Polars' readers have, and answers those of pandas and Spark with mrcore's own.
+"""Translates reader arguments of Polars, and suggests replacements for those of pandas and Spark.
 
-Readers load this module only for a call with types, or with a keyword that they lack.
+Readers import this module only for a call that declares types or has an unknown keyword.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from mrcore.dataflow.dataset import Dataset
 
-# the sample in which try_parse_dates looks for dates
+# The size of the sample in which try_parse_dates detects dates: the number of files, and the bytes per file.
 DATE_FILES = 8
 DATE_BYTES = 1 << 20
 _DATE = r"(?:\d{4}[-/.]\d\d?[-/.]\d\d?|\d\d?[-/.]\d\d?[-/.]\d{4})"
@@ -38,7 +38,7 @@ _RENAMED = {
 _AFTERWARDS = ("columns", "n_rows", "row_index_name", "row_index_offset")
 _OF_CSV = ("new_columns", "try_parse_dates", "infer_schema", "decimal_comma")
 _HINTS = ("low_memory", "rechunk", "cache", "parallel", "use_statistics", "memory_map", "batch_size", "n_threads")
-"""They tune Polars, and change no result."""
+"""Arguments that only tune the performance of Polars. They are ignored."""
 
 _SKIP = "pass executor=mr.Local(skip_bad='1%') to the action or the sink, which skips malformed rows"
 _CAST = "the files have their types: cast afterwards, as in .with_columns(mr.col('a').cast(float))"
@@ -54,9 +54,9 @@ _REMEDIES = {
     "nrows": "call .head(n) on the result",
     "filters": "call .filter(mr.col('a') > 1) on the result, which the scan applies",
     "index_col": "rows have no index: remove it, and use the column",
-    "include_file_paths": "there is none: read each file, add its name with mr.lit(), and call union()",
+    "include_file_paths": "it is not supported: read each file, add its name with mr.lit(), and call union()",
     "encoding_errors": "write errors='replace'",
-    "recursiveFileLookup": "remove it, because subfolders are read",
+    "recursiveFileLookup": "remove it, because subdirectories are read",
     "mergeSchema": "remove it, because the columns of Parquet and Arrow files are merged by name",
 }
 _TYPES = "write types={'id': int, 'price': float}"
@@ -107,43 +107,43 @@ _BY_READER = {
 
 
 def read_translated(reader: Callable[..., Dataset[Any]], arguments: Sequence[Any], keywords: Mapping[str, Any]) -> Any:
-    """Calls a reader with the arguments that stand for those of Polars, and applies the others to its rows.
+    """Calls a reader with Polars arguments translated to its own, and applies the rest to the resulting dataset.
 
     Raises:
         UsageError: an argument has no equivalent, or is given under both of its names.
     """
     name = reader.__name__
-    own = reader.__kwdefaults__ or {}
-    given = {key: value for key, value in keywords.items() if key in own or key not in _HINTS}
-    if not arguments and "source" in given:
-        arguments = (given.pop("source"),)
+    supported = reader.__kwdefaults__ or {}
+    options = {key: value for key, value in keywords.items() if key in supported or key not in _HINTS}
+    if not arguments and "source" in options:
+        arguments = (options.pop("source"),)
     for key in "ignore_errors", "truncate_ragged_lines", "try_parse_dates":
-        if not given.get(key, True):
-            del given[key]
+        if not options.get(key, True):
+            del options[key]
     is_csv = name == "read_csv"
     is_text = name == "read_text"
-    afterwards = {key: given.pop(key) for key in (("n_rows",) if is_text else _AFTERWARDS) if key in given}
-    of_csv = {key: given.pop(key) for key in _OF_CSV if is_csv and key in given}
-    if "types" in own and given.get("infer_schema_length") == 0:
-        of_csv["infer_schema"] = False
-    if "errors" in own and given.get("encoding") == "utf8-lossy":
-        given |= {"encoding": "utf-8", "errors": "replace"}
-    of_csv["numbers_columns"] = given.get("has_header") is False and given.get("schema") is None
+    post_read_options = {key: options.pop(key) for key in (("n_rows",) if is_text else _AFTERWARDS) if key in options}
+    csv_options = {key: options.pop(key) for key in _OF_CSV if is_csv and key in options}
+    if "types" in supported and options.get("infer_schema_length") == 0:
+        csv_options["infer_schema"] = False
+    if "errors" in supported and options.get("encoding") == "utf8-lossy":
+        options |= {"encoding": "utf-8", "errors": "replace"}
+    csv_options["numbers_columns"] = options.get("has_header") is False and options.get("schema") is None
     for old, new in _RENAMED.items():
-        if old in given and new in own:
-            if new in given:
+        if old in options and new in supported:
+            if new in options:
                 raise UsageError(f"{name}() got both {old}= and {new}=, which are the same: remove one")
-            given[new] = _value_of(old, given.pop(old))
+            options[new] = _value_of(old, options.pop(old))
     read = explains_calls(**{**_REMEDIES, **_BY_READER[name]})(reader)
-    rows = _read_csv(read, arguments, given, **of_csv) if is_csv else read(*arguments, **given)
-    return _applied(name, rows, **afterwards)
+    rows = _read_csv(read, arguments, options, **csv_options) if is_csv else read(*arguments, **options)
+    return _applied(name, rows, **post_read_options)
 
 
 def types_translated(types: Any) -> dict[str, str]:
-    """Returns types by column as mrcore calls them. Those of Polars, NumPy and Arrow are known by their names.
+    """Returns mrcore's type name for each column. Polars, NumPy and Arrow types are recognized by name.
 
     Raises:
-        UsageError: they are not given by column.
+        UsageError: ``types`` is neither a mapping nor an Arrow schema.
     """
     if hasattr(types, "names") and hasattr(types, "types"):  # a schema of pyarrow
         types = dict(zip(types.names, types.types, strict=True))
@@ -153,18 +153,23 @@ def types_translated(types: Any) -> dict[str, str]:
 
 
 def _type_of(kind: Any) -> str:
-    """Returns the name of a type; that of an unknown one is left for the reader to refuse."""
+    """Returns mrcore's name for a type. An unknown type keeps its name, for the reader to reject."""
     name = types_of({"": kind})[""] if isinstance(kind, str | type) else kind
     name = getattr(name, "__name__", None) or str(name)
     if not isinstance(kind, str) and name.startswith(("Decimal", "decimal")) and hasattr(kind, "precision"):
         return f"decimal({kind.scale})"
     if not isinstance(kind, str) and name.startswith(("Datetime", "timestamp", "List", "list", "Struct", "struct")):
         return "timestamp" if name.startswith(("Datetime", "timestamp")) else "json"
-    is_wide = name == "uint64" and isinstance(kind, str)  # a type of Parquet's schemas
-    return name if is_wide else next((own for own, other in _OTHER_TYPES.items() if re.fullmatch(other, name)), name)
+    is_wide = name == "uint64" and isinstance(kind, str)  # the string "uint64" is a type of its own in Parquet schemas
+    return (
+        name
+        if is_wide
+        else next((mrcore_name for mrcore_name, pattern in _OTHER_TYPES.items() if re.fullmatch(pattern, name)), name)
+    )
 
 
 def _value_of(argument: str, value: Any) -> Any:
+    """Converts the value of a Polars argument to the form that the equivalent mrcore argument takes."""
     if argument == "null_values" and isinstance(value, Mapping):
         raise UsageError("null_values cannot differ by column: write nulls=['NA'], which holds for all columns")
     if argument == "null_values":
@@ -183,7 +188,12 @@ def _read_csv(
     infer_schema: bool = True,
     decimal_comma: bool = False,
 ) -> Dataset[Any]:
-    """Reads CSV with options that depend on its columns. For these, it looks at the files twice."""
+    """Reads CSV with Polars options. If they depend on the columns, it samples the files a first time to find those.
+
+    Args:
+        given: the keyword arguments for ``read``.
+        numbers_columns: name the columns ``column_0``, ``column_1`` and so on.
+    """
     if decimal_comma:
         given["decimal"] = ","
     if new_columns is not None:
@@ -196,27 +206,27 @@ def _read_csv(
     with rewritten_notes(lambda text: ""):
         table: Any = read(*arguments, **{**given, "types": None, "follow": False}).plan
     columns = [column for column in table.columns if not column.in_path]
-    names = [f"column_{at}" if numbers_columns else column.name for at, column in enumerate(columns)]
-    found = ["string"] * len(names) if not infer_schema else _dates_in(table, columns) if try_parse_dates else []
-    types = {name: kind for name, kind in zip(names, found, strict=False) if kind}
+    names = [f"column_{index}" if numbers_columns else column.name for index, column in enumerate(columns)]
+    column_types = ["string"] * len(names) if not infer_schema else _dates_in(table, columns) if try_parse_dates else []
+    types = {name: kind for name, kind in zip(names, column_types, strict=False) if kind}
     types |= types_translated(given.get("types") or {})
     return read(table.paths, **{**given, "types": types, **({"header": names} if numbers_columns else {})})
 
 
 def _dates_in(table: Any, columns: Sequence[Any]) -> list[str]:
-    """Returns ``date`` or ``timestamp`` for each column whose first values are such, in digits; else an empty text."""
+    """Returns a type per column: ``date`` or ``timestamp`` if its sampled text has that form in digits, or ``""``."""
     from mrcore.formats.discovery.inputs import find_inputs
     from mrcore.formats.schemas.column_sample import texts_of
 
-    texts = [column for column in columns if column.type == "string"]
-    inputs = find_inputs(table.paths, raw=table.raw, look=True)[: DATE_FILES if texts else 0]
-    batches = [batch for source in inputs for batch in texts_of(source, table.form, texts, DATE_BYTES)]
-    found = {}
-    for at, column in enumerate(texts):
-        values = [text for text in itertools.chain.from_iterable(batch[at] for batch in batches) if text]
+    text_columns = [column for column in columns if column.type == "string"]
+    inputs = find_inputs(table.paths, raw=table.raw, look=True)[: DATE_FILES if text_columns else 0]
+    batches = [batch for source in inputs for batch in texts_of(source, table.form, text_columns, DATE_BYTES)]
+    time_types = {}
+    for index, column in enumerate(text_columns):
+        values = [text for text in itertools.chain.from_iterable(batch[index] for batch in batches) if text]
         if values and all(map(re.compile(_TIMESTAMP).fullmatch, values)):
-            found[column.name] = "date" if all(map(re.compile(_DATE).fullmatch, values)) else "timestamp"
-    return [found.get(column.name, "") for column in columns]
+            time_types[column.name] = "date" if all(map(re.compile(_DATE).fullmatch, values)) else "timestamp"
+    return [time_types.get(column.name, "") for column in columns]
 
 
 def _applied(
@@ -228,14 +238,17 @@ def _applied(
     row_index_name: str | None = None,
     row_index_offset: int = 0,
 ) -> Dataset[Any]:
+    """Applies the Polars options that select columns, limit rows or add a row index after the reader ``name``."""
     if columns is not None:
         from mrcore.plan.properties import columns_of
 
         names = [column.name for column in columns_of(rows.plan) or ()]
         chosen = [columns] if isinstance(columns, str) or not isinstance(columns, Sequence) else columns
-        if wrong := [one for one in chosen if not isinstance(one, str) and one not in range(len(names))]:
-            raise UsageError(f"{name}(): columns= needs names, or indices below {len(names)}, got {wrong[0]!r}")
-        rows = rows.select(*[one if isinstance(one, str) else names[one] for one in chosen])
+        if invalid := [
+            selector for selector in chosen if not isinstance(selector, str) and selector not in range(len(names))
+        ]:
+            raise UsageError(f"{name}(): columns= needs names, or indices below {len(names)}, got {invalid[0]!r}")
+        rows = rows.select(*[selector if isinstance(selector, str) else names[selector] for selector in chosen])
     if n_rows is not None:
         rows = rows.limit(whole_number(n_rows, 0, "n_rows"))
     return rows if row_index_name is None else rows.with_row_index(row_index_name, row_index_offset)

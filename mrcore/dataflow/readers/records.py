@@ -1,4 +1,4 @@
-"""The sources of text whose elements are no lines: records that end with a delimiter, and whole files."""
+"""Text sources whose elements are not lines: records that end with a delimiter, and whole files."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from mrcore.formats.discovery.paths import Paths
 
-DELIMITER_BYTES_MAX = 1024  # twice as many must fit well into the window in which a task looks for its first record
+DELIMITER_BYTES_MAX = 1024  # twice this size must fit easily in the window that a task scans for its first record
 
 
 def delimited_records(
@@ -38,7 +38,7 @@ def delimited_records(
     if not isinstance(delimiter, bytes) or not 0 < len(delimiter) <= DELIMITER_BYTES_MAX:
         remedy = "such as '\\n\\n'; mr.read_whole_files() does not divide files"
         raise UsageError(f"delimiter={delimiter!r:.80}: write text of 1 to {DELIMITER_BYTES_MAX:,} bytes, {remedy}")
-    # A delimiter whose only LF is its first byte is found in a file with CR LF as it is.
+    # If the only LF is the delimiter's first byte, it already matches in a file with CR LF line ends.
     takes_crlf = bool(crlf) and b"\n" in delimiter[1:] and b"\r" not in delimiter
     scan = nodes.DelimitedScan(paths, raw=raw, delimiter=delimiter, takes_crlf=takes_crlf)
     return nodes.Apply(scan, "map", Record(encoding, errors))
@@ -68,11 +68,11 @@ def read_whole_files(
 ) -> Dataset[Any]:
     """Returns a dataset with a ``(path, content)`` pair for each file, in the order of :func:`read_text`.
 
-    A path begins as in ``paths``. A file of more than 128 MiB follows the executor's ``skip_bad``. For rows, and for
-    the corpus steps, use :func:`read_documents`.
+    Each path starts as it was given in ``paths``. A file larger than 128 MiB counts as a bad record for the executor's
+    ``skip_bad``. For rows, and for the corpus steps, use :func:`read_documents`.
 
     Args:
-        encoding: any that Python knows. None: the contents are bytes.
+        encoding: any encoding that Python supports. None: the contents are bytes.
         paths, errors, all_files: as for :func:`read_text`.
         compression: ``"auto"`` decompresses files, and ``"none"`` reads all bytes as they are.
 
@@ -90,6 +90,6 @@ def read_whole_files(
             codecs.lookup(encoding)
         except (LookupError, TypeError):
             raise UsageError(f"not a text encoding: {encoding!r}: use one such as 'utf-8', or None for bytes") from None
-        decoding_of(encoding, errors)  # which checks the second
+        decoding_of(encoding, errors)  # validates errors=
     files = extracted(paths_of(paths), "files", all_files=all_files, raw=is_raw(compression), is_verbatim=True)
     return Dataset(nodes.Apply(files, "map", FileContent(encoding, errors)))
