@@ -1,6 +1,6 @@
-"""The sources of datasets: text files, and objects of the program.
+"""The main dataset sources: ``read_text()``, ``read_csv()`` and the other file readers, and ``from_items()``.
 
-Where workers start early, they do so before this process loads what makes a dataset.
+Imports are postponed so that workers which start early can do so before this process loads the dataset code.
 """
 
 from __future__ import annotations
@@ -33,8 +33,8 @@ ReaderT = TypeVar("ReaderT", bound="Callable[..., Any]")
 
 
 def _reader(function: ReaderT) -> ReaderT:
-    """Lets a reader take the arguments of Polars, and name its own arguments in messages instead of flags."""
-    own = {"paths", *function.__kwdefaults__}  # type: ignore[misc]
+    """Decorates a reader to accept Polars arguments, and to name Python arguments, not CLI flags, in messages."""
+    supported = {"paths", *function.__kwdefaults__}  # type: ignore[misc]
 
     @functools.wraps(function)
     def read(*arguments: Any, **keywords: Any) -> Any:
@@ -42,8 +42,8 @@ def _reader(function: ReaderT) -> ReaderT:
             warn("header=None detects whether there is a header, unlike in pandas: write header=False if there is none")
         try:
             with rewritten_notes(_as_arguments):
-                is_of_polars = keywords.get("encoding") == "utf8-lossy" or keywords.get("infer_schema_length") == 0
-                if len(arguments) == 1 and own.issuperset(keywords) and not is_of_polars:
+                has_polars_value = keywords.get("encoding") == "utf8-lossy" or keywords.get("infer_schema_length") == 0
+                if len(arguments) == 1 and supported.issuperset(keywords) and not has_polars_value:
                     return function(*arguments, **keywords)
                 from mrcore.dataflow.readers.reader_arguments import read_translated
 
@@ -58,6 +58,7 @@ def _reader(function: ReaderT) -> ReaderT:
 
 
 def _as_arguments(text: str) -> str:
+    """Replaces the command-line flags in a message with the equivalent Python arguments."""
     from mrcore.plan.reader_flags import as_arguments
 
     return as_arguments(text)
@@ -116,17 +117,19 @@ def read_text(
     ``utf-8-sig``.
 
     Args:
-        paths: a file, a folder with its subfolders, a glob pattern, ``-`` for standard input, or a list of these.
-        encoding: of the text. With it, lines, words and n-grams are str; without it, they are bytes, which need not be
-            valid UTF-8. With an encoding, invalid text is an error, unless native code writes it straight to files.
-        errors: what becomes of bytes that are not in the encoding, as for ``bytes.decode``: ``"strict"`` fails the job,
-            ``"replace"`` reads U+FFFD, and ``"ignore"`` drops them. The last two imply UTF-8 if no encoding is given.
-            With them, each line must fit in memory, and ``sort()`` runs in Python; counts and indexes stay native and
-            parallel.
+        paths: a file, a directory with its subdirectories, a glob pattern, ``-`` for standard input, or a list of
+            these.
+        encoding: the encoding of the text. With it, lines, words and n-grams are str; without it, they are bytes, which
+            need not be valid UTF-8. With an encoding, invalid text is an error, unless native code writes it straight
+            to files.
+        errors: how to handle bytes that are invalid in the encoding, as for ``bytes.decode``: ``"strict"`` fails the
+            job, ``"replace"`` reads U+FFFD, and ``"ignore"`` drops them. The last two imply UTF-8 if no encoding is
+            given. With them, each line must fit in memory, and ``sort()`` runs in Python; counts and indexes stay
+            native and parallel.
         compression: ``"auto"`` decompresses files, reads text with a byte order mark of UTF-16 or UTF-32 as
             UTF-8, and refuses formats such as Parquet and PDF; ``"none"`` reads all bytes as they are.
         follow: follow growing files and new ones: ``words().count().changes()`` emits the updates.
-        all_files: in folders and patterns, also read bookkeeping such as ``.git``, ``_temporary`` and ``*.crc``.
+        all_files: in directories and patterns, also read bookkeeping such as ``.git``, ``_temporary`` and ``*.crc``.
         delimiter: ends a record in place of LF, such as ``"\n\n"`` for paragraphs or ``"\0"``; up to 1,024 bytes.
             The records of a file are those of ``split(delimiter)``, without an empty last one. Steps on them run in
             Python, one task reads each compressed file, and ``follow`` is refused.
@@ -146,27 +149,29 @@ def read_text(
         6
     """
     decoding = ""
-    stated = encoding
+    user_encoding = encoding
     if encoding is not None or errors != "strict":
         from mrcore.formats.text.encodings import check_encoding, decoding_of, is_signed
 
         encoding = "utf-8" if encoding is None else encoding
         check_encoding(encoding)
         if (decoding := decoding_of(encoding, errors)) and not is_signed(encoding):
-            encoding = "utf-8"  # which tasks make of the text before they find its keys
+            encoding = "utf-8"  # tasks transcode the text to UTF-8 before they extract its keys
     from mrcore.formats.codecs.compressed import is_raw
     from mrcore.plan.nodes import Scan
 
     if follow:
         from mrcore.plan.nodes import FollowedScan as Scan
-    found = _held(paths, "text", follow=follow) or text_paths(paths_of(paths), all_files=all_files)
+    input_paths = _held(paths, "text", follow=follow) or text_paths(paths_of(paths), all_files=all_files)
     if delimiter not in ("\n", b"\n"):
         from mrcore.dataflow.readers.records import delimited_records
 
         raw = is_raw(compression)
-        return _dataset(delimited_records(found, delimiter, stated, errors, raw=raw, follow=follow, crlf=crlf))
-    found.decoding = decoding
-    return _dataset(Scan(found, encoding, is_raw(compression)))
+        return _dataset(
+            delimited_records(input_paths, delimiter, user_encoding, errors, raw=raw, follow=follow, crlf=crlf)
+        )
+    input_paths.decoding = decoding
+    return _dataset(Scan(input_paths, encoding, is_raw(compression)))
 
 
 @_reader
@@ -201,10 +206,10 @@ def read_csv(
     """Returns a dataset of the rows of CSV files: dicts keyed by column name.
 
     It immediately samples the first MiB of each file to infer the dialect and the schema. Options that are None are
-    detected, and a line on standard error says what differs from plain CSV. A column is ``int`` if all sampled values
-    are ints, ``float`` if all are numbers, and otherwise ``string``. If a later value has another type, the job starts
-    again with the types of all rows, and a note says so; the dataset's own :attr:`~Dataset.schema` stays. The job fails
-    instead if it reads a pipe, or may have delivered a row or passed one to a function.
+    detected, and a line on standard error reports what differs from plain CSV. A column is ``int`` if all sampled
+    values are ints, ``float`` if all are numbers, and otherwise ``string``. If a later value has another type, the job
+    prints a note and restarts with types inferred from all rows; the dataset's own :attr:`~Dataset.schema` does not
+    change. The job fails instead if it reads a pipe, or may already have delivered a row or passed one to a function.
 
     These arguments of Polars work too: ``separator``, ``quote_char``, ``comment_prefix``, ``skip_rows``,
     ``null_values``, ``decimal_comma``, ``has_header``, ``new_columns``, ``schema_overrides``, ``infer_schema``,
@@ -214,10 +219,11 @@ def read_csv(
     where Polars goes by position. Arguments that only tune Polars, such as ``low_memory``, have no effect.
 
     Args:
-        paths: a file, a folder with its subfolders, a glob pattern, or a list. An open file, such
-            as an ``io.StringIO``, is copied to ``$TMPDIR``.
-        header: whether the first line holds the column names; or the names, for files without a header. None: the first
-            line is a row if it has a number or a time in each column of these, and the columns are ``c1``, ``c2``, ...
+        paths: a file, a directory with its subdirectories, a glob pattern, or a list. An open file, such as an
+            ``io.StringIO``, is copied to ``$TMPDIR``.
+        header: whether the first line holds the column names; or the names, for files without a header. With None, the
+            first line is data if it has a number or a time in every column of numbers or times. The columns are then
+            named ``c1``, ``c2``, ...
         delimiter: a single ASCII character. A comma, a semicolon, TAB, ``|``, ``^`` and Ctrl-A are detected.
         quote: a single ASCII character, by default ``"``; empty if quotes have no meaning.
         nulls: strings that mean null when unquoted, such as ``NA``. An empty field is always null.
@@ -226,7 +232,7 @@ def read_csv(
         schema: all columns with their types, which disables inference: a dict of types, such
             as ``{"id": int}``; a file that ``mrcore schema`` has printed; or text, such as ``"id int, amount float"``.
             Rows have only these columns.
-        encoding: of the files, such as ``cp1252`` or ``utf-16``. One process transcodes each file.
+        encoding: the encoding of the files, such as ``cp1252`` or ``utf-16``. One process transcodes each file.
         errors: as for :func:`read_text`, but not with ``follow``.
         fill: pad rows that have too few fields with nulls, instead of failing.
         skip_lines: the number of lines to skip at the start of each file, before the header.
@@ -241,17 +247,17 @@ def read_csv(
         compression: as for :func:`read_text`.
         follow: follow growing files and new ones. The dataset is then an unbounded stream: it needs a ``window()`` and
             a sink with ``state=``.
-        all_files: in folders and patterns, also read READMEs, and names that begin with ``.`` or ``_``.
-        hive_partitioning: which folders ``name=value`` are columns. None: those below a folder that is named, and those
-            in a pattern; True: all in the paths; False: none.
+        all_files: in directories and patterns, also read READMEs, and names that begin with ``.`` or ``_``.
+        hive_partitioning: which ``name=value`` directories become columns. None: the ones below a given directory or in
+            a pattern; True: all in the paths; False: none.
         infer_schema_length: None: infer the types from all rows, which reads the files once more and copies a pipe to
             ``$TMPDIR``. 0: all columns are strings. Any other number, and None with ``follow``, samples the first MiB.
-        union_by_name: files may have different columns. Rows have those of all files, and null where a file lacks one.
-            Not with ``follow``.
+        union_by_name: allow files with different columns. Rows have the columns of all files, with null where a file
+            lacks a column. It cannot be combined with ``follow``.
 
     Raises:
         UsageError: an argument is invalid.
-        InputError: a file cannot be read, is empty, or has other columns.
+        InputError: a file cannot be read, is empty, or has different columns.
 
     Example:
         >>> mr.read_csv("sales.csv", types={"amount": "decimal(2)"}).head(2).show()
@@ -262,15 +268,15 @@ def read_csv(
         >>> mr.read_csv("visits.txt", delimiter=" ", header=["user", "page", "seconds"]).take(1)
         [{'user': 'ann', 'page': '/home', 'seconds': 120}]
     """
-    found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
-    found.infers_all = infer_schema_length is None and not follow
-    found.unites_columns = bool(union_by_name)
-    start_for_native(found)
+    input_paths = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    input_paths.infers_all = infer_schema_length is None and not follow
+    input_paths.unites_columns = bool(union_by_name)
+    start_for_native(input_paths)
     from mrcore.formats.codecs.compressed import is_raw
     from mrcore.formats.csv.csv_dialect import CsvOptions
     from mrcore.plan.tables import csv_table
 
-    if str(header).isdigit():  # the number of its line, as in pandas
+    if str(header).isdigit():  # the line number of the header, as in pandas
         remedy = f"header=True, skip_lines={header}" if header else "header=True"
         raise UsageError(f"header={header}: write {remedy}, or header=False for files without a header line")
     if not _is_list(nulls) or not (isinstance(header, bool | None) or _is_list(header)):
@@ -297,11 +303,13 @@ def read_csv(
         detect,
         errors,
     )
-    stated = _types(types)
+    declared_types = _types(types)
     raw = is_raw(compression)
-    infer = functools.partial(csv_table, options=options, types=stated, raw=raw, schema=_given(schema), may_grow=follow)
-    said = {name: value for name, value in options._asdict().items() if value != getattr(CsvOptions(), name)}
-    return _table(found, infer, "csv", stated, said, is_stated=schema is not None, raw=raw)
+    infer = functools.partial(
+        csv_table, options=options, types=declared_types, raw=raw, schema=_given(schema), may_grow=follow
+    )
+    format_options = {name: value for name, value in options._asdict().items() if value != getattr(CsvOptions(), name)}
+    return _table(input_paths, infer, "csv", declared_types, format_options, is_stated=schema is not None, raw=raw)
 
 
 @_reader
@@ -334,16 +342,16 @@ def read_jsonl(
     wins. In other keys, only brackets, quotes and the spelling of numbers and literals are checked. In a stream whose
     rows pass through Python before a window, put ``select`` before ``with_time`` to read fewer keys.
 
-    If the sample has over 20,000 distinct keys, or over 1,000 of which the average row has under 1%, the keys are taken
-    for data, and only those in at least 1% of the rows become columns. ``distinct()`` keeps keys outside the schema and
-    puts their rows last; a ``schema`` saves it a pass.
+    If the sample has over 20,000 distinct keys, or over 1,000 of which the average row has under 1%, the keys are
+    treated as data, and only keys in at least 1% of the rows become columns. ``distinct()`` keeps keys outside the
+    schema and puts their rows last; a ``schema`` saves it a pass.
 
     As a key, a ``json`` column is compared in Python: ``0``, ``false`` and ``"0"`` differ, ``1`` equals ``1.0``, and
-    booleans sort before numbers, and these before strings. Where it is used as numbers, markers such as ``"NA"`` are
+    booleans sort first, then numbers, then strings. If the column is used as numbers, markers such as ``"NA"`` become
     null, with a note, and other values are errors.
 
     Args:
-        paths: a file, a folder with its subfolders, a glob pattern, or a list.
+        paths: a file, a directory with its subdirectories, a glob pattern, or a list.
         types: types by column, overriding inference, as for :func:`read_csv`. Dates and timestamps are
             strings in JSON, and bytes are base64. A column of type ``string`` takes each value as it is written; one of
             type ``json`` takes values of any type.
@@ -365,20 +373,26 @@ def read_jsonl(
         >>> events.group_by("user.country").agg(mr.col("amount").sum()).collect()
         [{'user.country': 'DE', 'amount': 52.5}, {'user.country': 'FR', 'amount': 7.25}]
     """
-    found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
-    found.infers_all = infer_schema_length is None and not follow
-    start_for_native(found)
+    input_paths = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    input_paths.infers_all = infer_schema_length is None and not follow
+    start_for_native(input_paths)
     from mrcore.formats.codecs.compressed import is_raw
     from mrcore.plan.tables import json_table
 
-    stated = _types(types)
+    declared_types = _types(types)
     raw = is_raw(compression)
     nulls = (nulls,) if isinstance(nulls, str) else tuple(nulls)
     infer = functools.partial(
-        json_table, types=stated, raw=raw, schema=_given(schema), may_grow=follow, duplicates=duplicates, nulls=nulls
+        json_table,
+        types=declared_types,
+        raw=raw,
+        schema=_given(schema),
+        may_grow=follow,
+        duplicates=duplicates,
+        nulls=nulls,
     )
-    said = {"duplicates": duplicates, "nulls": nulls}
-    return _table(found, infer, "jsonl", stated, said, is_stated=schema is not None, raw=raw)
+    format_options = {"duplicates": duplicates, "nulls": nulls}
+    return _table(input_paths, infer, "jsonl", declared_types, format_options, is_stated=schema is not None, raw=raw)
 
 
 @_reader
@@ -405,39 +419,41 @@ def read_parquet(
     statistics, this call scans the column to decide.
 
     Args:
-        paths: a file, a folder with its subfolders, a glob pattern, or a list. Their columns are merged by name.
-        schema: as for :func:`read_csv`. Beside the type that the files have, ints may be ``float``, ``string``,
-            ``uint64`` or a decimal; decimals ``float`` or any decimal that fits; dates ``timestamp``; strings, UUIDs
-            and intervals ``string`` or ``binary``; and binary ``string``.
+        paths: a file, a directory with its subdirectories, a glob pattern, or a list. Columns are merged by name.
+        schema: as for :func:`read_csv`. In addition to their stored type, ints may be read as ``float``, ``string``,
+            ``uint64`` or a decimal; decimals as ``float`` or any decimal that fits; dates as ``timestamp``; strings,
+            UUIDs and intervals as ``string`` or ``binary``; and binary as ``string``.
         follow: read each new file once it is complete. Otherwise as for :func:`read_csv`.
         all_files, hive_partitioning: as for :func:`read_csv`.
-        pandas_index: a named ``RangeIndex``, which pandas stores only in the metadata, is the last column. It is called
-            ``__index_level_0__`` if a column has its name. An index without a name is left out, with a note unless it
-            counts from 0, and so is one whose length differs from the file's.
-        clip_dates: read dates and timestamps outside the years 1 to 9999, such as ``infinity``, as the first or the
-            last one of these years, instead of failing. In nanoseconds, ``infinity`` is stored as a valid time of the
-            year 2262, and is read as that.
+        pandas_index: add a named ``RangeIndex``, which pandas stores only in the metadata, as the last column. It is
+            called ``__index_level_0__`` if a column has its name. An index without a name is left out, with a note
+            unless it counts from 0. So is an index whose length differs from the file's.
+        clip_dates: clamp dates and timestamps outside the years 1 to 9999, such as ``infinity``, to that range instead
+            of failing. In nanoseconds, ``infinity`` is stored as a valid time in the year 2262, and is read as that
+            time.
         use_statistics: skip row groups by their statistics, where the program that wrote the file is known to get
             them right. False: ignore all statistics.
-        rebase_dates: for files that Spark wrote in its legacy Julian calendar. ``"auto"`` reads the times that Spark
-            meant, and fails at a timestamp before 1900 unless the file's time zone is UTC; ``"utc"`` assumes that it
-            is; ``"off"`` reads the times as they are stored. Spark names its time zone from version 3.2 on. With
-            ``"utc"``, times of another zone are off by the change of its offset since then.
-        union_by_name: merge the columns of all objects in a store, not those of a sample. Files are always merged.
+        rebase_dates: how to read files that Spark wrote in its legacy Julian calendar. ``"auto"`` reads the times that
+            Spark meant, and fails at a timestamp before 1900 unless the file's time zone is UTC; ``"utc"`` assumes that
+            the zone is UTC; ``"off"`` reads the times as they are stored. Spark records its time zone from version 3.2
+            on. With ``"utc"``, a time in another zone is off by the amount that the zone's offset has changed since
+            that time.
+        union_by_name: in an object store, merge the columns of all objects instead of a sample. The columns of local
+            files are always merged.
 
     Raises:
         UsageError: the files need pyarrow, which is missing.
-        InputError: a file cannot be read, is damaged, or has a type that conflicts with another file's.
+        InputError: a file cannot be read, is corrupt, or has a type that conflicts with another file's.
 
     Example:
         >>> result = mr.read_csv("sales.csv").write_parquet("sales.parquet")
         >>> mr.read_parquet("sales.parquet").filter(year=2026).select("amount").collect()
         [{'amount': 12.5}, {'amount': 8.0}]
     """
-    found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
-    found.unites_columns = bool(union_by_name)
+    input_paths = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    input_paths.unites_columns = bool(union_by_name)
     return _columnar(
-        found,
+        input_paths,
         "parquet",
         schema,
         pandas_index=pandas_index,
@@ -459,7 +475,7 @@ def read_ipc(
     clip_dates: bool = False,
     union_by_name: bool = False,
 ) -> Dataset[dict[str, Any]]:
-    """Returns a dataset of the rows of Arrow files, which are also called Feather, and of streams in files.
+    """Returns a dataset of the rows of Arrow IPC files (Feather), in the file format or the streaming format.
 
     Large files are mapped into memory. Arguments and errors are those of :func:`read_parquet`.
 
@@ -468,9 +484,9 @@ def read_ipc(
         >>> mr.read_ipc("sales.arrow").take(1)
         [{'country': 'DE', 'year': 2025, 'amount': 40.0}]
     """
-    found = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
-    found.unites_columns = bool(union_by_name)
-    return _columnar(found, "arrow", schema, pandas_index=pandas_index, clip_dates=clip_dates)
+    input_paths = _table_paths(paths, all_files=all_files, hive_partitioning=hive_partitioning, follow=follow)
+    input_paths.unites_columns = bool(union_by_name)
+    return _columnar(input_paths, "arrow", schema, pandas_index=pandas_index, clip_dates=clip_dates)
 
 
 @_reader
@@ -478,7 +494,7 @@ def read_files(
     paths: Path | Iterable[Path],
     *,
     format: str | None = None,  # noqa: A002
-    schema: Schema | None = None,  # as --format
+    schema: Schema | None = None,
     follow: bool = False,
     all_files: bool = False,
     hive_partitioning: bool | None = None,
@@ -506,19 +522,23 @@ def read_files(
     """
     from mrcore.formats.table_formats import check_format, format_of
 
-    how: dict[str, Any] = {"all_files": all_files, "hive_partitioning": hive_partitioning, "follow": follow}
-    found = _table_paths(paths, **how)
-    found.is_quiet = True
-    start_for_objects(found, ROWS)
-    name = format_of(found, raw=False) if format is None else check_format(format)
-    found.is_quiet = False
+    path_options: dict[str, Any] = {"all_files": all_files, "hive_partitioning": hive_partitioning, "follow": follow}
+    input_paths = _table_paths(paths, **path_options)
+    input_paths.is_quiet = True
+    start_for_objects(input_paths, ROWS)
+    name = format_of(input_paths, raw=False) if format is None else check_format(format)
+    input_paths.is_quiet = False
     if name == "csv":
         return read_csv(
-            found, schema=schema, infer_schema_length=infer_schema_length, union_by_name=union_by_name, **how
+            input_paths,
+            schema=schema,
+            infer_schema_length=infer_schema_length,
+            union_by_name=union_by_name,
+            **path_options,
         )
     if name == "jsonl":
-        return read_jsonl(found, schema=schema, infer_schema_length=infer_schema_length, **how)
-    columnar_paths = _table_paths(found, **how)
+        return read_jsonl(input_paths, schema=schema, infer_schema_length=infer_schema_length, **path_options)
+    columnar_paths = _table_paths(input_paths, **path_options)
     columnar_paths.unites_columns = bool(union_by_name)
     return _columnar(
         columnar_paths,
@@ -531,7 +551,7 @@ def read_files(
     )
 
 
-# The names that Polars has. All readers are lazy.
+# Aliases for compatibility with Polars. All readers are lazy.
 scan_csv = read_csv
 scan_ipc = read_ipc
 scan_parquet = read_parquet
@@ -541,18 +561,21 @@ scan_ndjson = read_jsonl
 
 
 def _is_list(value: object) -> bool:
+    """Whether a value is an iterable other than str or bytes."""
     return hasattr(value, "__iter__") and not isinstance(value, str | bytes)
 
 
 def _table_paths(paths: Any, *, all_files: bool, hive_partitioning: bool | None, follow: bool) -> Paths:
+    """Converts the first argument of a table reader, which is paths or an open file, to :class:`Paths`."""
     return _held(paths, "table", follow=follow) or table_paths(
         paths_of(paths), all_files=all_files, hive_partitioning=hive_partitioning, follow=follow
     )
 
 
 def _held(source: Any, reader: Reader, *, follow: bool) -> Paths | None:
-    """Returns the path of a copy of an open file; None if the source is paths."""
-    if isinstance(source, Paths) and (hasattr(source, "folder") or source.copies):  # one reader has called another
+    """Copies an open file to a temporary file and returns its path. Returns None if ``source`` is ordinary paths."""
+    # Already copied by a reader that called this one.
+    if isinstance(source, Paths) and (hasattr(source, "folder") or source.copies):
         return source
     if not hasattr(source, "read") or isinstance(source, os.PathLike):
         return None
@@ -570,12 +593,12 @@ def _columnar(paths: Paths, name: str, schema: Schema | None, **options: Any) ->
     from mrcore.plan.tables import columnar_table
 
     form = columnar_form(name, **options)
-    # A stream's state keeps these arguments, and earlier releases kept none.
-    said = {} if form == columnar_form(name) else options
+    # A stream's state saves these arguments. Earlier releases saved none, so the defaults must be saved as none.
+    format_options = {} if form == columnar_form(name) else options
     infer = functools.partial(
         columnar_table, form=form, find=find_columns, schema=_given(schema), may_grow=paths.is_followed
     )
-    return _table(paths, infer, name, {}, said, is_stated=schema is not None)
+    return _table(paths, infer, name, {}, format_options, is_stated=schema is not None)
 
 
 def _table(
@@ -583,25 +606,34 @@ def _table(
     infer: Callable[[Paths], Table],
     form: str,
     types: Mapping[str, str],
-    said: Mapping[str, object],
+    format_options: Mapping[str, object],
     *,
     is_stated: bool,
     raw: bool = False,
 ) -> Dataset[dict[str, Any]]:
-    """Returns the dataset of a reader. ``said`` has its arguments that say how files hold rows."""
+    """Returns the dataset of a table reader, for bounded or followed files.
+
+    Args:
+        infer: builds the table's plan node from the paths.
+        form: the name of the file format.
+        types: the column types that the user declared.
+        format_options: the reader's arguments that affect parsing. A stream saves them in its state.
+        is_stated: whether the user declared the whole schema.
+    """
     if not paths.is_followed:
         start_for_objects(paths, ROWS if form in ("csv", "jsonl") else COLUMNAR)
         if form not in ("csv", "jsonl") or is_stated or paths.infers_all:
             return _bounded_table(paths, infer, types)
         from mrcore.plan.widening import Inference
 
+        # The schema comes from a sample, so record how to infer it from all rows if a job fails on it.
         inference = Inference(infer)
         rows = _bounded_table(paths, inference.from_sample, types)
         record(rows, Call(_bounded_table, (paths, inference.from_all_rows, types), {}, inference))
         return rows
     from mrcore.dataflow.readers.followed_tables import InferredTable, followed
 
-    arguments = repr([*sorted(types.items()), *said.items()])
+    arguments = repr([*sorted(types.items()), *format_options.items()])
     if not is_stated:
         return InferredTable(paths, functools.partial(infer, paths), form, types, arguments, raw=raw).dataset()
     table = infer(paths)
@@ -609,6 +641,7 @@ def _table(
 
 
 def _bounded_table(paths: Paths, infer: Callable[[Paths], Table], types: Mapping[str, str]) -> Dataset[Any]:
+    """Returns the dataset of a table that is not followed. For URLs, schema inference may be postponed."""
     if paths and all(map(is_url, paths)):
         from mrcore.dataflow.readers.partitioned_rows import read_objects
 
@@ -617,10 +650,12 @@ def _bounded_table(paths: Paths, infer: Callable[[Paths], Table], types: Mapping
 
 
 def _given(schema: Schema | None) -> Any:
+    """Normalizes a ``schema`` argument: a mapping gets mrcore's type names, and a path, text or None is unchanged."""
     return schema if isinstance(schema, str | bytes | os.PathLike | None) else _types(schema)
 
 
 def _types(types: Any) -> dict[str, str]:
+    """Returns mrcore's type name for each column in ``types``. None gives an empty dict."""
     if types is None:
         return {}
     from mrcore.dataflow.readers.reader_arguments import types_translated
@@ -639,12 +674,12 @@ def from_items(items: Iterable[T]) -> Dataset[T]:
         [0, 1, 4, 9, 16]
     """
     try:
-        each = iter(items)
+        iterator = iter(items)
     except TypeError:
         raise UsageError(f"from_items() needs an iterable, got {items!r}: pass a list of the items") from None
     from mrcore.plan.nodes import Items
 
-    return _dataset(Items(tuple(each)))
+    return _dataset(Items(tuple(iterator)))
 
 
 def _dataset(node: Node) -> Dataset[Any]:

@@ -1,4 +1,6 @@
-"""Lets a stream that goes on read its input as it did when it began.
+"""Rewrites the plan of a resumed stream so that it behaves as it did when it first started.
+
+Its input may now infer different columns, and a newer release may plan the same program differently.
 
 See :mod:`mrcore.streaming.planner.begun_columns`.
 """
@@ -48,38 +50,40 @@ if TYPE_CHECKING:
     from mrcore.streaming.program import Output, Program
     from mrcore.streaming.runner.state_folder import Identity
 
-_PARSES_SINCE = 3  # the version of the state
+# The first state version with each behavior. A stream that began with an earlier version keeps the old behavior.
+_PARSES_SINCE = 3
 _LOGICAL_TYPES_SINCE = 5
 _COMPARES_TIMES_SINCE = 7
 _TYPED_FIELDS_SINCE = 8
 _AGGREGATES_ROWS_SINCE = 8
 
 
-def as_begun(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade: bool = False) -> Sequence[Sink]:
-    """Returns the ends of a stream with the columns that its state has; as they are, if it has no others.
+def as_begun(sinks: Sequence[Sink], state: bytes, identity: Identity, *, is_upgrade: bool = False) -> Sequence[Sink]:
+    """Returns the sinks of a resumed stream, rewritten to use the columns and semantics recorded in its state.
 
-    An upgrade may read further columns, and those whose type the user states get that type.
+    An upgrade may read additional columns, and a column whose type the user declares gets that type.
     """
-    if (begun.began or begun.version) < _AGGREGATES_ROWS_SINCE:  # first, because rebuilt nodes lose their old plans
+    # This must come first, because rebuilding a node drops the old plan attached to it.
+    if (identity.began or identity.version) < _AGGREGATES_ROWS_SINCE:
         sinks = [_aggregating_keys(sink, state) for sink in sinks]
-    sinks = [sink._replace(end=with_begun_folding(sink.end, begun)) for sink in sinks]
-    if len(sinks) == len(begun.program.ends):
-        sinks = [_with_begun_form(sink, files) for sink, files in zip(sinks, begun.program.ends, strict=True)]
-    if begun.close_delay != CLOSE_DELAY:
-        sinks = _with_begun_sessions(sinks, state, begun)
-    if begun.keeps_old_defaults and not is_upgrade and "join_asof(" in begun.steps:
+    sinks = [sink._replace(end=with_begun_folding(sink.end, identity)) for sink in sinks]
+    if len(sinks) == len(identity.program.ends):
+        sinks = [_with_begun_form(sink, output) for sink, output in zip(sinks, identity.program.ends, strict=True)]
+    if identity.close_delay != CLOSE_DELAY:
+        sinks = _with_begun_sessions(sinks, state, identity)
+    if identity.keeps_old_defaults and not is_upgrade and "join_asof(" in identity.steps:
         sinks = [
             sink._replace(end=replace(sink.end, input=rebuild(sink.end.input, _without_zero_grace))) for sink in sinks
         ]
-    if begun.keeps_old_defaults and not is_upgrade:
+    if identity.keeps_old_defaults and not is_upgrade:
         sinks = [sink._replace(end=replace(sink.end, input=with_begun_periods(sink.end.input))) for sink in sinks]
-    sinks = _with_begun_columns(sinks, state, begun, is_upgrade=is_upgrade)
-    sinks = _with_begun_comparisons(sinks, state, begun)
-    return _with_begun_expressions(sinks, state, begun, is_upgrade=is_upgrade)
+    sinks = _with_begun_columns(sinks, state, identity, is_upgrade=is_upgrade)
+    sinks = _with_begun_comparisons(sinks, state, identity)
+    return _with_begun_expressions(sinks, state, identity, is_upgrade=is_upgrade)
 
 
 def _aggregating_keys(sink: Sink, state: bytes) -> Sink:
-    """Returns an end in which ``mr.max("v")`` reads a computed key ``v``, as it did up to mrcore 0.11.0."""
+    """Rewrites a sink so that ``mr.max("v")`` reads a computed key ``v``, as it did up to mrcore 0.11.0."""
     end = sink.end
     old_plans = {node: vars(node).get("reading_keys", node) for node in walk(end.input)}
     rows = rebuild(end.input, lambda node: old_plans.get(node, node))
@@ -95,163 +99,184 @@ def _aggregating_keys(sink: Sink, state: bytes) -> Sink:
 
 
 def _without_zero_grace(node: Node) -> Node:
-    """Hides ``join_asof(grace="0s")`` from the comparison with a stored program that has this rule by default."""
+    """Replaces ``join_asof(grace="0s")`` with the default, to match a saved program from when zero was the default."""
     if isinstance(node, Keyed) and isinstance(node.step, AsofJoin) and not node.step.grace:
         return replace(node, step=replace(node.step, grace=TIME_MAX))
     return node
 
 
-def _with_begun_form(sink: Sink, files: Output) -> Sink:
-    """Returns an end that gets its rows through CSV, or parts of nested values as text, if it did at first."""
+def _with_begun_form(sink: Sink, output: Output) -> Sink:
+    """Restores a sink's original output form: rows staged as CSV, or fields of nested values written as text."""
     end = sink.end
-    if isinstance(end, Write) and end.columns and end.format == "elements" and files.form == "csv":
+    if isinstance(end, Write) and end.columns and end.format == "elements" and output.form == "csv":
         return sink._replace(end=replace(end, format="csv"))
-    if isinstance(end, Write) and files.table is not None and (schema := schema_of(end.input)) is not None:
-        texts = {column.name for column in files.table.columns if column.type == "json" and not column.arrow}
-        parts = {field.name for field in schema.fields if field.name in texts and field.lineage.first.path}
-        columns = [replace(column, arrow=PLAIN) if column.name in parts else column for column in end.columns]
+    if isinstance(end, Write) and output.table is not None and (schema := schema_of(end.input)) is not None:
+        text_columns = {column.name for column in output.table.columns if column.type == "json" and not column.arrow}
+        nested_fields = {
+            field.name for field in schema.fields if field.name in text_columns and field.lineage.first.path
+        }
+        columns = [replace(column, arrow=PLAIN) if column.name in nested_fields else column for column in end.columns]
         return sink._replace(end=replace(end, columns=tuple(columns)))
     return sink
 
 
-def code_of(sinks: Sequence[Sink], begun: Identity | None, *, is_upgrade: bool = False) -> StreamCode:
-    """Returns what a stream does, if possible with the state that it has.
+def code_of(sinks: Sequence[Sink], identity: Identity | None, *, is_upgrade: bool = False) -> StreamCode:
+    """Compiles the sinks of a stream to its code, compatible with the saved state ``identity`` where possible.
 
     Raises:
-        UsageError: streams do not have a step.
+        UsageError: the plan has a step that streams do not support.
     """
     ends: list[Node] = [sink.end for sink in sinks]
-    if begun is None or any(source.rows for source in begun.program.sources):  # else functions have counted bytes
+    # Otherwise the saved stream read raw text, and its functions counted bytes.
+    if identity is None or any(source.rows for source in identity.program.sources):
         ends = [read_line_tables(end) for end in ends]
-    if begun is None:
+    if identity is None:
         return plan_stream(ends)
     number_of = functools.partial(
-        _number_of_source, begun, [leaf.paths for leaf in _leaves(ends) if not leaf.is_bounded]
+        _number_of_source, identity, [leaf.paths for leaf in _leaves(ends) if not leaf.is_bounded]
     )
-    # An upgrade does not change this: its replay, and the keys in the state, have the fields as text.
-    reads_fields = (begun.began or begun.version) >= _TYPED_FIELDS_SINCE
-    code = plan_stream(ends, begun.program, number_of, is_upgrade=is_upgrade, reads_fields=reads_fields)
-    if _reads_in_python(begun.program) and _extracts(code.program) and not _extracts(begun.program):
+    # Even an upgrade keeps this setting, because its replay and the keys in the state have the fields as text.
+    reads_fields = (identity.began or identity.version) >= _TYPED_FIELDS_SINCE
+    code = plan_stream(ends, identity.program, number_of, is_upgrade=is_upgrade, reads_fields=reads_fields)
+    if _reads_in_python(identity.program) and _extracts(code.program) and not _extracts(identity.program):
         ends = [rebuild(end, extracting_in_python) for end in ends]
-        return plan_stream(ends, begun.program, number_of, is_upgrade=is_upgrade, reads_fields=reads_fields)
+        return plan_stream(ends, identity.program, number_of, is_upgrade=is_upgrade, reads_fields=reads_fields)
     return code
 
 
 def _leaves(ends: Sequence[Node]) -> list[Table | Scan]:
+    """Returns the nodes that read input in the given plans."""
     return [node for node in walk(Ends(tuple(ends))) if isinstance(node, Table | Scan)]
 
 
 def _number_of_source(
-    begun: Identity, followed: Sequence[Sequence[str | bytes]], paths: Sequence[str | bytes], taken: Sequence[int]
+    identity: Identity,
+    followed: Sequence[Sequence[str | bytes]],
+    paths: Sequence[str | bytes],
+    used_numbers: Sequence[int],
 ) -> int:
-    """Returns the number of the stored source with one of some paths; else of one whose paths are not followed now."""
+    """Returns the source number to use for ``paths`` in a resumed stream, skipping ``used_numbers``.
 
-    def numbers_with(given: Sequence[str | bytes]) -> list[int]:
+    It prefers a saved source that read one of the paths, then a saved source whose paths are no longer followed, and
+    otherwise returns a new number.
+    """
+
+    def numbers_with(input_paths: Sequence[str | bytes]) -> list[int]:
         pairs = [
-            (number, old, new) for number, places in begun.places.items() for old in places for new in inputs_of(given)
+            (number, old, new)
+            for number, saved_inputs in identity.places.items()
+            for old in saved_inputs
+            for new in inputs_of(input_paths)
         ]
         return [number for number, old, new in pairs if is_same_input(old, new)]
 
-    claimed = [number for other in followed for number in numbers_with(other)]
-    unclaimed = [number for number in begun.places if number not in claimed]
-    unused = 1 + max([*begun.places, *taken])
-    return next((number for number in (*numbers_with(paths), *unclaimed) if number not in taken), unused)
+    claimed = [number for other_paths in followed for number in numbers_with(other_paths)]
+    unclaimed = [number for number in identity.places if number not in claimed]
+    unused = 1 + max([*identity.places, *used_numbers])
+    return next((number for number in (*numbers_with(paths), *unclaimed) if number not in used_numbers), unused)
 
 
 def _reads_in_python(program: Program) -> bool:
-    """Whether functions get what a source reads, which may be whole rows."""
+    """Whether a source feeds Python functions directly, in which case they may receive whole rows."""
     sources = [source.name for source in program.sources]
     return any(
-        isinstance(one, Functions | PythonAggregate) and one.inputs[0].origin in sources for one in program.operators
+        isinstance(operator, Functions | PythonAggregate) and operator.inputs[0].origin in sources
+        for operator in program.operators
     )
 
 
 def _extracts(program: Program) -> bool:
-    """Whether native code computes the expression ``extract``, which only Python did up to mrcore 0.9.0."""
+    """Whether a program evaluates ``extract`` natively. Up to mrcore 0.9.0, only Python evaluated it."""
     return "Call(operation='extract'" in repr(program)
 
 
-def _with_begun_columns(sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade: bool) -> Sequence[Sink]:
-    rows = begun.program.sources[0].rows
-    if rows is None or isinstance(rows.form, TextLines):  # its columns are stated, not guessed
+def _with_begun_columns(sinks: Sequence[Sink], state: bytes, identity: Identity, *, is_upgrade: bool) -> Sequence[Sink]:
+    """Rewrites the sinks to read the columns that the stream first inferred, with a note, if they would now differ."""
+    rows = identity.program.sources[0].rows
+    if rows is None or isinstance(rows.form, TextLines):  # its columns are declared, not inferred
         return sinks
-    if len({leaf.paths for leaf in _leaves([sink.end for sink in sinks])}) > 1 or len(begun.sources) > 1:
-        return sinks  # their readers have the kept schemas
+    if len({leaf.paths for leaf in _leaves([sink.end for sink in sinks])}) > 1 or len(identity.sources) > 1:
+        return sinks  # the readers have already applied the saved schemas
     columns = rows.columns
-    is_python = _reads_in_python(begun.program)
-    added = sorted(_names_read(sinks, begun) - {one.name for one in columns}) if is_python and not is_upgrade else []
+    is_python = _reads_in_python(identity.program)
+    added = (
+        sorted(_names_read(sinks, identity) - {column.name for column in columns})
+        if is_python and not is_upgrade
+        else []
+    )
     if is_upgrade:
         sinks = [sink._replace(end=with_begun_dialect(sink.end, rows.form)) for sink in sinks]
         columns = guessed_columns(sinks[0].end, columns)
     changed = changed_column(sinks[0].end, columns) or next(iter(added), None)
     if changed is None:
         return sinks
-    with contextlib.suppress(UsageError, KeyError):  # it is another program, which the state refuses
-        parses = (begun.began or begun.version) >= _PARSES_SINCE
-        fitted = [sink._replace(end=with_begun_columns(sink.end, columns, added, parses=parses)) for sink in sinks]
-        plan_stream([sink.end for sink in fitted])
+    # This fails for a different program, which the state check rejects later.
+    with contextlib.suppress(UsageError, KeyError):
+        parses = (identity.began or identity.version) >= _PARSES_SINCE
+        rewritten = [sink._replace(end=with_begun_columns(sink.end, columns, added, parses=parses)) for sink in sinks]
+        plan_stream([sink.end for sink in rewritten])
         note(
             f"{shown(state)}: the stream keeps its original columns, although a new stream would read {changed!r} "
             "differently, and notes about columns apply only to a new stream: to start one, use a new state and a new "
             "output"
         )
-        return fitted
+        return rewritten
     return sinks
 
 
-def _with_begun_comparisons(sinks: Sequence[Sink], state: bytes, begun: Identity) -> Sequence[Sink]:
-    """Returns the ends of a stream that compares times as text and float32 with 64 bits, if its release did."""
-    if (begun.began or begun.version) >= _COMPARES_TIMES_SINCE:
+def _with_begun_comparisons(sinks: Sequence[Sink], state: bytes, identity: Identity) -> Sequence[Sink]:
+    """Rewrites the sinks of an old stream to still compare times as text, and float32 with unrounded literals."""
+    if (identity.began or identity.version) >= _COMPARES_TIMES_SINCE:
         return sinks
     unrounded = [sink._replace(end=with_unrounded_literals(sink.end)) for sink in sinks]
     if any(new.end.input != old.end.input for new, old in zip(unrounded, sinks, strict=True)):
         note(f"{shown(state)}: the stream still compares float32 with unrounded literals: a new state would round them")
         sinks = unrounded
-    fitted = [sink._replace(end=with_begun_comparisons(sink.end, begun.steps)) for sink in sinks]
-    if all(new.end.input == old.end.input for new, old in zip(fitted, sinks, strict=True)):
+    rewritten = [sink._replace(end=with_begun_comparisons(sink.end, identity.steps)) for sink in sinks]
+    if all(new.end.input == old.end.input for new, old in zip(rewritten, sinks, strict=True)):
         return sinks
     note(
         f"{shown(state)}: the stream compares times as text, as the release that began it did: to compare them as "
         "times, use a new state and a new output"
     )
-    return fitted
+    return rewritten
 
 
 def _with_begun_expressions(
-    sinks: Sequence[Sink], state: bytes, begun: Identity, *, is_upgrade: bool
+    sinks: Sequence[Sink], state: bytes, identity: Identity, *, is_upgrade: bool
 ) -> Sequence[Sink]:
-    """Returns the ends of a stream without the conversions and checks that the release which began it did not add."""
-    if (begun.began or begun.version) >= _LOGICAL_TYPES_SINCE:
+    """Rewrites the sinks of an old stream to omit the conversions and checks that later releases add."""
+    if (identity.began or identity.version) >= _LOGICAL_TYPES_SINCE:
         return sinks
-    steps = None if is_upgrade else begun.steps
+    steps = None if is_upgrade else identity.steps
     try:
-        fitted = [sink._replace(end=with_begun_expressions(sink.end, steps)) for sink in sinks]
-    except UsageError:  # it is another program, which needs an upgrade or has had one
+        rewritten = [sink._replace(end=with_begun_expressions(sink.end, steps)) for sink in sinks]
+    except UsageError:  # the program has changed, so it needs an upgrade or has had one
         return sinks
-    if all(new.end.input == old.end.input for new, old in zip(fitted, sinks, strict=True)):
+    if all(new.end.input == old.end.input for new, old in zip(rewritten, sinks, strict=True)):
         return sinks
     note(
         f"{shown(state)}: the stream keeps the expressions of the release that began it, without units of durations, "
         "ranges of casts or nested types after map_batches(): to get these, use a new state and a new output"
     )
-    return fitted
+    return rewritten
 
 
-def _with_begun_sessions(sinks: Sequence[Sink], state: bytes, begun: Identity) -> list[Sink]:
-    """Returns the ends of a stream whose sessions close as in the earlier release that began it."""
+def _with_begun_sessions(sinks: Sequence[Sink], state: bytes, identity: Identity) -> list[Sink]:
+    """Rewrites the sinks so that sessions close as they did in the release that started the stream."""
     note(
         f"{shown(state)}: the stream keeps the sessions of the release that began it, where a row exactly one gap "
         "after the last may start a new session: to merge such sessions, use a new state and a new output"
     )
     return [
-        sink._replace(end=replace(sink.end, input=with_close_delay(sink.end.input, begun.close_delay)))
+        sink._replace(end=replace(sink.end, input=with_close_delay(sink.end.input, identity.close_delay)))
         for sink in sinks
     ]
 
 
-def _names_read(sinks: Sequence[Sink], begun: Identity) -> set[str]:
+def _names_read(sinks: Sequence[Sink], identity: Identity) -> set[str]:
     """Returns the columns that a new stream would read."""
     with contextlib.suppress(UsageError):
-        sources = code_of(sinks, begun).program.sources
+        sources = code_of(sinks, identity).program.sources
         return {column.name for source in sources if source.rows is not None for column in source.rows.columns}
     return set()

@@ -1,4 +1,4 @@
-"""Reads the table of a stream's join by a batch job, and writes it as the hash table that the workers map."""
+"""Reads the table side of a stream's join with a batch job, and writes a hash table that workers memory-map."""
 
 from __future__ import annotations
 
@@ -29,11 +29,11 @@ JOB_MEMORY_MIN = 64 << 20
 
 
 def write_join_table(rows: nodes.Node, join: Lookup, memory: int, path: bytes) -> int:
-    """Writes the file of a table, and returns the number of its rows.
+    """Computes ``rows``, writes them to ``path`` as the hash table of a join, and returns the number of rows.
 
     Raises:
-        BudgetError: it needs more than ``memory``.
-        MrcoreError: as of a batch job.
+        BudgetError: the hash table needs more than ``memory`` bytes.
+        MrcoreError: the batch job fails, or its input changes while it runs.
     """
     job_memory = max(memory, JOB_MEMORY_MIN)
     try:
@@ -41,35 +41,37 @@ def write_join_table(rows: nodes.Node, join: Lookup, memory: int, path: bytes) -
     except BudgetError:
         if not any(isinstance(getattr(node, "form", None), Columnar) for node in nodes.walk(rows)):
             raise
-        # A batch job reserves this for pyarrow in its driver and in its task. A stream's budget leaves pyarrow out.
+        # Retry with the memory that a batch job reserves for pyarrow in its driver and in its task. A stream's budget
+        # does not include pyarrow.
         stored = _cached(rows, job_memory + 2 * ARROW_MEMORY).stored
     if stored is None:
         raise MrcoreError("the table of a join has changed while it was read: start again when it is complete")
-    known = {column.name: column for column in join.columns}
+    columns_by_name = {column.name: column for column in join.columns}
     keys = [name for _, name in join.on]
     values = [name for _, name in join.taken]
     names = [*dict.fromkeys([*keys, *values])]
 
     def read(with_values: bool) -> Iterator[Columns]:
-        columns = tuple([known[name] for name in (names if with_values else dict.fromkeys(keys))])
+        columns = tuple([columns_by_name[name] for name in (names if with_values else dict.fromkeys(keys))])
         reader = ColumnReader(RowSource((), ColumnFiles(), columns))
         for part in stored.parts:
             yield from reader.batches(Span(part.path, 0, part.size, part.size, raw=True))
 
-    types = [known[name].type for name in names]
+    types = [columns_by_name[name].type for name in names]
     table = build_table(read, types, [*map(names.index, keys)], [*map(names.index, values)], join.how, memory)
     if table is None:
         raise BudgetError(
             f"the table of a join needs more than {memory:,} bytes, its share of the stream's memory: raise memory=, "
             "or select fewer of its columns"
         )
-    with contextlib.suppress(FileNotFoundError):  # of a run that was killed while it wrote
+    with contextlib.suppress(FileNotFoundError):  # remove a partial file left by a killed run
         os.unlink(path)
     write_table(path, table, lambda count: None, sync=True, disk=None)
     return sum([part.rows for part in stored.parts])
 
 
 def _cached(rows: nodes.Node, memory: int) -> CacheCell:
+    """Runs a job in this process that materializes ``rows`` on disk, and returns the cache that holds them."""
     cell = CacheCell()
     options = options_of(Inline(memory=memory))
     run_now((job_graph(nodes.Size(nodes.Cache(rows, cell)), options), options, [None]))

@@ -1,4 +1,4 @@
-"""Ends of streams that are no files: views, which answer for a key, and functions of yours."""
+"""Stream sinks other than files: materialized views with lookup by key, and user functions."""
 
 from __future__ import annotations
 
@@ -35,16 +35,17 @@ class View(NamedTuple):
     After the first :meth:`StreamHandle.cut`, it also writes its changes to the state, for
     :meth:`mrcore.Dataset.write_view` and :func:`mrcore.serve`.
 
-    Without ``at``, windowed rows spill to disk. Other rows, and those with another ``key``, take about 400 bytes each,
-    and must fit in a quarter of the stream's memory. Each ``View`` can feed only one view folder.
+    Without ``at``, windowed rows spill to disk. Other rows, and windowed rows with a custom ``key``, take about 400
+    bytes each, and must fit in a quarter of the stream's memory. Each ``View`` can feed only one view directory.
 
     Args:
-        name: for :func:`mrcore.open_view`.
+        name: the name by which :func:`mrcore.open_view` finds the view.
         key: the key columns; by default the window start followed by the ``group_by`` columns.
         keep: the retention after a window's end, in event time, such as ``"1d"``. Required for windowed rows, which
             otherwise grow without bound.
-        at: a folder that stores the rows on disk, with no limit on their number; :func:`mrcore.serve` reads it. If
-            the folder has the view of an earlier stream or job, this stream replaces that when it has caught up.
+        at: a directory that stores the rows on disk, with no limit on their number; :func:`mrcore.serve` reads it. If
+            the directory has the view of an earlier stream or job, this stream replaces that view once it has caught
+            up.
 
     Example:
         >>> counts = mr.read_text("corpus/", encoding="utf-8", follow=True).words().count()
@@ -60,10 +61,10 @@ class View(NamedTuple):
     at: Path | None = None
 
     def end_of(self, plan: Node) -> Sink:
-        """Returns the sink for a dataset.
+        """Returns the sink that writes the output of ``plan`` to this view.
 
         Raises:
-            UsageError: its elements have no key.
+            UsageError: the elements have no key, or an argument of the view is invalid.
         """
         from mrcore.streaming.sinks.served_end import ServedEnd
         from mrcore.streaming.view.view import ViewEnd
@@ -72,48 +73,52 @@ class View(NamedTuple):
         if not isinstance(self.name, str) or not self.name:
             raise UsageError(f"View({self.name!r}): write a name, such as 'counts'")
         keep = None if self.keep is None else parse_duration(self.keep, "keep")
-        at = b"" if self.at is None else os.path.realpath(os.fsencode(path_of(self.at)))
+        directory = b"" if self.at is None else os.path.realpath(os.fsencode(path_of(self.at)))
         if element_type(plan) == "pairs":
             if self.key or self.keep is not None:
                 raise UsageError("View() of word counts is keyed by word and has no time: remove key= and keep=")
-            return Sink(Write(plan, "pairs"), in_memory, ServedEnd(ViewEnd(self.name), plan, at))
+            return Sink(Write(plan, "pairs"), in_memory, ServedEnd(ViewEnd(self.name), plan, directory))
         columns = columns_of(plan)
         if columns is None:
             raise UsageError("View() needs columns, and cannot follow map(): call it on grouped rows")
         key = checked_key(f"View({self.name!r})", plan, self.key)
-        if at:
+        if directory:
             self._check_folder(key, [column.name for column in columns])
         elif keep is None and {*key} & {*BOUNDS}:
             raise UsageError(f"View({self.name!r}) of windows grows without bound: set a retention, such as keep='1d'")
-        return Sink(Write(plan, "csv", columns=columns), in_memory, ServedEnd(ViewEnd(self.name, key, keep), plan, at))
+        return Sink(
+            Write(plan, "csv", columns=columns), in_memory, ServedEnd(ViewEnd(self.name, key, keep), plan, directory)
+        )
 
     def _check_folder(self, key: tuple[str, ...], names: list[str]) -> None:
+        """Checks the restrictions on a view on disk: it has no retention, and windowed rows are keyed by window."""
         if self.keep is not None:
             raise UsageError(f"View({self.name!r}) with at= and keep=: a view on disk keeps all windows: remove one")
-        if BOUNDS[1] in names and not {*key} & {*BOUNDS}:  # in memory, the row of the latest window counts
+        # Only a view in memory can keep the latest window's row per key.
+        if BOUNDS[1] in names and not {*key} & {*BOUNDS}:
             raise UsageError(f"View({self.name!r}) of windows with at=: include {BOUNDS[0]} in key=, or remove key=")
 
 
-def checked_key(what: str, plan: Node, key: str | Sequence[str]) -> tuple[str, ...]:
-    """Returns the columns that name the rows of a view, given those that the user has named, if any.
+def checked_key(caller: str, plan: Node, key: str | Sequence[str]) -> tuple[str, ...]:
+    """Returns the key columns of a view: ``key`` if it is given, and otherwise the plan's group keys.
 
     Raises:
-        UsageError: the rows have no such column.
+        UsageError: a key column does not exist. The message starts with ``caller``.
     """
     from mrcore.streaming.planner.view_forms import key_of
 
     if key and not hasattr(key, "__iter__"):
-        raise UsageError(f"{what} needs the names of columns as its key, got {key!r}")
+        raise UsageError(f"{caller} needs the names of columns as its key, got {key!r}")
     columns = columns_of(plan)
     if columns is None and key:
-        raise UsageError(f"{what} of pairs, which already have a key: remove key=")
-    found = () if columns is None else ((key,) if isinstance(key, str) else tuple(key)) if key else key_of(plan)
+        raise UsageError(f"{caller} got pairs, which already have a key: remove key=")
+    key_columns = () if columns is None else ((key,) if isinstance(key, str) else tuple(key)) if key else key_of(plan)
     names = [column.name for column in columns or ()]
-    for name in found:
+    for name in key_columns:
         if name not in names:
             remedy = did_you_mean(name, names, "give the key columns with key=")
-            raise UsageError(f"{what} has no column {name!r}{remedy}")
-    return found
+            raise UsageError(f"{caller} has no column {name!r}{remedy}")
+    return key_columns
 
 
 class ForEachEpoch(NamedTuple):
@@ -145,10 +150,10 @@ class ForEachEpoch(NamedTuple):
     function: Callable[[int, Iterator[Any]], object]
 
     def end_of(self, plan: Node) -> Sink:
-        """Returns the sink for a dataset.
+        """Returns the sink that passes the output of ``plan`` to the function.
 
         Raises:
-            UsageError: a call of the function would do nothing.
+            UsageError: the function is a generator or async, so calling it would do nothing.
         """
         from mrcore.streaming.sinks.external_end import ExternalEnd
         from mrcore.streaming.sinks.function_end import EpochFunction
@@ -157,7 +162,8 @@ class ForEachEpoch(NamedTuple):
         if any(is_lazy(function) for is_lazy in (iscoroutinefunction, isgeneratorfunction, isasyncgenfunction)):
             raise UsageError("ForEachEpoch() cannot run a generator or an async function: use a plain function")
         end = staged_write(plan, "csv")
-        if any(column.type == "json" for column in end.columns):  # CSV does not tell the string "1" from the number
+        # CSV does not distinguish the string "1" from the number.
+        if any(column.type == "json" for column in end.columns):
             end = Write(plan, "elements", columns=end.columns)
         return Sink(end, in_memory, ExternalEnd(EpochFunction(function), is_external=False))
 
@@ -186,7 +192,7 @@ def open_view(state: Path, name: str = "") -> StreamView:
     from mrcore.streaming.view.view_reader import StreamView
 
     view = StreamView(_Elsewhere(os.path.abspath(os.fsencode(path_of(state))), name))
-    len(view)  # says what is wrong
+    len(view)  # raises now if the stream or the view does not exist
     return view
 
 
@@ -197,28 +203,36 @@ class _Elsewhere(NamedTuple):
     name: str
 
     def ask(self, request: ViewRequest) -> ViewAnswer:
+        """Sends a request to the process that runs the stream, and returns its answer."""
         from mrcore.streaming.runner.control import ask_view
 
         return ask_view(self.state, self.name, request)
 
 
 def submit_to(
-    end: View | ForEachEpoch | StreamSink, plan: Node, executor: Executor | None, how: Mapping[str, Any], *, run: bool
+    destination: View | ForEachEpoch | StreamSink,
+    plan: Node,
+    executor: Executor | None,
+    stream_options: Mapping[str, Any],
+    *,
+    run: bool,
 ) -> StreamHandle | Sink:
-    """Starts the stream of a dataset with one end; without ``run``, returns the end for :func:`mrcore.submit`."""
+    """Starts a stream that writes to one destination. If ``run`` is false, returns its :class:`Sink` instead."""
     from mrcore.dataflow.streams import stream_to, with_options
 
-    if not isinstance(end, View | ForEachEpoch | StreamSink):
+    if not isinstance(destination, View | ForEachEpoch | StreamSink):
         raise UsageError(
-            f"submit({end!r}): write a path, mr.View('name') or mr.ForEachEpoch(function), or pass an instance of "
-            "mr.StreamSink"
+            f"submit({destination!r}): write a path, mr.View('name') or mr.ForEachEpoch(function), or pass an "
+            "instance of mr.StreamSink"
         )
-    if plan.is_bounded and (run or not isinstance(end, StreamSink)):
-        remedy = "pass run=False, and call mr.run([...])" if isinstance(end, StreamSink) else "call collect()"
-        raise UsageError(f"{type(end).__name__}() needs an unbounded dataset: read with follow=True, or {remedy}")
-    sink = sink_for(end, plan) if isinstance(end, StreamSink) else end.end_of(plan)
+    if plan.is_bounded and (run or not isinstance(destination, StreamSink)):
+        remedy = "pass run=False, and call mr.run([...])" if isinstance(destination, StreamSink) else "call collect()"
+        raise UsageError(
+            f"{type(destination).__name__}() needs an unbounded dataset: read with follow=True, or {remedy}"
+        )
+    sink = sink_for(destination, plan) if isinstance(destination, StreamSink) else destination.end_of(plan)
     if not run:
-        return with_options(sink, how)
-    handle = stream_to(sink, executor, how)
+        return with_options(sink, stream_options)
+    handle = stream_to(sink, executor, stream_options)
     handle.start()
     return handle

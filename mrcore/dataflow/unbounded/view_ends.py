@@ -1,4 +1,4 @@
-"""Views in folders: batch jobs write their past, and :func:`serve` answers from that and from their stream."""
+"""Materialized views on disk. Batch jobs write their history, and :func:`serve` merges it with their stream."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ class ViewResult(NamedTuple):
     """The result of :meth:`mrcore.Dataset.write_view`.
 
     Attributes:
-        path, name: of the view.
+        path, name: the directory and the name of the view.
         version: the number of the new version.
         keys: the number of keys that the job has written.
         cut: the last epoch whose input the job has read; None if the view has no stream.
-        counters: of the job.
+        counters: the counters of the job.
 
     Example:
         >>> book = mr.read_text("book.txt", encoding="utf-8")
@@ -40,20 +40,20 @@ class ViewResult(NamedTuple):
 
 
 def serve(path: Path, stream: StreamHandle | None = None) -> ServedView:
-    """Opens a view in a folder: the result of a batch job, merged with the later results of its stream.
+    """Opens a view in a directory: the result of a batch job, merged with the later results of its stream.
 
     It loads nothing: it memory-maps the files, and picks up new epochs and versions automatically. Any program with
     read access can do so, even while the stream is not running.
 
-    A lookup reads one or two blocks of each file. The first ``top`` for a version and column scans the batch part.
-    Later ones look up only the keys of the live part, unless those exceed a sixteenth of all keys.
+    A lookup reads one or two blocks of each file. The first ``top`` for a version and column scans the batch job's
+    results. Later calls look up only the keys that the stream has written, unless those exceed a sixteenth of all keys.
 
     Args:
         stream: the stream that the view must belong to; the call waits until it has started. None: no check.
 
     Raises:
-        InputError: the folder has no view.
-        UsageError: the view has another stream, or none.
+        InputError: the directory has no view.
+        UsageError: the view belongs to a different stream, or to none.
         CorruptionError: one of its files is corrupt or missing.
 
     Example:
@@ -83,5 +83,5 @@ def serve(path: Path, stream: StreamHandle | None = None) -> ServedView:
 
 
 def folder_of(path: Path) -> bytes:
-    """Returns the path of a view as its stream and its batch jobs know it."""
+    """Returns the canonical path of a view's directory, by which its stream and its batch jobs identify it."""
     return os.path.realpath(os.fsencode(path_of(path)))

@@ -1,4 +1,4 @@
-"""Runs the batch job of a view, makes one key file of its parts, and switches the view to it."""
+"""Runs the batch job of a view, merges its part files into one key file, and publishes that as the new version."""
 
 from __future__ import annotations
 
@@ -46,13 +46,13 @@ _SAME_STEPS = (
 def write_view(
     plan: Node, folder: bytes, name: str | None, key: str | Sequence[str], executor: Executor | None, *, overwrite: bool
 ) -> ViewResult:
-    """Does what :meth:`mrcore.Dataset.write_view` says."""
+    """Implements :meth:`mrcore.Dataset.write_view`: runs the job, and publishes a new version in ``folder``."""
     _check(plan, folder, name)
     plan = view_forms.without_changes(plan)
     options = options_of(executor)
-    cuts = [Cut.decode(one) for one in view_forms.cuts_of(plan)]
+    cuts = [Cut.decode(encoded) for encoded in view_forms.cuts_of(plan)]
     if len(cuts) > 1:
-        raise UsageError("write_view() of input up to several cuts: a view has one stream: use one cut")
+        raise UsageError("write_view() got input up to several cuts, but a view has one stream: use one cut")
     stream = _stream_of(cuts[0], name, folder) if cuts and cuts[0].stream else None
     watermark = TIME_MAX
     if stream is None:
@@ -67,13 +67,14 @@ def write_view(
     with NewVersion(folder, name, stream, overwrite=overwrite) as version:
         parts = os.path.join(version.work, b"parts")
         result = run_now((batch.graph, options, [sink_at(parts, single=False, overwrite=False, resume=False)]))[0]
-        keys = _write(version, batch, result, watermark)
+        key_count = _write(version, batch, result, watermark)
         current = version.switch()
     cut = None if stream is None else stream.cut.epoch
-    return ViewResult(os.fsdecode(folder), name, current.number, keys, cut, dict(result.counters))
+    return ViewResult(os.fsdecode(folder), name, current.number, key_count, cut, dict(result.counters))
 
 
 def _check(plan: Node, folder: bytes, name: str | None) -> None:
+    """Checks that the plan is bounded and has keys, the name is valid, and the view is not inside the input."""
     if not plan.is_bounded:
         raise UsageError(
             "write_view() needs a bounded dataset: call upto(stream.cut()), or submit(mr.View(NAME, at=PATH))"
@@ -85,25 +86,29 @@ def _check(plan: Node, folder: bytes, name: str | None) -> None:
     sources = [node for node in walk(plan) if isinstance(node, Scan | Table)]
     for path, paths in [(path, node.paths) for node in sources for path in node.paths]:
         if covers(os.path.realpath(os.fsencode(path)), folder, paths):
-            lies = f"the view is inside the input: {shown(folder)} is in {shown(path)}"
-            raise OutputExistsError(f"{lies}: choose a path outside it")
+            problem = f"the view is inside the input: {shown(folder)} is in {shown(path)}"
+            raise OutputExistsError(f"{problem}: choose a path outside it")
 
 
 def _stream_of(cut: Cut, name: str | None, folder: bytes) -> Joined:
-    """Returns the live part that the batch part is for."""
-    found = [(one, notes_of(one, cut.stream)) for one in cut.views]
-    named = [one for one in found if name in (None, one[1].name)]
-    here = [one for one in named if os.fsencode(one[1].view) == folder] or named
-    if not found:
+    """Returns the view of the cut's stream that the batch result will be merged with.
+
+    It is selected by ``name``. A view that already feeds ``folder`` is preferred.
+    """
+    views = [(view_path, notes_of(view_path, cut.stream)) for view_path in cut.views]
+    named = [view for view in views if name in (None, view[1].name)]
+    candidates = [view for view in named if os.fsencode(view[1].view) == folder] or named
+    if not views:
         raise UsageError("the cut's stream has counted words since mrcore 0.8: start one with a new state")
-    if len(here) != 1:
-        what = "the cut's stream has several views" if here else f"the cut's stream has no view {name!r}"
-        raise UsageError(f"{what}: write name= with one of {', '.join([repr(notes.name) for _, notes in found])}")
-    files = tuple([(os.fsdecode(one.path), one.offset) for one in cut.files])
-    return Joined(*here[0], CutNote(cut.epoch, files))
+    if len(candidates) != 1:
+        problem = "the cut's stream has several views" if candidates else f"the cut's stream has no view {name!r}"
+        raise UsageError(f"{problem}: write name= with one of {', '.join([repr(notes.name) for _, notes in views])}")
+    files = tuple([(os.fsdecode(file.path), file.offset) for file in cut.files])
+    return Joined(*candidates[0], CutNote(cut.epoch, files))
 
 
 def _batch_alone(plan: Node, key: str | Sequence[str], options: Options) -> Batch:
+    """Plans the batch job of a view that has no stream."""
     columns = checked_key("write_view()", plan, key)
     if columns_of(plan) is not None and not columns and not view_forms.has_groups(plan):
         raise UsageError("write_view() of ungrouped rows: give the key columns with key=")
@@ -112,45 +117,46 @@ def _batch_alone(plan: Node, key: str | Sequence[str], options: Options) -> Batc
 
 
 def _batch_beside(plan: Node, notes: StreamNotes, options: Options) -> Batch:
-    """Returns the job whose rows can be merged with those of a stream."""
-    what = f"a batch part cannot be merged exactly with the stream of {notes.name!r}"
+    """Plans the batch job of a view that has a stream. Raises if their results cannot be merged exactly."""
+    problem = f"a batch part cannot be merged exactly with the stream of {notes.name!r}"
     if notes.refusal:
-        raise UsageError(f"{what}: {notes.refusal}")
-    if (begun := read_begun(os.fsencode(notes.state))) is not None:
-        plan = with_begun_folding(plan, begun)
+        raise UsageError(f"{problem}: {notes.refusal}")
+    if (identity := read_begun(os.fsencode(notes.state))) is not None:
+        plan = with_begun_folding(plan, identity)
     if not notes.form.is_added and view_forms.steps_of(plan) != notes.steps:
-        raise UsageError(f"{what}: its transformations differ from the stream's: {_SAME_STEPS}")
+        raise UsageError(f"{problem}: its transformations differ from the stream's: {_SAME_STEPS}")
     batch = view_forms.added_batch(plan, options, natively=False) if notes.form.is_added else None
     batch = batch or view_forms.newest_batch(plan, checked_key("write_view()", plan, ()), options)
     if batch.form != notes.form:
-        has = f"it has {_shown(batch.form)}, and the stream {_shown(notes.form)}"
-        raise UsageError(f"{what}: {has}: use the same aggregates in both, on columns of the same types")
+        difference = f"it has {_shown(batch.form)}, and the stream {_shown(notes.form)}"
+        raise UsageError(f"{problem}: {difference}: use the same aggregates in both, on columns of the same types")
     return batch
 
 
 def _shown(form: Form) -> str:
+    """Describes the columns and aggregate states of a view, for an error message."""
     if form.kind == "counts":
         return "counts of words" + (f" from {form.least} on" if form.least > 1 else "")
     columns = ", ".join([f"{name} {kind}" for name, kind in form.columns])
-    states = ", ".join([f"{kind} of {of}" for kind, of, _ in form.states if kind not in ("rows", "nulls")])
+    states = ", ".join([f"{kind} of {operand}" for kind, operand, _ in form.states if kind not in ("rows", "nulls")])
     return f"{form.kind} ({columns}{'; ' if states else ''}{states})" if columns else "pairs from Python functions"
 
 
 def _write(version: NewVersion, batch: Batch, result: JobResult, watermark: int) -> int:
-    """Writes the key file, given the job's files. Returns how many keys it has."""
+    """Merges or sorts the job's output files into the version's key file, and returns the number of keys."""
     form = batch.form
     paths = [os.fsencode(path) for path in result.outputs]
     if batch.lines == "records":
-        return version.write(form, merge(form, [records_of_part(one, is_sum=form.kind == "counts") for one in paths]))
+        return version.write(form, merge(form, [records_of_part(path, is_sum=form.kind == "counts") for path in paths]))
     sorter = Sorter(form, version.work)
     if batch.lines == "tsv":
         sorter.add(records_of_pairs(result.read(), form))
     else:
         sorter.add(record for path in paths for record in records_of_rows(path, form, (), watermark))
-    keys = version.write(form, sorter.records())
-    if keys < sorter.taken:
+    key_count = version.write(form, sorter.records())
+    if key_count < sorter.taken:
         raise UsageError(
-            f"write_view() got {sorter.taken:,} elements with {keys:,} keys: keys must be unique: group them first, or "
-            "add columns to key="
+            f"write_view() got {sorter.taken:,} elements with {key_count:,} keys: keys must be unique: group them "
+            "first, or add columns to key="
         )
-    return keys
+    return key_count
