@@ -112,7 +112,13 @@ def checked_key(caller: str, plan: Node, key: str | Sequence[str]) -> tuple[str,
     columns = columns_of(plan)
     if columns is None and key:
         raise UsageError(f"{caller} got pairs, which already have a key: remove key=")
-    key_columns = () if columns is None else ((key,) if isinstance(key, str) else tuple(key)) if key else key_of(plan)
+    key_columns: tuple[str, ...]
+    if columns is None:
+        key_columns = ()
+    elif key:
+        key_columns = (key,) if isinstance(key, str) else tuple(key)
+    else:
+        key_columns = key_of(plan)
     names = [column.name for column in columns or ()]
     for name in key_columns:
         if name not in names:
