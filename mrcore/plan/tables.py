@@ -1,4 +1,4 @@
-"""Makes the plan's node for the rows of files: checks what the user says of them, and looks at their first bytes."""
+"""Builds the table scans of a plan: validates the reader's arguments, and infers columns from a sample of the files."""
 
 from __future__ import annotations
 
@@ -40,12 +40,13 @@ def csv_table(
     *,
     may_grow: bool = False,
 ) -> Table:
-    """Returns the rows of CSV files.
+    """Returns the scan node for CSV files.
 
     Args:
-        types: by column, those that the user states.
-        schema: what the user states of all columns. Then only the dialect is detected, if there are files yet.
-        may_grow: somebody writes to the files.
+        types: the types that the user declared, by column name.
+        schema: the user's declaration of all columns. If given, only the dialect is detected, provided that the files
+            exist already.
+        may_grow: another process may still be writing to the files.
 
     Raises:
         UsageError, InputError: see :func:`mrcore.read_csv`.
@@ -55,48 +56,56 @@ def csv_table(
     from mrcore.formats.schemas.time_formats import split_types
 
     types, formats = split_types(types)
-    stated = _without_paths(given := _stated(schema, types))
-    paths = paths if stated else _rereadable(paths, raw=raw)
+    declared_columns = _without_paths(schema_columns := _stated(schema, types))
+    paths = paths if declared_columns else _rereadable(paths, raw=raw)
     infers_all = options_of(paths).infers_all
-    unites = options_of(paths).unites_columns
-    if stated and options.header is False:
-        options = options._replace(header=tuple([column.name for column in stated]))
+    unites_columns = options_of(paths).unites_columns
+    if declared_columns and options.header is False:
+        options = options._replace(header=tuple([column.name for column in declared_columns]))
     try:
-        inputs = _find(paths, raw=raw, may_grow=may_grow) if options.detect or not stated else []
+        inputs = _find(paths, raw=raw, may_grow=may_grow) if options.detect or not declared_columns else []
     except StoreUnavailableError:
         raise
     except InputError:
-        if not stated:
+        if not declared_columns:
             raise
-        inputs = []  # they may be there when the job runs
-    if stated:  # to open a named pipe would wait for its writer
+        inputs = []  # the files may exist by the time the job runs
+    if declared_columns:  # opening a named pipe would block until it has a writer
         inputs = [source for source in inputs if not source.is_stream or source.path == STDIN]
     form = stated_form(options, [source.path for source in inputs] or [os.fsencode(path) for path in paths])
     encoding = form.encoding
-    kinds = types or {column.name: column.type for column in stated}
-    form = find_dialect(inputs, form, options, kinds, may_grow=may_grow)
+    declared_types = types or {column.name: column.type for column in declared_columns}
+    form = find_dialect(inputs, form, options, declared_types, may_grow=may_grow)
     if options.header is False and form.names is None:  # all files are empty
         form = msgspec.structs.replace(form, names=())
-    folders = _folders(paths, inputs, types, stated)
-    own = {name: kind for name, kind in types.items() if name not in folders}
-    file_columns = stated or find_columns(inputs, form, own, may_grow=may_grow, infers_all=infers_all, unites=unites)
+    partition_columns = _folders(paths, inputs, types, declared_columns)
+    file_types = {name: kind for name, kind in types.items() if name not in partition_columns}
+    file_columns = declared_columns or find_columns(
+        inputs, form, file_types, may_grow=may_grow, infers_all=infers_all, unites=unites_columns
+    )
     detects_separators = options.detect and options.decimal is None and not form.thousands
-    if infers_all and detects_separators and (later := with_later_decimal_commas(inputs, form, file_columns)) != form:
-        form = later
-        file_columns = find_columns(inputs, form, own, may_grow=may_grow, infers_all=True, unites=unites)
-    options_of(paths).is_sampled = not (stated or infers_all or may_grow)
-    if unites:
+    if (
+        infers_all
+        and detects_separators
+        and (revised_form := with_later_decimal_commas(inputs, form, file_columns)) != form
+    ):
+        form = revised_form
+        file_columns = find_columns(inputs, form, file_types, may_grow=may_grow, infers_all=True, unites=unites_columns)
+    options_of(paths).is_sampled = not (declared_columns or infers_all or may_grow)
+    if unites_columns:
         file_columns = tuple([msgspec.structs.replace(column, optional=True) for column in file_columns])
-    elif not stated and not infers_all and len(sampled(inputs)) < len(inputs):
+    elif not declared_columns and not infers_all and len(sampled(inputs)) < len(inputs):
         _have_checked(paths, [[column.name for column in file_columns]])
-    columns = _beside_folders(folders, file_columns)
-    if encoding and (binary := [column.name for column in columns if column.type == "binary"]):
-        raise UsageError(f"binary column {binary[0]!r} in {encoding} text, which is decoded: state it as string")
-    return _with_formats(Table(paths, form, columns, raw, size=_text_bytes(inputs)), formats, given)
+    columns = _beside_folders(partition_columns, file_columns)
+    if encoding and (binary_names := [column.name for column in columns if column.type == "binary"]):
+        raise UsageError(
+            f"cannot read binary column {binary_names[0]!r} from {encoding} text, which is decoded: state it as string"
+        )
+    return _with_formats(Table(paths, form, columns, raw, size=_text_bytes(inputs)), formats, schema_columns)
 
 
 def _rereadable(paths: tuple[str | bytes, ...], *, raw: bool) -> tuple[str | bytes, ...]:
-    """Returns the paths, with a copy in the place of each pipe if inference reads all rows before the job does."""
+    """Returns the paths, with each pipe replaced by a copy if schema inference must read all rows before the job."""
     if not options_of(paths).infers_all:
         return paths
     pipes = [source.path for source in find_inputs(paths, raw=raw) if source.is_stream]
@@ -108,7 +117,7 @@ def _rereadable(paths: tuple[str | bytes, ...], *, raw: bool) -> tuple[str | byt
 
 
 def _have_checked(paths: tuple[str | bytes, ...], schemas: Iterable[Iterable[str]]) -> None:
-    """Has tasks check that each object has the column names of one in the sample."""
+    """Records the sampled sets of column names, so that tasks check that every file matches one of them."""
     from mrcore.formats.schemas.schema_check import digest_of_names
 
     options_of(paths).schemas = tuple(dict.fromkeys(map(digest_of_names, schemas)))
@@ -128,67 +137,71 @@ def _names_in(inputs: Sequence[Input], form: ColumnarForm) -> Iterator[Iterable[
                     yield arrow_names(open_columnar(form, fd, source.path))
 
 
-def _with_formats(table: Table, formats: Mapping[str, str], stated: Sequence[Column] = ()) -> Table:
+def _with_formats(table: Table, formats: Mapping[str, str], declared_columns: Sequence[Column] = ()) -> Table:
+    """Returns the table with the formats of its date and timestamp columns resolved, if it has any."""
     from mrcore.formats.schemas.time_formats import TIMES
 
     if not any(column.type in TIMES for column in (*table.columns, *table.inner)):
         return table
     from mrcore.plan.text_times import with_formats
 
-    return with_formats(table, formats, stated)
+    return with_formats(table, formats, declared_columns)
 
 
 def _find(paths: tuple[str | bytes, ...], *, raw: bool, may_grow: bool) -> list[Input]:
-    """Returns the files to look at. Those that may grow need not stay as they are."""
+    """Returns the files to sample. With ``may_grow``, they are not checked for later changes."""
     inputs = find_inputs(paths, raw=raw, look=True)
     check_rows_are_text(inputs)
-    return [one._replace(state=None) for one in inputs] if may_grow else without_incomplete_lines(inputs)
+    return [source._replace(state=None) for source in inputs] if may_grow else without_incomplete_lines(inputs)
 
 
 def _folders(
     paths: tuple[str | bytes, ...],
     inputs: Sequence[Input],
     types: Mapping[str, str],
-    stated: Sequence[Column],
-    inside: Iterable[Column] = (),
+    declared_columns: Sequence[Column],
+    file_columns: Iterable[Column] = (),
 ) -> dict[str, Column]:
-    """Returns the columns that folders stand for. With a schema, only those that it states, if the folders exist.
+    """Returns the Hive partition columns of the paths, by name.
 
     Args:
-        inside: the columns of Parquet or Arrow files.
+        declared_columns: the user's schema, if any. Then only declared columns whose directories exist are returned.
+        file_columns: the columns stored in Parquet or Arrow files.
     """
-    if not stated and not any(b"=" in source.path for source in inputs):
+    if not declared_columns and not any(b"=" in source.path for source in inputs):
         return {}
     from mrcore.plan.folder_columns import find_folder_columns, may_have_folder_columns
 
-    if options_of(paths).partition_filter is not None:  # the types follow from the names of all partitions
+    if options_of(paths).partition_filter is not None:  # infer types from all partitions, including pruned ones
         paths = like(paths, paths)
         paths.partition_filter = None
         inputs = find_inputs(paths, raw=True)
-    if not stated:
-        return {column.name: column for column in find_folder_columns(paths, inputs, types, inside)}
-    kinds = {column.name: column.type for column in stated}
+    if not declared_columns:
+        return {column.name: column for column in find_folder_columns(paths, inputs, types, file_columns)}
+    declared_types = {column.name: column.type for column in declared_columns}
     if not may_have_folder_columns(paths):
         return {}
-    found = find_folder_columns(paths, find_inputs(paths, raw=True), kinds)
-    return {column.name: column for column in found if column.name in kinds}
+    columns = find_folder_columns(paths, find_inputs(paths, raw=True), declared_types)
+    return {column.name: column for column in columns if column.name in declared_types}
 
 
-def _beside_folders(folders: Mapping[str, Column], columns: Sequence[Column]) -> tuple[Column, ...]:
-    """Returns the columns of files, and behind them those that folders stand for.
+def _beside_folders(partition_columns: Mapping[str, Column], columns: Sequence[Column]) -> tuple[Column, ...]:
+    """Returns the columns stored in the files, followed by the partition columns.
 
-    If both have a column, that of the folders counts, unless it only comes from a pattern and has no stated type.
+    If both have a column, the partition column wins, unless it comes only from a glob pattern and has no declared type.
     """
-    own = {column.name for column in columns}
-    kept = [column for column in folders.values() if not (column.optional and column.name in own)]
-    added = {column.name: msgspec.structs.replace(column, optional=False) for column in kept}
-    return (*[column for column in columns if column.name not in added], *added.values())
+    names_in_files = {column.name for column in columns}
+    effective_columns = [
+        column for column in partition_columns.values() if not (column.optional and column.name in names_in_files)
+    ]
+    appended_columns = {column.name: msgspec.structs.replace(column, optional=False) for column in effective_columns}
+    return (*[column for column in columns if column.name not in appended_columns], *appended_columns.values())
 
 
 def _stated(
     schema: Given | None, types: Mapping[str, str], *, is_json: bool = False, is_wide: bool = False
 ) -> tuple[Column, ...]:
-    """Returns the columns of a schema; none if there is no schema."""
+    """Returns the columns of the user's schema, or ``()`` if there is no schema."""
     if schema is None:
         return ()
     from mrcore.formats.schemas.schema import read_schema
@@ -199,6 +212,7 @@ def _stated(
 
 
 def _without_paths(columns: Sequence[Column]) -> tuple[Column, ...]:
+    """Returns the columns with only their names and types."""
     return tuple([Column(column.name, column.type) for column in columns])
 
 
@@ -212,7 +226,7 @@ def json_table(
     duplicates: str = "error",
     nulls: Sequence[str] = (),
 ) -> Table:
-    """Returns the rows of JSON; see :func:`mrcore.read_jsonl`."""
+    """Returns the scan node for JSON files; see :func:`mrcore.read_jsonl`."""
     from mrcore.formats.json.json_schema import find_json_columns, names_documents, stated_json_columns
     from mrcore.formats.schemas.time_formats import split_types
 
@@ -220,32 +234,34 @@ def json_table(
         raise UsageError(f"duplicates={duplicates!r}: write {' or '.join(DUPLICATES)}")
     keeps_last = duplicates == "last"
     types, formats = split_types(types)
-    if stated := _stated(schema, types, is_json=True):
-        found = stated_json_columns(stated)
+    if declared_columns := _stated(schema, types, is_json=True):
+        json_schema = stated_json_columns(declared_columns)
         form = JsonLines(True, keeps_last, tuple(nulls), not may_grow and names_documents(paths, raw=raw))
-        columns = _beside_folders(_folders(paths, [], types, found.columns), found.columns)
-        return _with_formats(Table(paths, form, columns, raw, found.inner), formats, stated)
+        columns = _beside_folders(_folders(paths, [], types, json_schema.columns), json_schema.columns)
+        return _with_formats(Table(paths, form, columns, raw, json_schema.inner), formats, declared_columns)
     paths = _rereadable(paths, raw=raw)
     inputs = _find(paths, raw=raw, may_grow=may_grow)
-    folders = _folders(paths, inputs, types, ())
-    own = {name: kind for name, kind in types.items() if name not in folders}
+    partition_columns = _folders(paths, inputs, types, ())
+    file_types = {name: kind for name, kind in types.items() if name not in partition_columns}
     options = options_of(paths)
-    found = find_json_columns(inputs, own, nulls, infers_all=options.infers_all, unites=options.unites_columns)
-    options.is_sampled = not (found.is_whole or options.infers_all or may_grow)
-    for text in found.notes:
+    json_schema = find_json_columns(
+        inputs, file_types, nulls, infers_all=options.infers_all, unites=options.unites_columns
+    )
+    options.is_sampled = not (json_schema.is_whole or options.infers_all or may_grow)
+    for text in json_schema.notes:
         note(text)
-    form = JsonLines(False, keeps_last, tuple(nulls), found.has_documents)
-    columns = _beside_folders(folders, found.columns)
-    return _with_formats(Table(paths, form, columns, raw, found.inner, size=_text_bytes(inputs)), formats)
+    form = JsonLines(False, keeps_last, tuple(nulls), json_schema.has_documents)
+    columns = _beside_folders(partition_columns, json_schema.columns)
+    return _with_formats(Table(paths, form, columns, raw, json_schema.inner, size=_text_bytes(inputs)), formats)
 
 
 def with_stored_kind(table: Table, kind: str, paths: Sequence[tuple[str | None, ...]]) -> Table:
-    """Returns a table whose values have a ``StoredType`` at some paths, which begin with the name of a column."""
+    """Returns the table with a ``StoredType`` of ``kind`` recorded at each path. A path starts with a column name."""
 
     def marked(column: Column) -> Column:
-        own = column.path or (column.name,)
-        added = [StoredType(path[len(own) :], kind) for path in paths if path[: len(own)] == own]
-        return msgspec.structs.replace(column, stored_types=(*column.stored_types, *added))
+        prefix = column.path or (column.name,)
+        new_types = [StoredType(path[len(prefix) :], kind) for path in paths if path[: len(prefix)] == prefix]
+        return msgspec.structs.replace(column, stored_types=(*column.stored_types, *new_types))
 
     columns = tuple(map(marked, table.columns))
     return msgspec.structs.replace(table, columns=columns, inner=tuple(map(marked, table.inner)))
@@ -260,29 +276,31 @@ def columnar_table(
     may_grow: bool = False,
     types: Mapping[str, str] | None = None,
 ) -> Table:
-    """Returns the rows of columnar files; see :func:`mrcore.read_parquet`.
+    """Returns the scan node for Parquet or Arrow files; see :func:`mrcore.read_parquet`.
 
     Args:
         find: returns the columns of files, as :func:`mrcore.formats.schemas.table_columns.find_table_columns` does.
-        may_grow: somebody writes files. Those that are not complete say nothing yet.
-        types: of partition columns, as the user states them.
+        may_grow: another process may still be writing files. Incomplete files are ignored.
+        types: the types that the user declared for partition columns.
     """
-    kind = file_format(form)
-    if there := next((path for path in map(os.fsencode, paths) if host_and_place(path)), None):
-        raise UsageError(f"cannot read {kind.title} from a worker's disk: {shown(there)}: move it to shared storage")
+    format_info = file_format(form)
+    if worker_path := next((path for path in map(os.fsencode, paths) if host_and_place(path)), None):
+        raise UsageError(
+            f"cannot read {format_info.title} from a worker's disk: {shown(worker_path)}: move it to shared storage"
+        )
     from mrcore.formats.schemas.table_columns import as_growing, columns_and_inner
 
-    if stated := _stated(schema, types or {}, is_json=True, is_wide=True):
-        found = tuple[Column, ...]()
+    if declared_columns := _stated(schema, types or {}, is_json=True, is_wide=True):
+        file_columns = tuple[Column, ...]()
         is_sample = False
         if not may_grow:
-            with suppress_unless_outage(InputError):  # a job says so, if it reads the file
-                some = sampled(inputs := find_inputs(paths))
-                found = find(some, form, stated)
-                is_sample = len(some) < len(inputs)
-        if is_sample:  # the other objects may have wider types, and lack any column
-            found = tuple([msgspec.structs.replace(column, arrow="") for column in found])
-        columns, inner = columns_and_inner(stated, found)
+            with suppress_unless_outage(InputError):  # the job reports the error if it reads the file
+                sampled_inputs = sampled(inputs := find_inputs(paths))
+                file_columns = find(sampled_inputs, form, declared_columns)
+                is_sample = len(sampled_inputs) < len(inputs)
+        if is_sample:  # unsampled files may have wider types, or lack any column
+            file_columns = tuple([msgspec.structs.replace(column, arrow="") for column in file_columns])
+        columns, inner = columns_and_inner(declared_columns, file_columns)
         if is_sample:
             columns = tuple([msgspec.structs.replace(column, optional=True) for column in columns])
         return Table(paths, form, _beside_folders(_folders(paths, [], {}, columns), columns), inner=inner)
@@ -291,19 +309,21 @@ def columnar_table(
         inputs = [source._replace(state=None) for source in inputs if _is_complete(source, form)]
         if not inputs:
             raise InputError("no file is complete yet: state the columns, such as schema='ts timestamp, user string'")
-    some = inputs if options_of(paths).unites_columns else sampled(inputs)
-    (columns, inner) = columns_and_inner((), find(some, form, ()))
+    sampled_inputs = inputs if options_of(paths).unites_columns else sampled(inputs)
+    (columns, inner) = columns_and_inner((), find(sampled_inputs, form, ()))
     size = _text_bytes(inputs)
-    if len(some) < len(inputs):
-        _have_checked(paths, _names_in(some, form))
-    folders = _folders(paths, inputs, types or {}, (), columns)
-    if other := next((name for name in types or () if name not in folders), None):
-        raise UsageError(f"--type is for CSV, JSON and partition columns: state the type of {other!r} in --schema")
+    if len(sampled_inputs) < len(inputs):
+        _have_checked(paths, _names_in(sampled_inputs, form))
+    partition_columns = _folders(paths, inputs, types or {}, (), columns)
+    if invalid_name := next((name for name in types or () if name not in partition_columns), None):
+        raise UsageError(
+            f"--type is for CSV, JSON and partition columns: state the type of {invalid_name!r} in --schema"
+        )
     if may_grow:
         columns = tuple(map(as_growing, columns))
         inner = tuple(map(as_growing, inner))
-    size = size * EXPANSION if size and kind.is_compressed else size
-    return Table(paths, form, _beside_folders(folders, columns), inner=inner, size=size)
+    size = size * EXPANSION if size and format_info.is_compressed else size
+    return Table(paths, form, _beside_folders(partition_columns, columns), inner=inner, size=size)
 
 
 def _is_complete(source: Input, form: ColumnarForm) -> bool:
@@ -312,5 +332,5 @@ def _is_complete(source: Input, form: ColumnarForm) -> bool:
 
 
 def _text_bytes(inputs: Sequence[Input]) -> int | None:
-    """Returns about how many bytes of text the inputs have; None if one of them is a stream."""
+    """Returns the estimated size of the inputs as text, in bytes, or None if any of them is a stream."""
     return None if any(source.is_stream for source in inputs) else sum(source.bytes for source in inputs)

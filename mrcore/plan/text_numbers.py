@@ -1,9 +1,9 @@
-"""Lets a text column stand for its numbers where a step needs numbers, and an empty column for any type.
+"""Coerces numeric text columns to numbers where a step needs numbers, and empty columns to any type.
 
-A column of numbers with gaps, such as ``9, NA, 100``, is text: copies, text operations and functions see what the file
-has. Aggregates, ordering, arithmetic, tests for null and comparisons with numbers parse it first, and a note says so.
-So do typed outputs (:mod:`mrcore.plan.typed_outputs`). Likewise, a column of ``true`` and ``false`` is text, and is
-parsed where an expression needs truth values.
+A column of numbers with missing-value markers, such as ``9, NA, 100``, is read as text (*numeric text*), so copies,
+string operations and user functions see exactly what the file contains. Aggregates, sorts, arithmetic, null tests and
+comparisons with numbers parse it first and print a note. So do typed outputs (:mod:`mrcore.plan.typed_outputs`).
+Likewise, a column of ``true`` and ``false`` is read as text, and is parsed where an expression needs booleans.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ if TYPE_CHECKING:
     Order = tuple[tuple[str, bool], ...]
 
 PARSED = f"{HIDDEN}parsed "
-"""Begins the names of the columns that aggregates read in place of text. A plan is shown as if they read the text."""
+"""The name prefix of the parsed columns that aggregates read instead of text. Printed plans show the text column."""
 _SORTABLE = f"{PARSED}sortable"
 _NUMERIC = (*NUMBERS, *DECIMALS)
 _TRUTHS = ("true", "false")
@@ -64,7 +64,7 @@ _QUOTED = r"-?(0|[1-9]\d{0,14})(\.\d+)?"
 
 
 def as_number(rows: Node, column: Column) -> Expression:
-    """Returns the numbers of a text column, and tells the user of its markers."""
+    """Returns the expression that parses a text column as numbers, printing a note about missing-value markers."""
     if column.markers:
         marker = column.markers[0]
         others = f" (and {', '.join(map(repr, column.markers[1:4]))})" if len(column.markers) > 1 else ""
@@ -77,7 +77,7 @@ def as_number(rows: Node, column: Column) -> Expression:
 
 
 def without_separators(column: Column) -> Expression:
-    """Returns the texts of a column of numbers with a decimal point, and without separators of thousands."""
+    """Returns an expression that normalizes numeric text to a decimal point and no thousands separators."""
     value: Expression = Col(column.name)
     if column.separators:
         from mrcore.formats.csv.csv_sample import replacements
@@ -88,14 +88,14 @@ def without_separators(column: Column) -> Expression:
 
 
 def _column_of(schema: Schema, name: str) -> Column | None:
-    """Returns a column with its ``numbers``, even if these begin only after the sample."""
+    """Returns the named column, marked as numeric text if it has numbers beyond the sample, or None if it is absent."""
     return with_later_numbers(schema, [name]).get(name) or schema.get(name)
 
 
 def output_type_of(schema: Schema, name: str) -> str:
-    """Returns the ``output_type`` of a column; an empty text unless all files that it comes from have such numbers."""
-    if (later := with_later_numbers(schema, [name]).get(name)) is not None:
-        return later.output_type
+    """Returns the ``output_type`` of a numeric text column, or "" unless all its sources hold compatible numbers."""
+    if (sparse_column := with_later_numbers(schema, [name]).get(name)) is not None:
+        return sparse_column.output_type
     if name not in schema or not schema[name].numbers or schema.field(name).lineage.is_computed:
         return ""
     sources = [origin.column for origin in schema.field(name).lineage.origins if not origin.column.is_empty]
@@ -106,29 +106,32 @@ def output_type_of(schema: Schema, name: str) -> str:
 
 
 def _shell_word(text: str) -> str:
-    """Quotes a part of an option in a note. Most jobs print none, so they need not load ``shlex``."""
+    """Shell-quotes a value for a note. ``shlex`` is imported lazily because most jobs print no notes."""
     import shlex
 
     return shlex.quote(text)
 
 
 def _may_be_numbers(column: Column) -> bool:
-    """Whether a column has numbers as text, or no values so far but markers of missing ones."""
+    """Whether a column is numeric text, or its sample has only empty fields and missing-value markers."""
     are_missing = column.type == "string" and column.markers and is_missing(column.markers[0].encode())
     return bool(column.numbers or column.unseen or are_missing)
 
 
 def why_text(column: Column) -> str:
-    """Returns the value that makes text of a column that looks like numbers, and what to do; else an empty text."""
+    """Explains which value made a numeric-looking column text, with a remedy. Returns "" for other columns."""
     if column.type != "string" or column.numbers or not column.markers:
         return ""
     from mrcore.formats.csv.csv_separators import number_option
 
     value = column.markers[0]
     if option := number_option(value):
-        other = ", or --decimal ',' if that is a fraction" if re.fullmatch(r"[-+]?\d+,\d{3}", value.strip()) else ""
+        alternative = (
+            ", or --decimal ',' if that is a fraction" if re.fullmatch(r"[-+]?\d+,\d{3}", value.strip()) else ""
+        )
         return (
-            f"it has the value {value!r}: write {option} to read such numbers{other if 'thousands' in option else ''}"
+            f"it has the value {value!r}: write {option} to read such "
+            f"numbers{alternative if 'thousands' in option else ''}"
         )
     if is_missing(value.encode()):
         options = f"--null={_shell_word(value)} --type {_shell_word(f'{column.name}=float')}"
@@ -141,19 +144,19 @@ def why_text(column: Column) -> str:
 
 
 def why_text_in(rows: Node, name: str) -> str:
-    """Does the same for a text column of rows, also behind steps that keep only its name and type."""
+    """Returns the :func:`why_text` explanation for column ``name`` of a plan or for its source columns, or ""."""
     schema = schema_of(rows) or NO_COLUMNS
     if name not in schema or schema[name].type != "string":
         return ""
-    read = [origin.column for origin in schema.field(name).lineage.origins]
-    return next(filter(None, map(why_text, [schema[name], *read])), "")
+    source_columns = [origin.column for origin in schema.field(name).lineage.origins]
+    return next(filter(None, map(why_text, [schema[name], *source_columns])), "")
 
 
 def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
-    """Says so if a column that is ordered is text, or may be, although its file has numbers in it.
+    """Prints a note if a column is, or may be, ordered as text although its file contains numbers.
 
     Raises:
-        UsageError: the user has asked for the order of numbers, and only a value after the sample has made them text.
+        UsageError: the column was numeric in the sample, and only a later value turned it into text.
     """
     check_order(rows, value_of(schema_of(rows) or NO_COLUMNS, Col(name)))
     if column is not None and column.type != "string":
@@ -161,33 +164,38 @@ def _tell_of_text(rows: Node, name: str, column: Column | None) -> None:
     origins = [] if column is None else (schema_of(rows) or NO_COLUMNS).field(name).lineage.origins
     for origin in origins:
         if isinstance(origin.source, Table) and origin.column.name in options_of(origin.source.paths).former_numbers:
-            raise UsageError(f"column {name!r} has text among its numbers: state its type, or name that with --null")
+            raise UsageError(
+                f"column {name!r} has text among its numbers: state its type, or mark that text as missing with --null"
+            )
     from mrcore.plan.text_samples import first_text
 
-    if column is not None and (why := why_text(column)):
-        note_once(rows, f"column {name!r} is compared as text, because {why}")
-    elif column is not None and re.fullmatch(_QUOTED, first := first_text(rows, name, JsonLines)):
+    if column is not None and (reason := why_text(column)):
+        note_once(rows, f"column {name!r} is compared as text, because {reason}")
+    elif column is not None and re.fullmatch(_QUOTED, first_value := first_text(rows, name, JsonLines)):
         note_once(
             rows,
-            f"column {name!r} has numbers in quotes, such as {first!r}, which are compared as text: "
+            f"column {name!r} has numbers in quotes, such as {first_value!r}, which are compared as text: "
             f"--type {_shell_word(f'{name}=float')} reads them, with --null for texts such as NA",
         )
     elif origins and all(origin.column.numbers for origin in origins):
         note_once(
-            rows, f"column {name!r} has numbers, but is compared as text because a step has made it: add cast(float)"
+            rows,
+            f"column {name!r} has numbers, but is compared as text because it is the result of an earlier step: "
+            "add cast(float)",
         )
     elif column is None or not column.guessed:
-        read = (schema_of(first_source(rows)) or NO_COLUMNS).get(name)
-        if read is not None and read.numbers and read.markers:
+        source_column = (schema_of(first_source(rows)) or NO_COLUMNS).get(name)
+        if source_column is not None and source_column.numbers and source_column.markers:
             note_once(
                 rows,
-                f"column {name!r} has {read.markers[0]!r} among its numbers, and is compared as text after a "
-                f"conversion to text: --null={_shell_word(read.markers[0])} (nulls={[read.markers[0]]}) reads numbers",
+                f"column {name!r} has {source_column.markers[0]!r} among its numbers, and is compared as text after "
+                f"a conversion to text: --null={_shell_word(source_column.markers[0])} "
+                f"(nulls={[source_column.markers[0]]}) reads numbers",
             )
 
 
 def check_order(rows: Node, values: Value) -> None:
-    """Prints a note if values whose order matters are ordered categories, or lists of them."""
+    """Prints a note if the values being ordered are ordered categories (or lists of them), whose rank is ignored."""
     lineage = values.lineage.part(ELEMENTS) if values.type == "json" else values.lineage
     for origin in [origin for origin in lineage.origins if "ordered" in origin.stored_kinds][:1]:
         name = values.expression.name if isinstance(values.expression, Col) else ""
@@ -202,7 +210,13 @@ def check_order(rows: Node, values: Value) -> None:
 
 
 def tell_of_keys(rows: Node, names: Sequence[str], *, meets_others: bool = False) -> None:
-    """Says so if keys of floats may be different texts: behind the sample, or in the files of another dataset."""
+    """Prints a note if float keys may merge values that are spelled differently in the files, such as 1.1 and 1.10.
+
+    The other spelling may occur beyond the sample or in the files of another dataset.
+
+    Args:
+        meets_others: the keys are matched with those of another dataset.
+    """
     schema = schema_of(rows) or NO_COLUMNS
     for name in [name for name in names if name in schema and schema[name].type == "float"]:
         origins = schema.field(name).lineage.origins
@@ -217,7 +231,7 @@ def tell_of_keys(rows: Node, names: Sequence[str], *, meets_others: bool = False
 
 
 def note_once(rows: Node, text: str) -> None:
-    """Prints a note on rows, unless another step on the same source has printed it."""
+    """Prints a note, unless it has already been printed for the source of ``rows``."""
     printed = _notes_on(first_source(rows))
     if text not in printed:
         printed.add(text)
@@ -226,73 +240,90 @@ def note_once(rows: Node, text: str) -> None:
 
 @cached_in_nodes(lambda node: ())
 def _notes_on(source: Node) -> set[str]:
+    """Returns the mutable set of notes already printed for a source node."""
     return set()
 
 
 class _Typed(NamedTuple):
+    """An expression and its physical type."""
+
     expression: Expression
     type: str
 
 
 def fit_numbers(rows: Node, expression: Expression) -> Expression:
-    """Returns an expression of rows in which columns are parsed where it needs numbers or truth values.
+    """Returns the expression with text columns parsed wherever it needs numbers or booleans.
 
     Raises:
-        UsageError: as of :func:`mrcore.engine.expr.expression_types.type_of`, if it has such a column.
+        UsageError: the expression uses such a column and has a type error; see
+            :func:`mrcore.engine.expr.expression_types.type_of`.
     """
     schema = schema_of(rows)
-    used = [schema[name] for name in columns_in(expression) if name in schema] if schema is not None else []
-    has_numbers = any(_may_be_numbers(one) or one.is_empty or why_text(one) for one in used)
-    if schema is None or not (has_numbers or any(one.guessed and one.type == "string" for one in used)):
+    used_columns = [schema[name] for name in columns_in(expression) if name in schema] if schema is not None else []
+    has_numbers = any(_may_be_numbers(column) or column.is_empty or why_text(column) for column in used_columns)
+    if schema is None or not (
+        has_numbers or any(column.guessed and column.type == "string" for column in used_columns)
+    ):
         return expression
     from mrcore.plan.text_samples import first_text
 
     types = TypesOf(schema)
-    truths = set[str]()
+    boolean_columns = set[str]()
 
     def of_call(call: Call, arguments: list[_Typed]) -> _Typed:
+        """Returns one call with its text arguments parsed as the operation requires."""
+        # Parse text columns of true and false where the operation takes booleans.
         is_cast = call.operation in ("to_int", "to_float")
-        for at in [0] if is_cast else _truth_places(call.operation, arguments):
-            value, kind = arguments[at]
+        for index in [0] if is_cast else _truth_places(call.operation, arguments):
+            value, kind = arguments[index]
             if isinstance(value, Col) and kind == "string" and first_text(rows, value.name).lower() in _TRUTHS:
                 if is_cast:
                     remedy = "to get 1 for true, write cast(bool) before this cast"
                     note_once(rows, f"column {value.name!r} is text: {remedy}")
                     continue
-                arguments[at] = _Typed(Call("str.to_bool", (value,)), "bool")
-                truths.add(value.name)
-        may_join = call.operation == "add" and all(one.type in ("string", "null", "json") for one in arguments)
-        if may_join and any(_is_text(one, schema) for one in arguments):
+                arguments[index] = _Typed(Call("str.to_bool", (value,)), "bool")
+                boolean_columns.add(value.name)
+        # The + operator concatenates if an operand is ordinary text.
+        may_be_concat = call.operation == "add" and all(
+            argument.type in ("string", "null", "json") for argument in arguments
+        )
+        if may_be_concat and any(_is_text(argument, schema) for argument in arguments):
             call = Call(CONCAT, call.arguments)
-            may_join = False
-        arguments = [_Typed(*one) for one in _plain_operands(call.operation, arguments, schema)]
-        columns = [schema[one.expression.name] if isinstance(one.expression, Col) else None for one in arguments]
-        tested = _column_of(schema, columns[0].name) if call.operation == "is_null" and columns[0] else None
-        if tested is not None and tested.markers and output_type_of(schema, tested.name):
-            # Floats, because a fraction after the sample is no reason for this test to fail.
-            arguments[0] = _Typed(as_number(rows, msgspec.structs.replace(tested, numbers="float")), "float")
-        places = _numeric_places(call, arguments, columns)
-        if call.operation == "choose" and not places:
-            places = _numeric_branches(arguments, schema)
-        for at in places:
-            column = columns[at]
+            may_be_concat = False
+        arguments = [_Typed(*argument) for argument in _plain_operands(call.operation, arguments, schema)]
+        columns = [
+            schema[argument.expression.name] if isinstance(argument.expression, Col) else None for argument in arguments
+        ]
+        null_tested = _column_of(schema, columns[0].name) if call.operation == "is_null" and columns[0] else None
+        if null_tested is not None and null_tested.markers and output_type_of(schema, null_tested.name):
+            # Parse as float, so that a fraction beyond the sample does not make the null test fail.
+            arguments[0] = _Typed(as_number(rows, msgspec.structs.replace(null_tested, numbers="float")), "float")
+        # Parse numeric text where the operation takes numbers.
+        numeric_indexes = _numeric_places(call, arguments, columns)
+        if call.operation == "choose" and not numeric_indexes:
+            numeric_indexes = _numeric_branches(arguments, schema)
+        for index in numeric_indexes:
+            column = columns[index]
             if column is not None and _may_be_numbers(column):
-                arguments[at] = _Typed(as_number(rows, column), column.numbers or "float")
-                if call.operation == "choose":  # of coalesce()
+                arguments[index] = _Typed(as_number(rows, column), column.numbers or "float")
+                if call.operation == "choose":  # in coalesce(), the null test must use the parsed value too
                     arguments[0] = arguments[0]._replace(expression=_of_numbers(arguments[0].expression, column, rows))
-            elif column is not None and (why := why_text(column)):
-                other = "; to join texts, use mr.concat_str()" if may_join else ""
-                raise UsageError(f"column {column.name!r} is text, not numbers, because {why}{other}")
+            elif column is not None and (reason := why_text(column)):
+                concat_hint = "; to join texts, use mr.concat_str()" if may_be_concat else ""
+                raise UsageError(f"column {column.name!r} is text, not numbers, because {reason}{concat_hint}")
         try:
             return _call(call.operation, arguments)
         except UsageError:
             if not any(column is not None and column.is_empty for column in columns):
                 raise
+        # The types do not match. An empty column has no real type, so retry with null in its place.
         nulls = [column is not None and column.is_empty for column in columns]
-        return _call(call.operation, [_NULL if is_null else one for one, is_null in zip(arguments, nulls, strict=True)])
+        return _call(
+            call.operation, [_NULL if is_null else argument for argument, is_null in zip(arguments, nulls, strict=True)]
+        )
 
-    made = fold(expression, lambda leaf: _Typed(leaf, type_of_leaf(leaf, types)), of_call).expression
-    return compact(made) if has_numbers or truths else expression
+    coerced = fold(expression, lambda leaf: _Typed(leaf, type_of_leaf(leaf, types)), of_call).expression
+    return compact(coerced) if has_numbers or boolean_columns else expression
 
 
 _NULL = _Typed(Lit(None), "null")
@@ -301,52 +332,75 @@ _NULL = _Typed(Lit(None), "null")
 def _plain_operands(
     operation: str, arguments: Sequence[tuple[Expression, str]], schema: Mapping[str, Column]
 ) -> list[tuple[Expression, str]]:
-    """Returns the arguments of a call with their types, in which values of several types are compared or are text."""
-    columns = [schema[one.name] if isinstance(one, Col) and kind == "json" else None for one, kind in arguments]
-    mixed = [one for one in columns if one is not None and (one.numbers or one.unseen) and not one.is_empty]
+    """Returns a call's ``(argument, type)`` pairs with JSON columns of mixed types made usable.
+
+    For equality and ``is_in``, all operands become JSON keys. Where the operation takes text, such columns become text.
+    """
+    columns = [schema[value.name] if isinstance(value, Col) and kind == "json" else None for value, kind in arguments]
+    mixed = [
+        column for column in columns if column is not None and (column.numbers or column.unseen) and not column.is_empty
+    ]
     if not mixed:
         return list(arguments)
     values = literals_of(arguments[1][0]) if operation == IS_IN else []
     kinds = {kind for _, kind in arguments[: 1 if operation == IS_IN else None]}
-    kinds |= {"string" for one in values if type(one.value) in (str, bool)} | {one.kind for one in values if one.kind}
+    kinds |= {"string" for literal in values if type(literal.value) in (str, bool)} | {
+        literal.kind for literal in values if literal.kind
+    }
     if operation in ("equal", IS_IN):
-        are_numbers = mixed[0].markers and not kinds & {"string", "bool"}  # then a marker is null
+        are_numbers = mixed[0].markers and not kinds & {"string", "bool"}  # markers then count as null
         if are_numbers or not kinds <= {"json", "int", "float", "string", "bool"}:
             return list(arguments)
-        keys: list[tuple[Expression, str]] = [(Call("json_key", (one,)), "string") for one, _ in arguments]
+        keys: list[tuple[Expression, str]] = [(Call("json_key", (value,)), "string") for value, _ in arguments]
         if operation == IS_IN:
-            made = set_of([None if one.value is None else key_of(one.value) for one in values])
-            keys[1] = made, made.kind
+            key_set = set_of([None if literal.value is None else key_of(literal.value) for literal in values])
+            keys[1] = key_set, key_set.kind
         return keys
-    texts = ("string", "long", "time", "plain", *(["same"] if "string" in kinds or operation == "to_text" else []))
+    text_parameters = (
+        "string",
+        "long",
+        "time",
+        "plain",
+        *(["same"] if "string" in kinds or operation == "to_text" else []),
+    )
     return [
-        (Call("json_text", (one[0],)), "string") if column in mixed and wanted in texts else one
-        for one, column, wanted in zip(arguments, columns, OPERATIONS[operation].takes, strict=True)
+        (Call("json_text", (argument[0],)), "string")
+        if column in mixed and parameter_type in text_parameters
+        else argument
+        for argument, column, parameter_type in zip(arguments, columns, OPERATIONS[operation].takes, strict=True)
     ]
 
 
 def _truth_places(operation: str, arguments: Sequence[_Typed]) -> list[int]:
-    """Returns the indices of the arguments that have to be truth values, or may be."""
+    """Returns the indexes of the arguments that the operation requires or accepts as booleans."""
     if operation in ("math.to_bool", "math.addend"):
         return [0]
-    takes = () if operation in (IS_IN, *PARSES) else OPERATIONS[operation].takes
-    is_beside = any(wanted == "same" and one.type == "bool" for wanted, one in zip(takes, arguments, strict=False))
-    return [at for at, wanted in enumerate(takes) if wanted == "bool" or (wanted == "same" and is_beside)]
+    parameters = () if operation in (IS_IN, *PARSES) else OPERATIONS[operation].takes
+    has_bool_operand = any(
+        parameter == "same" and argument.type == "bool"
+        for parameter, argument in zip(parameters, arguments, strict=False)
+    )
+    return [
+        index
+        for index, parameter in enumerate(parameters)
+        if parameter == "bool" or (parameter == "same" and has_bool_operand)
+    ]
 
 
 def _is_text(value: _Typed, schema: Mapping[str, Column]) -> bool:
-    """Whether a value is a string, and not a column that looks like numbers: two of these are added, not joined."""
+    """Whether a value is ordinary text, which ``+`` concatenates, as opposed to a numeric-looking column."""
     column = schema[value.expression.name] if isinstance(value.expression, Col) else None
     return value.type == "string" and not (column and (_may_be_numbers(column) or column.is_empty or why_text(column)))
 
 
 def _call(operation: str, arguments: Sequence[_Typed]) -> _Typed:
-    call = Call(operation, tuple([one.expression for one in arguments]))
+    """Builds a call and returns it with its type. Raises UsageError if the argument types are invalid."""
+    call = Call(operation, tuple([argument.expression for argument in arguments]))
     return _Typed(call, typed_call(call, arguments)[1])
 
 
 def _of_numbers(condition: Expression, column: Column, rows: Node) -> Expression:
-    """Returns a test whether a column is null as one of its numbers; other conditions stay."""
+    """Returns a null test of a text column rewritten to test its parsed numbers. Other conditions are unchanged."""
     if isinstance(condition, Call) and condition.operation == "not":
         return Call("not", (_of_numbers(condition.arguments[0], column, rows),))
     is_test = isinstance(condition, Call) and condition.operation == "is_null"
@@ -355,40 +409,49 @@ def _of_numbers(condition: Expression, column: Column, rows: Node) -> Expression
 
 
 def _numeric_branches(arguments: Sequence[_Typed], schema: Schema) -> list[int]:
-    """Returns the indices of the values of a ``when`` if all are null, or columns that only markers make text."""
-    places = [at for at in (1, 2) if arguments[at] != _NULL]
-    values = [arguments[at].expression for at in places]
+    """Returns the indexes of the non-null branches of a ``when`` if all are numeric text columns, otherwise ``[]``."""
+    indexes = [index for index in (1, 2) if arguments[index] != _NULL]
+    values = [arguments[index].expression for index in indexes]
     are_numbers = all(isinstance(value, Col) and output_type_of(schema, value.name) in NUMBERS for value in values)
-    return places if are_numbers else []
+    return indexes if are_numbers else []
 
 
 def _numeric_places(call: Call, arguments: Sequence[_Typed], columns: Sequence[Column | None]) -> list[int]:
     """Returns the indices of the arguments that have to be numbers."""
     if call.operation == IS_IN:
-        values = [one for one in literals_of(arguments[1].expression) if one.value is not None]
-        return [0] if values and all(type_of_leaf(one, {}) in _NUMERIC for one in values) else []
+        values = [literal for literal in literals_of(arguments[1].expression) if literal.value is not None]
+        return [0] if values and all(type_of_leaf(literal, {}) in _NUMERIC for literal in values) else []
     if call.operation in ("to_int", "to_float"):
         return [0] if columns[0] is not None and columns[0].separators else []
     if call.operation in (*PARSES, "math.to_bool"):
         return [] if call.operation in PARSES else [0]
-    takes = OPERATIONS[call.operation].takes
-    alike = [at for at, wanted in enumerate(takes) if wanted == "same"]
+    parameters = OPERATIONS[call.operation].takes
+    same_type_indexes = [index for index, parameter in enumerate(parameters) if parameter == "same"]
     are_numbers = call.operation in ("less", "equal") and all(
-        one is not None and one.numbers and (call.operation == "less" or one.markers) for one in columns
+        column is not None and column.numbers and (call.operation == "less" or column.markers) for column in columns
     )
     if call.operation in ("math.least", "math.greatest", "math.clip"):
-        are_numbers = all(one and one.numbers for one, value in zip(columns, arguments, strict=True) if value != _NULL)
-    if not are_numbers and not any(arguments[at].type in _NUMERIC for at in alike):
-        alike = []
-    return [*alike, *[at for at, wanted in enumerate(takes) if wanted in ("number", "float", "int")]]
+        are_numbers = all(
+            column and column.numbers for column, value in zip(columns, arguments, strict=True) if value != _NULL
+        )
+    if not are_numbers and not any(arguments[index].type in _NUMERIC for index in same_type_indexes):
+        same_type_indexes = []
+    return [
+        *same_type_indexes,
+        *[index for index, parameter in enumerate(parameters) if parameter in ("number", "float", "int")],
+    ]
 
 
 def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node, tuple[RowAggregate, ...]]:
-    """Returns rows with a parsed column for each text column that aggregates read as numbers, and these aggregates."""
+    """Adds a parsed column for each text column that the aggregates use as numbers or times.
+
+    Returns the new input plan, and the aggregates rewritten to read the parsed columns.
+    """
     schema = schema_of(rows) or NO_COLUMNS
-    made = dict[str, "Expression"]()
+    parsed_columns = dict[str, "Expression"]()
 
     def column_for(aggregate: RowAggregate, name: str) -> str:
+        """Returns the column that the aggregate should read for ``name``, registering a parsed one if needed."""
         column = _column_of(schema, name)
         definition = aggregate.definition
         compares = definition.takes == "ordered"
@@ -400,39 +463,42 @@ def fit_aggregates(rows: Node, aggregates: Sequence[RowAggregate]) -> tuple[Node
             from mrcore.plan.text_times import as_time, sortable_text
 
             if definition.returns == "value" and (texts := sortable_text(rows, name)) is not None:
-                made[new := f"{_SORTABLE}{HIDDEN}{name}"] = texts
-                return new
+                parsed_columns[parsed_name := f"{_SORTABLE}{HIDDEN}{name}"] = texts
+                return parsed_name
             if (times := as_time(rows, name)) is not None:
-                made[new := f"{PARSED}time{HIDDEN}{name}"] = times
-                return new
+                parsed_columns[parsed_name := f"{PARSED}time{HIDDEN}{name}"] = times
+                return parsed_name
         needs_numbers = definition.takes == "numbers" and _may_be_numbers(column)
         if not needs_numbers and not (column.numbers and (compares or column.markers)):
             if compares:
                 _tell_of_text(rows, name, column)
             return name
         value = as_number(rows, column)
-        new = f"{PARSED}number{HIDDEN}{name}"
+        parsed_name = f"{PARSED}number{HIDDEN}{name}"
         is_count = (definition.takes, definition.returns) == ("any", "int")
-        if is_count and (column.type, aggregate.function) != ("json", "count"):  # texts that differ stay apart
+        # Different spellings of a number stay distinct.
+        if is_count and (column.type, aggregate.function) != ("json", "count"):
             text = Call("json_key", (Col(name),)) if column.type == "json" else Col(name)
             value = Call("choose", (Call("is_null", (value,)), Lit(None), text))
-            new = f"{PARSED}text{HIDDEN}{name}"
-        made[new] = value
-        return new
+            parsed_name = f"{PARSED}text{HIDDEN}{name}"
+        parsed_columns[parsed_name] = value
+        return parsed_name
 
-    fitted = [
+    new_aggregates = [
         msgspec.structs.replace(
-            one,
-            column=column_for(one, one.column),
-            argument=column_for(one, one.argument) if one.definition.takes_two_columns else one.argument,
+            aggregate,
+            column=column_for(aggregate, aggregate.column),
+            argument=column_for(aggregate, aggregate.argument)
+            if aggregate.definition.takes_two_columns
+            else aggregate.argument,
         )
-        for one in aggregates
+        for aggregate in aggregates
     ]
-    return Select(rows, tuple(made.items()), True) if made else rows, tuple(fitted)
+    return Select(rows, tuple(parsed_columns.items()), True) if parsed_columns else rows, tuple(new_aggregates)
 
 
 def with_original_texts(groups: GroupBy) -> Node:
-    """Returns groups whose extremes of times have their text again, given aggregates of :func:`fit_aggregates`."""
+    """Returns a plan that strips the sort keys, added by :func:`fit_aggregates`, from minimum and maximum times."""
     names = [aggregate.name for aggregate in groups.aggregates if aggregate.column.startswith(_SORTABLE)]
     if not names:
         return groups
@@ -442,7 +508,10 @@ def with_original_texts(groups: GroupBy) -> Node:
 
 
 def sort_key_of(rows: Node, name: str) -> Expression:
-    """Returns the values by which a column is sorted: those that its texts or timedeltas stand for, else its own."""
+    """Returns the expression to sort a column by.
+
+    Numbers and times in text are parsed, and timedeltas become microseconds. Other columns are sorted as they are.
+    """
     schema = schema_of(rows) or NO_COLUMNS
     column = _column_of(schema, name)
     if column is not None and column.numbers:
@@ -458,63 +527,65 @@ def sort_key_of(rows: Node, name: str) -> Expression:
     return Col(name)
 
 
-def fit_order(rows: Node, order: Order, make: Callable[[Node, Order], Node]) -> Node:
-    """Returns the node that ``make`` builds on rows and an order, by the values that texts and timedeltas stand for."""
+def fit_order(rows: Node, order: Order, create_sort: Callable[[Node, Order], Node]) -> Node:
+    """Returns ``create_sort(rows, order)``, with temporary key columns where :func:`sort_key_of` converts a key."""
     schema = schema_of(rows) or NO_COLUMNS
-    made: dict[str, Expression] = {}
-    fitted = []
+    key_columns: dict[str, Expression] = {}
+    new_order = []
     for name, descends in order:
         key = sort_key_of(rows, name)
         if key != Col(name):
             is_time = schema[name].type == "string" and not schema[name].numbers
             name = unused_name(f"{name} as {'time' if is_time else 'number'}", schema)
-            made[name] = key
-        fitted.append((name, descends))
-    if not made:
-        return make(rows, order)
+            key_columns[name] = key
+        new_order.append((name, descends))
+    if not key_columns:
+        return create_sort(rows, order)
     from mrcore.plan.json_keys import without_others
 
-    kept = tuple([(column.name, Col(column.name)) for column in columns_of(rows) or ()])
-    rows = Select(rows, tuple(made.items()), True)
-    return SelectRemaining(make(without_others(rows, columns_of(rows) or ()), tuple(fitted)), kept)
+    original_columns = tuple([(column.name, Col(column.name)) for column in columns_of(rows) or ()])
+    rows = Select(rows, tuple(key_columns.items()), True)
+    return SelectRemaining(
+        create_sort(without_others(rows, columns_of(rows) or ()), tuple(new_order)), original_columns
+    )
 
 
-def fit_columns(rows: Node, beside: Mapping[str, Column]) -> Node:
-    """Returns rows whose columns have the types of those that they meet in a join or union, where they can.
+def fit_columns(rows: Node, other_columns: Mapping[str, Column]) -> Node:
+    """Returns a plan whose columns are converted, where possible, to the types on the other side of a join or union.
 
     Args:
-        beside: by the name of a column of the rows, the one that it meets.
+        other_columns: the matching column of the other side, by column name in ``rows``.
     """
-    made = dict[str, "Expression"]()
+    conversions = dict[str, "Expression"]()
     for column in columns_of(rows) or ():
-        other = beside.get(column.name)
+        other = other_columns.get(column.name)
         if other is None or other.is_empty:
             continue
-        if other.type in _NUMERIC and (why := why_text(column)):
-            note_once(rows, f"column {column.name!r} is text, unlike the one that it meets, because {why}")
+        if other.type in _NUMERIC and (reason := why_text(column)):
+            note_once(rows, f"column {column.name!r} is text, unlike the one that it meets, because {reason}")
         if column.is_empty:
-            made[column.name] = Lit(None, other.type)
+            conversions[column.name] = Lit(None, other.type)
         elif column.type in DECIMALS and other.type in DECIMALS and scale_of(column.type) < scale_of(other.type):
-            made[column.name] = converted(Col(column.name), column.type, other.type)
-        elif column.type == "json" and not column.markers:  # 1 and "1" stay apart
+            conversions[column.name] = converted(Col(column.name), column.type, other.type)
+        elif column.type == "json" and not column.markers:  # 1 and "1" stay distinct
             continue
         elif other.type in _NUMERIC and (
             column.unseen or column.numbers == "int" or (column.numbers and column.markers)
         ):
-            made[column.name] = as_number(rows, column)
-    return Select(rows, tuple(made.items()), True) if made else rows
+            conversions[column.name] = as_number(rows, column)
+    return Select(rows, tuple(conversions.items()), True) if conversions else rows
 
 
 def fit_branches(branches: Sequence[Node]) -> list[Node]:
-    """Returns the branches of a union, each as of :func:`fit_columns` beside all others."""
-    beside: dict[str, Column] = {}
+    """Returns the branches of a union, each converted by :func:`fit_columns` to match the other branches."""
+    target_columns: dict[str, Column] = {}
     for branch in branches:
         for column in columns_of(branch) or ():
-            known = beside.get(column.name)
+            target = target_columns.get(column.name)
             if (
-                known is None
-                or known.is_empty
-                or (_may_be_numbers(known) and column.type in _NUMERIC and not column.is_empty)
+                target is None
+                or target.is_empty
+                or (_may_be_numbers(target) and column.type in _NUMERIC and not column.is_empty)
             ):
-                beside[column.name] = column
-    return [fit_columns(branch, beside) for branch in branches]
+                target_columns[column.name] = column
+    return [fit_columns(branch, target_columns) for branch in branches]

@@ -1,4 +1,4 @@
-"""The columns that text and pairs imply, so that methods on rows accept lines, words, counts and indexes."""
+"""Gives text and pairs implicit columns, so that row methods accept lines, words, counts and indexes."""
 
 from __future__ import annotations
 
@@ -13,29 +13,29 @@ from mrcore.plan.properties import element_type, fields_of, is_native, maker_of,
 
 
 def as_rows(plan: Node, *, needs_types: bool = False) -> Node:
-    """Returns the elements as rows of their implied columns; the plan itself if they are rows, or imply none.
+    """Returns a plan that converts text or pairs to rows. Other plans are returned unchanged.
 
     Args:
-        needs_types: values whose type only the user's functions know get the type ``json``, which files and joins
-            accept. Otherwise their rows have no schema, so that expressions take the values as they come.
+        needs_types: give values whose type a user function determines the type ``json``, which files and joins accept.
+            Otherwise such rows have no schema, and expressions use the values' run-time types.
     """
     if schema_of(plan) is not None or (columns := implied_columns(plan)) is None:
         return plan
     if columns[1:2] == (FILE,):
         return nodes.Apply(plan, "flat_map", PostingRows(columns))
-    if (made := _of_native_rows(plan) if len(columns) == 1 else _of_grouped_rows(plan, columns)) is not None:
-        return made
+    if (native_rows := _of_native_rows(plan) if len(columns) == 1 else _of_grouped_rows(plan, columns)) is not None:
+        return native_rows
     return nodes.Apply(plan, "map", TextRow(columns, needs_types or columns[-1].type != "json"))
 
 
 def _of_grouped_rows(plan: Node, columns: tuple[Column, ...]) -> Node | None:
-    """Returns the counts of a column's values or words as groups of rows; None for other pairs."""
+    """Rewrites a count of a column's values or words as a row aggregation. Returns None for other pairs."""
     group = plan.input if isinstance(plan, nodes.Sort) else plan
     if not isinstance(group, nodes.Group) or columns[1] != COUNT or columns[0].type in ("float", "json"):
         return None
     text = group.input.input if isinstance(group.input, nodes.Tokens) else None
     if isinstance(text, nodes.Scan) or (isinstance(text, nodes.Apply) and type(text.input) is nodes.Table):
-        return None  # a count of text is faster
+        return None  # the text counting kernel is faster
     if (rows := _of_native_rows(group.input)) is None:
         return None
     from mrcore.plan.word_rows import counted, top
@@ -45,13 +45,13 @@ def _of_grouped_rows(plan: Node, columns: tuple[Column, ...]) -> Node | None:
 
 
 def _of_native_rows(plan: Node) -> Node | None:
-    """Returns words, or the values of a column, as operators on rows make them; None if these cannot."""
+    """Rewrites a plan of words, or of a column's values, with row operators. Returns None if that is impossible."""
     from mrcore.engine.functions.row_functions import ColumnOf
 
     if isinstance(plan, nodes.Apply) and isinstance(plan.code, ColumnOf) and schema_of(plan.input) is not None:
         value = Col(plan.code.name)
-        present = nodes.Where(plan.input, Call("not", (Call("is_null", (value,)),)))
-        return nodes.Select(present, ((value.name, value),))
+        non_null_rows = nodes.Where(plan.input, Call("not", (Call("is_null", (value,)),)))
+        return nodes.Select(non_null_rows, ((value.name, value),))
     if not isinstance(plan, nodes.Tokens) or plan.keys.tokenizer == "lines" or plan.keys.cross_lines:
         return None
     is_read = isinstance(plan.input, nodes.Scan) or isinstance(getattr(plan.input, "code", None), ColumnOf)
@@ -65,27 +65,27 @@ def _of_native_rows(plan: Node) -> Node | None:
 def implied_columns(plan: Node) -> tuple[Column, ...] | None:
     """Returns the columns of lines, words, the values of a column, or pairs; None for other elements.
 
-    A part whose type only the user's functions know is of type ``json``.
+    A column whose type a user function determines gets the type ``json``.
     """
     if isinstance(union := maker_of(plan), nodes.Union):
         return _of_union(union)
     if element_type(plan) != "pairs":
         single = _column_of(plan)
         return None if single is None else (single,)
-    maker = maker_of(plan)
-    while isinstance(maker, nodes.Sort | nodes.Repartition):
-        maker = maker_of(maker.input)
-    if isinstance(maker, nodes.Group) and isinstance(maker.aggregate, nodes.Counting | nodes.Postings):
-        key = _column_of(maker.input) or Column("key", "json")
-        if isinstance(maker.aggregate, nodes.Postings):
-            return (key, FILE, COUNT) if maker.aggregate.counts else (key, FILE)
+    producer = maker_of(plan)
+    while isinstance(producer, nodes.Sort | nodes.Repartition):
+        producer = maker_of(producer.input)
+    if isinstance(producer, nodes.Group) and isinstance(producer.aggregate, nodes.Counting | nodes.Postings):
+        key = _column_of(producer.input) or Column("key", "json")
+        if isinstance(producer.aggregate, nodes.Postings):
+            return (key, FILE, COUNT) if producer.aggregate.counts else (key, FILE)
         return key, Column("count_right", "int") if key.name == COUNT.name else COUNT
     kinds = part_types(plan) or (None, None)
     return Column("key", kinds[0] or "json"), Column("value", kinds[1] or "json")
 
 
 def known_part_types(plan: Node) -> tuple[str | None, ...] | None:
-    """Returns :func:`mrcore.plan.properties.part_types`, and also the types that come from a column of rows."""
+    """Returns :func:`mrcore.plan.properties.part_types`, completed with the types of the implied columns."""
     types = part_types(plan)
     columns = implied_columns(plan)
     if columns is None or columns[1:2] == (FILE,):  # the pairs of an index have lists, unlike its rows
@@ -97,42 +97,45 @@ def known_part_types(plan: Node) -> tuple[str | None, ...] | None:
 
 
 def _of_union(union: Node) -> tuple[Column, ...] | None:
-    """Returns the columns that all branches imply. Loops nest unions deeply, so this does not recurse into those."""
-    found = set[tuple[Column, ...] | None]()
-    left = [union]
+    """Returns the implied columns that all branches of a union share, or None if they differ.
+
+    Nested unions are traversed iteratively, because loops nest them deeply.
+    """
+    schemas = set[tuple[Column, ...] | None]()
+    stack = [union]
     seen = set[bytes]()
-    while left and len(found) < 2:
-        node = maker_of(left.pop())
+    while stack and len(schemas) < 2:
+        node = maker_of(stack.pop())
         if not isinstance(node, nodes.Union):
-            found.add(implied_columns(node))
+            schemas.add(implied_columns(node))
         elif node.digest not in seen:
             seen.add(node.digest)
-            left += node.branches
-    return found.pop() if len(found) == 1 else None
+            stack += node.branches
+    return schemas.pop() if len(schemas) == 1 else None
 
 
 def _column_of(plan: Node) -> Column | None:
-    """Returns the column of elements that have a single part."""
-    maker = maker_of(plan)
-    while isinstance(maker, nodes.SortLines) or (isinstance(maker, nodes.Distinct) and not maker.approx):
-        maker = maker_of(maker.input)
-    if isinstance(maker, nodes.Scan | nodes.Tokens):
-        is_line = isinstance(maker, nodes.Scan) or maker.keys.tokenizer == "lines"
+    """Returns the implied column of lines, words or a column's values, or None for other elements."""
+    producer = maker_of(plan)
+    while isinstance(producer, nodes.SortLines) or (isinstance(producer, nodes.Distinct) and not producer.approx):
+        producer = maker_of(producer.input)
+    if isinstance(producer, nodes.Scan | nodes.Tokens):
+        is_line = isinstance(producer, nodes.Scan) or producer.keys.tokenizer == "lines"
         return Column("line", "string") if is_line else WORD
-    if isinstance(maker, nodes.Union):
-        columns = _of_union(maker) or ()
+    if isinstance(producer, nodes.Union):
+        columns = _of_union(producer) or ()
         return columns[0] if len(columns) == 1 else None
-    if isinstance(maker, nodes.Apply):
+    if isinstance(producer, nodes.Apply):
         from mrcore.engine.functions.row_functions import ColumnOf
 
-        if isinstance(maker.code, ColumnOf):
-            types = {column.name: column.type for column in fields_of(maker.input) or ()}
-            return Column(maker.code.name, types.get(maker.code.name, "json"))
+        if isinstance(producer.code, ColumnOf):
+            types = {column.name: column.type for column in fields_of(producer.input) or ()}
+            return Column(producer.code.name, types.get(producer.code.name, "json"))
     return None
 
 
 def is_left_natively(node: nodes.Apply) -> bool:
-    """Whether the rows that :func:`as_rows` makes are of the keys of a native stage, which can write them itself."""
+    """Whether the native stage below a node from :func:`as_rows` can write the node's rows directly."""
     keys = node.input
     if not isinstance(keys, nodes.Group | nodes.Sort | nodes.Distinct) or not is_native(keys):
         return False

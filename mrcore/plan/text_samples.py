@@ -1,7 +1,7 @@
-"""Samples the text columns of files, for the steps that need to know whether these have times or truth values.
+"""Samples the text columns of files, to detect whether they hold times or booleans.
 
-Files are sampled when a step first asks about a column, so jobs that ask nothing read nothing more. Only the columns of
-files and of partition folders are sampled, and those that have them in their lineage.
+Files are sampled when a step first needs this for a column, so other jobs read nothing extra. Only file columns,
+partition columns and columns with these in their lineage are sampled.
 """
 
 from __future__ import annotations
@@ -32,19 +32,23 @@ if TYPE_CHECKING:
 
     FileForm = Csv | JsonLines | ColumnarForm
 
-# of each file, as for the types of columns
+# The sample size per file and the number of files, the same as for schema inference.
 SAMPLE_BYTES = 1 << 20
 FILES_MAX = 64
-SEARCH_BYTES = 64 << 20  # of all files together, while they have no value, or leave the order of day and month open
-VALUES_ENOUGH = 1000  # say whether a column has times
-FIRST_VALUES = 8  # among which one must be a time
-FIRST_BYTES = 16 << 10  # in which they are looked for
-SPELLING_FILES_MAX = 8  # whose whole samples are searched for different spellings
+SEARCH_BYTES = 64 << 20  # read over all files while no value is found or the day/month order is ambiguous
+VALUES_ENOUGH = 1000  # enough values to decide whether a column holds times
+FIRST_VALUES = 8  # a column of times must have a time among this many first values
+FIRST_BYTES = 16 << 10  # bytes read to find those first values
+SPELLING_FILES_MAX = 8  # the number of files whose samples are searched for different spellings
 _DIGITS_AS_ZEROS = str.maketrans("123456789", "0" * 9)
 
 
 def first_text(rows: Node, name: str, form: type = object) -> str:
-    """Returns a first value of a text column whose type was guessed from files of a form; empty if there is none."""
+    """Returns one of the first values of a column that was inferred as text, or "" if there is none.
+
+    Args:
+        form: consider only files whose format is an instance of this class.
+    """
     table, column = next(iter(origins_of(rows, name)), (None, None))
     if table is None or column is None or not column.guessed or not isinstance(table.form, form):
         return ""
@@ -54,7 +58,7 @@ def first_text(rows: Node, name: str, form: type = object) -> str:
 
 
 def origins_of(rows: Node, name: str) -> list[tuple[Table, Column]]:
-    """Returns the columns of files whose texts a column has."""
+    """Returns the ``(table, column)`` pairs from which text column ``name`` was read."""
     schema = schema_of(rows)
     if schema is None or name not in schema or schema[name].type != "string":
         return []
@@ -62,15 +66,16 @@ def origins_of(rows: Node, name: str) -> list[tuple[Table, Column]]:
 
 
 def text_columns(origins: Iterable[Origin]) -> list[tuple[Table, Column]]:
-    """Returns those origins that are text columns of files, with their tables."""
+    """Returns ``(table, column)`` for each origin that is a text column of files."""
     texts = [origin for origin in origins if origin.column.type == "string" and not origin.list_depth]
     return [(origin.source, origin.column) for origin in texts if isinstance(origin.source, Table)]
 
 
 class ColumnSample(TimeSample):
-    """A sample of some columns of files, and the notes that were printed about it.
+    """A sample of one or more text columns, analyzed for times.
 
     Attributes:
+        told: the notes already printed about this sample.
         spellings: see :func:`spellings_in`; None until a step asks for them.
     """
 
@@ -85,7 +90,7 @@ class ColumnSample(TimeSample):
 
     @property
     def is_iso(self) -> bool:
-        """Whether the times begin with their year, and have only numbers."""
+        """Whether the times start with the year and are purely numeric, as in ISO 8601."""
         return not self.numeric and sorts_as_text(self.first)
 
     @property
@@ -94,7 +99,7 @@ class ColumnSample(TimeSample):
         return "timestamp" if self.has_clock else "date"
 
     def option(self, kind: str, order: str = "") -> str:
-        """Returns how the user gives the column a type. The text of Parquet and Arrow takes only an expression."""
+        """Returns a hint on giving the column type ``kind``: a reader option, or an expression for columnar files."""
         if not self._is_columnar:
             return type_option(self._name, kind, order)
         if kind == "string":
@@ -104,54 +109,54 @@ class ColumnSample(TimeSample):
 
     @property
     def is_enough(self) -> bool:
-        """Whether so many values were taken that only new dates can say more."""
+        """Whether enough values were sampled that only new dates can add information."""
         return self._count >= VALUES_ENOUGH
 
     @property
     def needs_more(self) -> bool:
-        """Whether the rows so far have no value, or leave the order of day and month open."""
+        """Whether the sampled rows have had no value yet, or leave the day/month order ambiguous."""
         return self.is_open or (self._has_rows and not self._count)
 
     def take(self, texts: list[str]) -> None:
-        """Looks at the different ones of some values."""
+        """Adds the distinct, non-missing values of a batch to the sample."""
         self._has_rows = True
-        size = len("25/12/2025") if self.is_enough else None
-        different = {text[:size]: text for text in texts}.values()
-        if values := [*filter(_is_value, map(str.strip, different))]:
+        prefix_length = len("25/12/2025") if self.is_enough else None
+        distinct_texts = {text[:prefix_length]: text for text in texts}.values()
+        if values := [*filter(_is_value, map(str.strip, distinct_texts))]:
             self._count += len(texts)
             self.add(values)
 
 
 @cached_in_nodes(lambda node: ())
 def _samples_of(table: Node) -> dict[object, ColumnSample]:
-    """Returns the samples that were taken of a table so far."""
+    """Returns the table's mutable cache of column samples."""
     return {}
 
 
 def sample_of(origins: Sequence[tuple[Table, Column]]) -> ColumnSample:
-    """Returns what the first values of some columns show, and further ones while these are not enough."""
+    """Returns the cached sample of the columns, reading past their first values while these are inconclusive."""
     if not origins:
         return ColumnSample()
-    known = _samples_of(origins[0][0])
+    cache = _samples_of(origins[0][0])
     key = tuple([(table.digest, column.name) for table, column in origins])
-    if key not in known:
+    if key not in cache:
         sample = ColumnSample(origins)
-        known[key] = sample
-        with suppress_unless_outage(InputError):  # the job says so, or the files are there by then
+        cache[key] = sample
+        with suppress_unless_outage(InputError):  # the job reports the error, unless the files exist by then
             for batches in _files(origins, sample):
                 for (texts,) in batches:
                     sample.take(texts)
                     if not sample.orders or (sample.is_enough and not sample.numeric):
                         return sample
                     if sample.is_enough and not sample.is_open:
-                        break  # another file may still have another order
+                        break  # another file may use a different day/month order
             if not sample.first and not sample.other:  # the statistics of Parquet may still have a value
                 sample.take([first_text_in(*origins[0]) or ""])
-    return known[key]
+    return cache[key]
 
 
 def spellings_in(rows: Node, name: str) -> set[str]:
-    """Returns the :func:`spelling_of` each sampled value of a text column; an empty one for markers such as ``NA``."""
+    """Returns the digit patterns (:func:`spelling_of`) in a text column's sample, with "" for markers like ``NA``."""
     origins = origins_of(rows, name)
     sample = sample_of(origins)
     if sample.spellings is None:
@@ -165,17 +170,17 @@ def spellings_in(rows: Node, name: str) -> set[str]:
 
 
 def spelling_of(text: str) -> str:
-    """Returns a time with a zero for each digit."""
+    """Returns the digit pattern of a time: the text with every digit replaced by 0."""
     return text.translate(_DIGITS_AS_ZEROS)
 
 
 def are_uniform(spellings: Collection[str]) -> bool:
-    """Whether times in ISO 8601 sort as their texts do. Those with offsets may not, even with one spelling."""
+    """Whether ISO 8601 times with these digit patterns sort correctly as text: one pattern, and no UTC offset."""
     return len(spellings) < 2 and all(text.endswith("Z") or not offset_of(text) for text in sorted(spellings))
 
 
 def first_texts_of_files(table: Table, column: Column) -> Iterator[str]:
-    """Yields the first values of a text column in each of the first files, without markers of missing ones."""
+    """Yields the first non-missing values of a text column from each sampled file."""
     with suppress_unless_outage(InputError):
         for batches in _files([(table, column)], ColumnSample()):
             for (texts,) in itertools.islice(batches, 1):
@@ -183,32 +188,33 @@ def first_texts_of_files(table: Table, column: Column) -> Iterator[str]:
 
 
 def _files(origins: Sequence[tuple[Table, Column]], sample: ColumnSample) -> Iterator[Iterator[list[list[str]]]]:
-    """Yields the values at the beginning of each file, and then more of each while the sample needs more."""
+    """Yields an iterator of value batches for the start of each file, then longer ones while ``sample`` needs more."""
     for table, column in origins:
         if column.in_path:
             yield iter([[_folder_texts(table, column.name)]])
     files = [(*file, [column]) for table, column in origins if not column.in_path for file in _files_of(table)]
     for file in files[:FILES_MAX]:
         yield _texts_of(*file, SAMPLE_BYTES)
-    left = SEARCH_BYTES
+    bytes_left = SEARCH_BYTES
     for source, form, columns in files:
-        if sample.needs_more and left > 0 and not source.is_stream:
-            yield _texts_of(source, form, columns, left)
-            left -= max(source.bytes, SEARCH_BYTES // 4096)
+        if sample.needs_more and bytes_left > 0 and not source.is_stream:
+            yield _texts_of(source, form, columns, bytes_left)
+            bytes_left -= max(source.bytes, SEARCH_BYTES // 4096)
 
 
-def _texts_of(source: Input, form: FileForm, columns: Sequence[Column], most: int) -> Generator[list[list[str]]]:
+def _texts_of(source: Input, form: FileForm, columns: Sequence[Column], max_bytes: int) -> Generator[list[list[str]]]:
+    """Yields batches, with one list of strings per column, from about the first ``max_bytes`` of a file."""
     if isinstance(form, Csv | JsonLines):
         from mrcore.formats.schemas import column_sample
 
-        return column_sample.texts_of(source, form, columns, most)
+        return column_sample.texts_of(source, form, columns, max_bytes)
     from mrcore.plan import columnar_samples
 
-    return columnar_samples.texts_of(source, form, columns, most)
+    return columnar_samples.texts_of(source, form, columns, max_bytes)
 
 
 def _files_of(table: Table) -> list[tuple[Input, FileForm]]:
-    """Returns the files of a table that can be sampled, by name. They may grow meanwhile."""
+    """Returns the files of a table that can be sampled, sorted by path. They are allowed to grow meanwhile."""
     if not isinstance(table.form, Csv | JsonLines | Columnar):
         return []
     inputs = sampled(inputs_to_sample(table), from_start=True)
@@ -218,46 +224,49 @@ def _files_of(table: Table) -> list[tuple[Input, FileForm]]:
 
 
 def _folder_texts(table: Table, name: str) -> list[str]:
-    """Returns all different texts of a partition column."""
+    """Returns the distinct values of a partition column, as text."""
     from mrcore.plan.folder_columns import folder_texts
 
-    known = _folder_texts_of(table)
-    if name not in known:
+    cache = _folder_texts_of(table)
+    if name not in cache:
         try:
-            known[name] = folder_texts(find_inputs(table.paths, raw=True), name)
+            cache[name] = folder_texts(find_inputs(table.paths, raw=True), name)
         except StoreUnavailableError:
             raise
-        except InputError:  # the job says so, or the files are there by then
-            known[name] = []
-    return known[name]
+        except InputError:  # the job reports the error, unless the files exist by then
+            cache[name] = []
+    return cache[name]
 
 
 @cached_in_nodes(lambda node: ())
 def _folder_texts_of(table: Node) -> dict[str, list[str]]:
-    """Returns the texts of those partition columns of a table for which they were looked up so far."""
+    """Returns the table's mutable cache of partition values, by column name."""
     return {}
 
 
 def first_text_in(table: Table, column: Column) -> str | None:
-    """Returns a first value of a text column of files, a time if it can; None if the sample has none."""
+    """Returns one of the first values of a table's text column, preferring a time, or None if there is none."""
     if column.in_path:
         return next(filter(_is_value, map(str.strip, _folder_texts(table, column.name))), None)
     if not isinstance(table.form, Columnar):
         return _first_texts(table).get(column.name)
-    known = _first_columnar_texts(table)
-    if column.name not in known:
-        known[column.name] = _first_columnar_text(table, column)
-    return known[column.name]
+    cache = _first_columnar_texts(table)
+    if column.name not in cache:
+        cache[column.name] = _first_columnar_text(table, column)
+    return cache[column.name]
 
 
 @cached_in_nodes(lambda node: ())
 def _first_columnar_texts(table: Node) -> dict[str, str | None]:
-    """Returns the results of :func:`_first_columnar_text` so far."""
+    """Returns the table's mutable cache of :func:`_first_columnar_text` results."""
     return {}
 
 
 def _first_columnar_text(table: Table, column: Column) -> str | None:
-    """The statistics of Parquet rule out most columns, so that planning reads no page of them."""
+    """Returns an example value of a Parquet or Arrow text column, preferring a time, or None if there is none.
+
+    Parquet statistics suffice for most columns, so that planning reads none of their pages.
+    """
     from mrcore.plan.columnar_samples import extremes_of
 
     with suppress_unless_outage(InputError):
@@ -279,7 +288,10 @@ def _likely_time(texts: Iterable[str]) -> str | None:
 
 @cached_in_nodes(lambda node: ())
 def _first_texts(table: Node) -> dict[str, str]:
-    """Returns a first value of each text column, a time if it can. One look rules out most columns, however many."""
+    """Returns one of the first values of every text column, preferring a time.
+
+    A single read thus rules out most columns, however many there are.
+    """
     assert isinstance(table, Table)
     columns = [column for column in (*table.columns, *table.inner) if column.type == "string" and not column.in_path]
     with suppress_unless_outage(InputError):
@@ -291,20 +303,21 @@ def _first_texts(table: Node) -> dict[str, str]:
 
 
 def _is_value(text: str) -> bool:
+    """Whether a string is neither empty nor a missing-value marker such as ``NA``."""
     return bool(text) and not is_missing(text.encode())
 
 
 def is_time(text: str) -> bool:
-    """Whether a text is a date or a timestamp, in any order of day and month."""
+    """Whether a string is a date or a timestamp, in any day/month order."""
     return any(read_time("day", text.encode(errors="replace"), order.encode()) for order in ORDERS)
 
 
 def offset_of(text: str) -> str:
-    """Returns the offset from UTC at the end of a time, such as ``+0100``; an empty text if it has none."""
+    """Returns the UTC offset at the end of a time, such as ``+0100``, or "" if it has none."""
     offset = re.search(r":\d\d[\d.,]* ?(Z|[-+][\d:]+)$", text)
     return "" if offset is None else offset[1].replace(":", "").replace("Z", "+00").ljust(5, "0")
 
 
 def sorts_as_text(text: str) -> bool:
-    """Whether a time begins with its year, and has only numbers."""
+    """Whether a time starts with the year and is purely numeric, so that text order matches time order."""
     return re.match(r"\d{4}[-/.]?\d\d[-/.]?\d\d|\d+$|\d{4}-(W\d\d|\d\d\d|\d\d$)", text) is not None
