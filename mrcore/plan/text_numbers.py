@@ -562,7 +562,11 @@ def fit_columns(rows: Node, other_columns: Mapping[str, Column]) -> Node:
         if other is None or other.is_empty:
             continue
         if other.type in _NUMERIC and (reason := why_text(column)):
-            note_once(rows, f"column {column.name!r} is text, unlike the one that it meets, because {reason}")
+            note_once(
+                rows,
+                f"column {column.name!r} is text, unlike numeric column {other.name!r} of the other dataset, because "
+                f"{reason}",
+            )
         if column.is_empty:
             conversions[column.name] = Lit(None, other.type)
         elif column.type in DECIMALS and other.type in DECIMALS and scale_of(column.type) < scale_of(other.type):
